@@ -5,6 +5,7 @@
 //! - [`Workers`]: threads that poll them, as many as there are cores for them;
 //! - [`Seeded`]: the caller's thread, which picks the next task by a seed.
 
+pub(crate) mod away;
 pub(crate) mod current;
 mod gate;
 pub(crate) mod returned;

@@ -46,7 +46,7 @@ pub use core::Resume;
 pub use executor::{Scheduler, Seeded, Suspension, Workers};
 pub use sync::{
     Barrier, BarrierWaitResult, Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard,
-    Semaphore, SemaphorePermit, advance, set_time, spawn, wake_due, yield_now,
+    Semaphore, SemaphorePermit, advance, compute_elsewhere, set_time, spawn, wake_due, yield_now,
 };
 pub use task::{Fault, Sink, TaskEnd, WokenBy};
 

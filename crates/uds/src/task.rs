@@ -109,6 +109,8 @@ pub enum WokenBy {
 pub(crate) enum Polled {
     /// The task stopped at this request.
     Asks(Op),
+    /// The task computes elsewhere, without a thread.
+    Away,
     /// The task is over, with or without a fault.
     Over(Option<Fault>),
 }

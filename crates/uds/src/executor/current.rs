@@ -54,6 +54,7 @@ pub(crate) fn step(shared: Arc<Shared>, body: Body, choose: &mut impl Choose) ->
     let (shared, body, polled) = poll(body, shared);
     let next = match polled {
         Polled::Asks(op) => shared.ask(body, op, choose),
+        Polled::Away => shared.set_aside(body, choose),
         Polled::Over(fault) => {
             shared.end(&body);
             body.report(fault);
@@ -86,7 +87,7 @@ fn poll(body: Body, shared: Arc<Shared>) -> (Arc<Shared>, Body, Polled) {
     };
     let polled = stand.verdict(result);
     let begins_anew = matches!(polled, Polled::Asks(Op::Wait { then: Then::Restart, .. }));
-    if matches!(polled, Polled::Asks(_)) && !begins_anew {
+    if matches!(polled, Polled::Asks(_) | Polled::Away) && !begins_anew {
         stand.work = Some(work);
         return (shared, Body { stand }, polled);
     }

@@ -140,6 +140,30 @@ impl Shared {
         self.publish(state);
     }
 
+    /// Parks a task that computes elsewhere, unless its result is there already. For the core it goes on
+    /// running. Returns the task to poll next.
+    pub(crate) fn set_aside(&self, mut body: Body, choose: &mut impl Choose) -> Option<Body> {
+        let away = body.stand.take_away().expect("the task has just left");
+        let mut state = self.lock();
+        if away.park() {
+            state.park(body);
+        } else {
+            state.ready.push_front(body);
+        }
+        let mut state = self.deliver(state);
+        let next = choose.choose(&mut state.ready, None);
+        self.publish(state);
+        next
+    }
+
+    /// Has a task polled again that [`Shared::set_aside`] has parked.
+    pub(crate) fn bring_back(&self, task: TaskId) {
+        let mut state = self.lock();
+        let body = state.unpark(task);
+        state.ready.push_back(body);
+        self.publish(state);
+    }
+
     /// Gives back a lock of the running task.
     pub(crate) fn unlock(&self, task: TaskId, lock: LockId, share: Share) {
         let mut state = self.lock();

@@ -1,8 +1,10 @@
 //! The state of a task between its polls: its requests, its work, and how it may wait.
 
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use crate::core::{LockId, Op, Share, TaskId, Then};
+use crate::executor::away::Away;
 use crate::executor::returned::Returned;
 use crate::sync::time::Times;
 use crate::task::{Fault, Panicked, Polled, WokenBy, Work, guarded};
@@ -67,6 +69,8 @@ pub(crate) struct Stand {
     pub(crate) woken: bool,
     /// The task that the outstanding request spawns.
     pub(crate) child: Option<Box<dyn Work>>,
+    /// Set in a poll that stops at [`crate::compute_elsewhere`].
+    away: Option<Arc<Away>>,
     /// Guards and permits that the task has.
     pub(crate) held: u32,
     /// The task had write access to the value of a lock, or spawned a task.
@@ -111,6 +115,7 @@ impl Stand {
             fault: None,
             woken: false,
             child: None,
+            away: None,
             held: 0,
             wrote: false,
             kind,
@@ -145,9 +150,7 @@ impl Stand {
     /// Records a new request of the running task and returns its number. `None`: the task may not go on.
     #[inline]
     pub(crate) fn ask(&mut self, op: Op, waker: &Waker) -> Option<u64> {
-        if self.asked.is_some() || self.granted.is_some() {
-            self.fail(Fault::SecondRequest);
-        }
+        self.refuse_second();
         if self.fault.is_some() {
             return None;
         }
@@ -156,6 +159,24 @@ impl Stand {
         let waker = (!std::ptr::eq(waker, WAKER)).then(|| waker.clone());
         self.asked = Some(Asked { op, request: self.requests, waker });
         Some(self.requests)
+    }
+
+    /// Records that the task needs no thread until `away` is woken.
+    pub(crate) fn leave(&mut self, away: Arc<Away>) {
+        self.refuse_second();
+        self.away = Some(away);
+    }
+
+    /// The waker of a task that has left in its last poll.
+    pub(crate) fn take_away(&mut self) -> Option<Arc<Away>> {
+        self.away.take()
+    }
+
+    #[inline]
+    fn refuse_second(&mut self) {
+        if self.asked.is_some() || self.granted.is_some() || self.away.is_some() {
+            self.fail(Fault::SecondRequest);
+        }
     }
 
     /// Whether `request` has been granted. Returns true once.
@@ -210,6 +231,7 @@ impl Stand {
                     Ok(op) => return Polled::Asks(op),
                     Err(fault) => Some(fault),
                 },
+                None if self.away.is_some() => return Polled::Away,
                 None => Some(Fault::ForeignAwait),
             },
         };

@@ -1,9 +1,13 @@
 //! Requests of a task beside locks.
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use super::request::request;
 use crate::core::Op;
+use crate::executor::away::Away;
 use crate::executor::current;
 use crate::task::{Job, TaskEnd};
 
@@ -32,6 +36,28 @@ where
 /// If it is polled outside of a task.
 pub async fn yield_now() {
     request(|_| Ok(Op::Yield)).await;
+}
+
+/// Awaits a computation that another thread or process does for this task, and frees the thread meanwhile.
+/// It takes no turn: for the order of grants the task computes, and others wait for it as usual.
+///
+/// The result must be the same on every replica, and must not depend on the progress of other tasks. The task
+/// must await it alone. [`crate::Seeded::run`] does not wait for it.
+///
+/// # Panics
+/// If it is polled outside of a task.
+pub async fn compute_elsewhere<F: Future>(computation: F) -> F::Output {
+    const INSIDE: &str = "a task computes elsewhere; see Scheduler::admit";
+    let mut computation = pin!(computation);
+    poll_fn(|_| {
+        let away = current::with(|current| Away::of(current.expect(INSIDE)));
+        let polled = computation.as_mut().poll(&mut Context::from_waker(&Waker::from(Arc::clone(&away))));
+        if polled.is_pending() {
+            current::with(|current| current.expect(INSIDE).stand.leave(away));
+        }
+        polled
+    })
+    .await
 }
 
 /// Adds `ticks`, in any unit, to the logical clock of the task, to report its work. With
