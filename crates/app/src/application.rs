@@ -225,6 +225,12 @@ impl Context {
         self.caller
     }
 
+    /// The position of the command in the history of its service.
+    #[must_use]
+    pub fn place(&self) -> &Place {
+        &self.place
+    }
+
     /// The agreed time of the slot, in milliseconds since 1970. It never decreases from slot to slot, is
     /// constant within a slot, and is as accurate as the clocks of the replicas.
     #[must_use]

@@ -48,6 +48,12 @@ impl<A: Application> Host<A> {
         let (application, timers) = (Arc::new(application), Timers::new());
         Ok(Host(Arc::new(Inner { application, scheduler, config, timers, queue, sink })))
     }
+
+    /// Like [`AnyHost::computing`], for commands that compute without a thread of the scheduler.
+    /// `operations` gives the number of operations of such a command, and `None` for all others.
+    pub fn computing_elsewhere(&self, operations: impl Fn(&Place) -> Option<u64>) -> Vec<Computing> {
+        self.0.queue().computing(|activity| operations(activity.place()))
+    }
 }
 
 /// A [`Host`] without the type of its application, as a node or a simulation uses it.
@@ -133,7 +139,7 @@ impl<A: Application> AnyHost for Host<A> {
     }
 
     fn computing(&self) -> Vec<Computing> {
-        self.0.queue().computing()
+        self.0.queue().computing(Activity::operations_while_polled)
     }
 
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {

@@ -112,13 +112,13 @@ impl Activity {
         poll()
     }
 
-    pub(super) fn computing(&self) -> Option<Computing> {
-        self.is_polled.load(Ordering::Relaxed).then(|| Computing {
-            block: self.block,
-            place: self.place().clone(),
-            operations: self.polls.load(Ordering::Relaxed).saturating_sub(1),
-            word: self.word(),
-        })
+    /// Its operations so far, if a thread executes it now.
+    pub(super) fn operations_while_polled(&self) -> Option<u64> {
+        self.is_polled.load(Ordering::Relaxed).then(|| self.polls.load(Ordering::Relaxed).saturating_sub(1))
+    }
+
+    pub(super) fn computing(&self, operations: u64) -> Computing {
+        Computing { block: self.block, place: self.place().clone(), operations, word: self.word() }
     }
 
     /// The fault that the log or differing entries have caused.

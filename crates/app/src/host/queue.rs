@@ -164,10 +164,10 @@ impl ExecutionQueue {
     }
 
     /// The commands that threads execute at this moment. A restore waits for those before it.
-    pub(super) fn computing(&self) -> Vec<Computing> {
+    pub(super) fn computing(&self, operations: impl Fn(&Activity) -> Option<u64>) -> Vec<Computing> {
         let running = self.running.values().filter_map(|running| running.activity.as_ref());
         let open = self.open.iter().flat_map(|open| &open.activities);
-        running.chain(open).filter_map(|activity| activity.computing()).collect()
+        running.chain(open).filter_map(|activity| Some(activity.computing(operations(activity)?))).collect()
     }
 
     /// What a command did in the block of `slot`, if that slot was reported lately.

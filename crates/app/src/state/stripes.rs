@@ -68,6 +68,18 @@ impl Stripes {
         all
     }
 
+    /// Locks the stripes of these keys in their order. Each lock comes with the index of its stripe.
+    pub(super) async fn lock_each(&self, keys: &[Vec<u8>]) -> Vec<(usize, MutexGuard<'_, Tree>)> {
+        let mut places: Vec<usize> = keys.iter().map(|key| self.place_of(key)).collect();
+        places.sort_unstable();
+        places.dedup();
+        let mut guards = Vec::with_capacity(places.len());
+        for place in places {
+            guards.push((place, self.at(place).tree.lock().await));
+        }
+        guards
+    }
+
     /// All entries at one moment.
     pub(super) async fn view(&self) -> Vec<Tree> {
         self.lock_all().await.iter().map(|tree| Tree::clone(tree)).collect()

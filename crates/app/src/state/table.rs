@@ -9,6 +9,7 @@ use smr_wire::Timestamp;
 
 use super::differing::{DIFFERS, readable};
 use super::key::{Key, KeyBytes};
+use super::many::Many;
 use super::stripes::{Stripe, Stripes};
 use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, decode, fits, writable};
@@ -103,13 +104,7 @@ impl<K: Key, V: Value> Table<K, V> {
             assert!(!keys[..index].contains(key), "two keys are equal");
             writable(key);
         }
-        let mut places = keys.each_ref().map(|key| self.stripes.place_of(key)).to_vec();
-        places.sort_unstable();
-        places.dedup();
-        let mut guards = Vec::with_capacity(places.len());
-        for place in places {
-            guards.push((place, self.stripes.at(place).tree.lock().await));
-        }
+        let guards = self.stripes.lock_each(&keys).await;
         let places = keys.each_ref().map(|key| {
             let place = self.stripes.place_of(key);
             guards.iter().position(|(other, _)| *other == place).expect("all were locked")
@@ -118,6 +113,19 @@ impl<K: Key, V: Value> Table<K, V> {
         let values = std::array::from_fn(|_| value.next().expect("as many as keys"));
         drop(value);
         Entries { stripes: &self.stripes, guards, keys, places, values, wrote: false }
+    }
+
+    /// Locks the entries of any number of keys, without deadlock.
+    pub async fn lock_many<Q: KeyBytes<Of = K>>(&self, keys: &[Q]) -> Many<'_, K, V> {
+        let mut keys: Vec<Vec<u8>> = keys.iter().map(|key| key.key_bytes().into_owned()).collect();
+        keys.sort_unstable();
+        let trees = self.stripes.lock_each(&keys).await;
+        Many::new(&self.stripes, keys, trees)
+    }
+
+    /// Wakes all commands that wait at the entry of `key`, as [`Entry::notify_all`].
+    pub async fn notify_all<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) {
+        self.stripes.of(&key.key_bytes()).changed.notify_all().await;
     }
 
     /// A consistent view of all entries. It holds no lock, so entries may have changed since. Use it for
@@ -152,7 +160,7 @@ impl<K, V> std::fmt::Debug for Table<K, V> {
 
 /// Writes the value of a guard back. An unchanged value writes nothing. A value that is too long ends the
 /// command with a fault, and the entry stays unchanged.
-fn write_back<V: Value>(table: &Arc<str>, tree: &mut Tree, key: &[u8], value: Option<&V>) {
+pub(super) fn write_back<V: Value>(table: &Arc<str>, tree: &mut Tree, key: &[u8], value: Option<&V>) {
     match value.map(borsh::to_vec) {
         // Dropping a guard during a panic must not panic again.
         Some(Ok(value)) if !fits(&value) => assert!(smr_uds::executor::is_panicking(), "{TOO_LONG}"),
