@@ -28,6 +28,7 @@ mod service;
 mod simulate;
 mod status;
 mod supervise;
+mod trial;
 mod trusted_core;
 mod up;
 mod zone;
@@ -60,6 +61,11 @@ verbs! {
     Init: init;
     /// Show the service that `up` would build for a description, and why. Changes nothing.
     Plan: plan;
+    /// Try an application in another language: run each command in two processes, and tell what differs.
+    ///
+    /// Commands come from standard input, one a line. `!pass MS` lets agreed time pass, `!as N` changes the
+    /// client, and `!restore` goes on from a checkpoint in new processes.
+    Try: trial;
     /// Deploy a service, and show its health until Ctrl-C.
     Up: up;
     /// Change a service while it runs, to what its description asks for now.

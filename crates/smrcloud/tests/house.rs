@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 const FLOORS: &[(&str, u32)] = &[
     ("mutate", 0),
     ("stored", 0),
+    ("proto", 0),
     ("uds", 1),
     ("crypto", 1),
     ("store", 1),
@@ -22,6 +23,8 @@ const FLOORS: &[(&str, u32)] = &[
     ("node", 5),
     ("sim", 5),
     ("plan", 5),
+    ("remote", 5),
+    ("gateway", 6),
     ("smr", 6),
     ("cloud", 6),
     ("smrcloud", 7),

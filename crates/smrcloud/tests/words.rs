@@ -46,7 +46,7 @@ fn the_formatter_reaches_every_file() {
         let is_root = ["tests", "examples", "benches"].iter().any(|roots| folder.ends_with(roots));
         let module = if file.ends_with("mod.rs") { folder } else { &file };
         let name = module.file_stem().and_then(|name| name.to_str()).expect("a name");
-        let is_reached = declared.contains(name) || is_root || matches!(name, "lib" | "main");
+        let is_reached = declared.contains(name) || is_root || matches!(name, "lib" | "main" | "build");
         assert!(is_reached, "no `mod {name};` outside macros leads to {}", file.display());
     }
 }
@@ -93,7 +93,7 @@ fn files(ending: &str) -> Vec<PathBuf> {
         for entry in fs::read_dir(&folder).expect("a folder") {
             let path = entry.expect("a readable entry").path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            if path.is_dir() && name != "target" && !name.starts_with('.') {
+            if path.is_dir() && !matches!(name, "target" | "node_modules") && !name.starts_with('.') {
                 folders.push(path);
             } else if name.ends_with(ending) {
                 found.push(path);

@@ -1,0 +1,40 @@
+//! The reasons for which a command of the application fails.
+
+use smr_app::Unavailable;
+use smr_app::state::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+
+use crate::limits::{OPERATIONS_MAX, READ_BYTES_MAX};
+
+/// A rule that a command has broken. The texts reach the log, so they contain no keys or values.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(crate) enum Broken {
+    /// An exception or panic, in the words of the application.
+    #[error("{0}")]
+    Failed(String),
+    #[error("it asked for an operation that the container does not have, or that this host does not know")]
+    Unknown,
+    #[error("it locked `{0}` while it held a lock of it; lock several keys in one call")]
+    Relock(String),
+    #[error("it used a key of `{0}` that it had not locked; lock all keys in one call, or the whole table")]
+    NotLocked(String),
+    #[error("it locked no key, or one key twice")]
+    Keys,
+    #[error("it waited without having exactly one key of `{0}` locked")]
+    Wait(String),
+    #[error("it is declared to only read, but it wrote or started another command")]
+    ReadsOnly,
+    #[error("it used a key of {0} bytes, but at most {KEY_BYTES_MAX} are allowed")]
+    KeyTooLong(usize),
+    #[error("it wrote a value that takes {0} bytes, but at most {VALUE_BYTES_MAX} are allowed")]
+    ValueTooLong(usize),
+    #[error("it wrote a value that cannot be stored as JSON: {0}")]
+    Json(String),
+    #[error("it did more than {OPERATIONS_MAX} operations")]
+    TooManyOperations,
+    #[error("it read more than {READ_BYTES_MAX} bytes; scan with a limit")]
+    ReadTooMuch,
+    #[error("it started a command that the application would refuse: {0}")]
+    Refused(String),
+    #[error("it could not start another command: {0}")]
+    Spawn(#[from] Unavailable),
+}

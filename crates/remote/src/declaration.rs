@@ -1,0 +1,90 @@
+//! What an application says of itself, checked.
+
+use std::collections::BTreeSet;
+
+use smr_proto::v1::container::Kind;
+use smr_proto::v1::{Container, Declaration};
+
+use crate::commands::{Commands, Others};
+use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
+
+/// The version of the protocol.
+const VERSION: u32 = 1;
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Declared {
+    pub(crate) name: String,
+    pub(crate) commands: Commands,
+    /// With different names, and of known kinds.
+    pub(crate) containers: Vec<Container>,
+    pub(crate) keeper: Keeper,
+}
+
+/// Where the state of an application is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Keeper {
+    Host,
+    Process,
+}
+
+impl Declared {
+    pub(crate) fn new(declaration: Declaration) -> Result<Declared, String> {
+        let Declaration { version, name, commands, containers, has_fallback, own_memory, .. } = declaration;
+        if version != VERSION {
+            return Err(format!("its SDK speaks version {version} of the protocol, and smrcloud {VERSION}"));
+        }
+        if commands.len().max(containers.len()) > DECLARED_MAX {
+            return Err(format!("it has more than {DECLARED_MAX} commands or containers"));
+        }
+        check_name(&name)?;
+        let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
+        check_containers(&containers, keeper)?;
+        let others = if has_fallback { Others::Passed } else { Others::Refused };
+        Ok(Declared { name, commands: Commands::new(&commands, others)?, containers, keeper })
+    }
+}
+
+fn check_containers(containers: &[Container], keeper: Keeper) -> Result<(), String> {
+    let mut names = BTreeSet::new();
+    for Container { name, kind, .. } in containers {
+        check_name(name)?;
+        let kind =
+            Kind::try_from(*kind).map_err(|_| format!("smrcloud does not know the kind of `{name}`"))?;
+        if !names.insert(name) {
+            return Err(format!("two containers have the name `{name}`"));
+        }
+        if keeper == Keeper::Process && kind != Kind::Mutex {
+            return Err(format!("with `snapshot` and `restore` it may have only mutexes, but not `{name}`"));
+        }
+    }
+    Ok(())
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) && name.trim() == name {
+        return Ok(());
+    }
+    Err(format!("a name needs 1 to {NAME_BYTES_MAX} printable bytes, without spaces around them"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_declaration_that_the_host_cannot_follow_is_refused_with_the_reason() {
+        let containers = vec![Container { name: "slots".to_owned(), ..Container::default() }];
+        let good = Declaration { version: 1, name: "a".to_owned(), containers, ..Declaration::default() };
+        assert_eq!(Declared::new(good.clone()).unwrap().keeper, Keeper::Host);
+        let refusal = |change: fn(&mut Declaration)| {
+            let mut declaration = good.clone();
+            change(&mut declaration);
+            Declared::new(declaration).unwrap_err()
+        };
+        assert!(refusal(|it| it.version = 2).contains("version 2"));
+        assert!(refusal(|it| it.name.push('\n')).contains("printable"));
+        assert!(refusal(|it| it.own_memory = true).contains("only mutexes"));
+        assert!(refusal(|it| it.containers[0].kind = 9).contains("kind of `slots`"));
+        assert!(refusal(|it| it.containers.extend_from_within(..)).contains("two containers"));
+    }
+}

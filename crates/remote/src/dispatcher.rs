@@ -1,0 +1,309 @@
+//! Decides what the process gets next, and what follows when it ends or hangs. A pure value.
+//!
+//! ```text
+//!   turns go out together --the process ends, or is silent--> a new process
+//!     --> it repeats the journal, so that open runs and its own memory are where they were
+//!     --> each turn that was unanswered goes out alone
+//!           answered                          --> the run has noticed nothing
+//!           ends the process again, or hangs  --> given up: the command counts as computing for ever
+//! ```
+//!
+//! The end of a process is local, so it never decides the result of a command. A command that was given up
+//! is settled by the log like any endless one: it fails if f+1 replicas report it. One command can hold up
+//! all others of its process, and another replica may have answered those. So only a command that is alone
+//! counts as computing for long enough to be reported.
+
+mod journal;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use smr_app::Place;
+use smr_proto::v1::from_host::Memory;
+use smr_proto::v1::memory::Outcome;
+use smr_proto::v1::step::End;
+use smr_proto::v1::turn::Turn;
+use smr_proto::v1::{self, FromHost, Nothing, Operation, Step};
+
+use crate::declaration::Keeper;
+use crate::limits::{ALONE_MAX, CRASHES_MAX, PATIENCE, SILENCE_MAX, TURNS_MAX};
+use journal::{Journal, Record, request};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct RunId(pub(crate) u64);
+
+#[derive(Debug)]
+pub(crate) struct Dispatcher {
+    keeper: Keeper,
+    journal: Journal,
+    /// Turns that wait to go out. The oldest run goes first, since the others may wait for its locks.
+    ready: BTreeMap<RunId, Pending>,
+    /// Turns that went out together.
+    sent: BTreeMap<RunId, Pending>,
+    /// Turns that a process did not answer.
+    suspects: BTreeMap<RunId, Pending>,
+    given_up: Vec<Pending>,
+    /// Runs that asked a new process for something else than the old one.
+    diverged: BTreeSet<RunId>,
+    /// A snapshot or restore that is wanted.
+    question: Option<Memory>,
+    /// The only work that the process has, if nothing may go out beside it.
+    alone: Option<Alone>,
+    /// Time for which the process has had work without an answer.
+    silence: Duration,
+    /// Number of turns that went out.
+    sendings: u64,
+    answers: Vec<Answer>,
+}
+
+/// What the host has waited for.
+#[derive(PartialEq, Debug)]
+pub(crate) enum Answer {
+    Step(Step),
+    Memory(Outcome),
+}
+
+/// Why a process must be replaced although it runs.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(crate) enum Unfit {
+    #[error("it has not answered for {0:?}")]
+    Silent(Duration),
+    #[error("it answered what it was not asked")]
+    Unasked,
+    #[error("it cannot restore its last snapshot: {0}")]
+    Restore(String),
+}
+
+impl Dispatcher {
+    pub(crate) fn new(keeper: Keeper) -> Dispatcher {
+        Dispatcher {
+            keeper,
+            journal: Journal::default(),
+            ready: BTreeMap::new(),
+            sent: BTreeMap::new(),
+            suspects: BTreeMap::new(),
+            given_up: Vec::new(),
+            diverged: BTreeSet::new(),
+            question: None,
+            alone: None,
+            silence: Duration::ZERO,
+            sendings: 0,
+            answers: Vec::new(),
+        }
+    }
+
+    /// Gives a run its next turn. An [`Answer::Step`] follows, unless the command is given up.
+    pub(crate) fn turn(&mut self, run: RunId, place: Place, turn: Turn) {
+        if self.diverged.remove(&run) {
+            return self.answers.push(divergence(run));
+        }
+        self.ready.insert(run, Pending { place, turn, sending: 0, waited: Duration::ZERO, crashes: 0 });
+    }
+
+    /// Ends a run that waits for a result.
+    pub(crate) fn abort(&mut self, run: RunId) {
+        if !self.diverged.remove(&run) {
+            self.journal.abort(run);
+        }
+    }
+
+    /// Asks for a snapshot or a restore, while no run is open. An [`Answer::Memory`] follows.
+    pub(crate) fn ask(&mut self, question: Memory) {
+        self.question = Some(question);
+    }
+
+    pub(crate) fn answers(&mut self) -> impl Iterator<Item = Answer> {
+        self.answers.drain(..)
+    }
+
+    /// The next message for the process.
+    pub(crate) fn next(&mut self) -> Option<FromHost> {
+        let mut message = FromHost::default();
+        while self.alone.is_none() {
+            if let Some(record) = self.journal.next_untold() {
+                self.repeat(record, &mut message);
+            } else if let Some((run, mut pending)) = self.suspects.pop_first() {
+                message.turns.push(self.send(run, &mut pending));
+                self.alone = Some(Alone::Suspect(run, pending));
+            } else if self.sent.len() < TURNS_MAX
+                && let Some((run, mut pending)) = self.ready.pop_first()
+            {
+                message.turns.push(self.send(run, &mut pending));
+                self.sent.insert(run, pending);
+            } else if let Some(question) = self.question.take_if(|_| message.turns.is_empty()) {
+                message.memory = Some(question.clone());
+                self.alone = Some(Alone::Question(question));
+            } else {
+                break;
+            }
+        }
+        (message != FromHost::default()).then_some(message)
+    }
+
+    pub(crate) fn on_step(&mut self, step: Step) -> Result<(), Unfit> {
+        let run = RunId(step.run);
+        self.silence = Duration::ZERO;
+        match self.alone.take_if(|alone| alone.run() == Some(run)) {
+            Some(Alone::Repeated(_, before)) if before.as_ref() == request(&step) => {}
+            Some(Alone::Repeated(..)) => self.on_divergence(run),
+            Some(Alone::Suspect(_, pending)) => self.accept(pending.turn, step),
+            _ => {
+                let pending = self.sent.remove(&run).ok_or(Unfit::Unasked)?;
+                self.accept(pending.turn, step);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_memory(&mut self, outcome: Outcome) -> Result<(), Unfit> {
+        self.silence = Duration::ZERO;
+        match (self.alone.take_if(|alone| alone.run().is_none()), &outcome) {
+            (Some(Alone::Restore), Outcome::Restored(_)) => return Ok(()),
+            (Some(Alone::Restore), Outcome::Failure(why)) => return Err(Unfit::Restore(why.clone())),
+            (Some(Alone::Question(Memory::Restore(bytes))), Outcome::Restored(_)) => self.begin_with(bytes),
+            (Some(Alone::Question(_)), Outcome::Snapshot(bytes)) => self.begin_with(bytes.clone()),
+            (Some(Alone::Question(_)), _) => {}
+            _ => return Err(Unfit::Unasked),
+        }
+        self.answers.push(Answer::Memory(outcome));
+        Ok(())
+    }
+
+    /// Lets time pass while a process runs.
+    pub(crate) fn on_time(&mut self, passed: Duration) -> Result<(), Unfit> {
+        let limit = match &self.alone {
+            None if self.sent.is_empty() => return Ok(()),
+            None => SILENCE_MAX,
+            Some(Alone::Suspect(..)) => ALONE_MAX,
+            Some(_) => PATIENCE,
+        };
+        self.sent.values_mut().for_each(|pending| pending.waited += passed);
+        self.silence += passed;
+        if self.silence < limit { Ok(()) } else { Err(Unfit::Silent(limit)) }
+    }
+
+    /// The process is gone. All later messages are for a new one.
+    pub(crate) fn on_end(&mut self) {
+        match self.alone.take() {
+            Some(Alone::Suspect(run, mut pending)) => {
+                pending.crashes += 1;
+                if pending.crashes >= CRASHES_MAX || self.silence >= ALONE_MAX {
+                    self.given_up.push(pending);
+                } else {
+                    self.suspects.insert(run, pending);
+                }
+            }
+            Some(Alone::Question(question)) => self.question = Some(question),
+            _ => {}
+        }
+        self.suspects.append(&mut self.sent);
+        self.silence = Duration::ZERO;
+        self.journal.rewind();
+    }
+
+    /// The commands that count as computing, each with a number that changes when it gets another turn.
+    pub(crate) fn computing(&self) -> BTreeMap<Place, u64> {
+        let alone = if let Some(Alone::Suspect(_, pending)) = &self.alone { Some(pending) } else { None };
+        let together = self.sent.values().filter(|pending| pending.waited < SILENCE_MAX);
+        let all = together.chain(alone).chain(&self.given_up);
+        all.map(|pending| (pending.place.clone(), pending.sending)).collect()
+    }
+
+    /// The first command that will never end here.
+    pub(crate) fn given_up(&self) -> Option<&Place> {
+        self.given_up.first().map(|pending| &pending.place)
+    }
+
+    fn send(&mut self, run: RunId, pending: &mut Pending) -> v1::Turn {
+        self.sendings += 1;
+        pending.sending = self.sendings;
+        turn_of(run, pending.turn.clone())
+    }
+
+    fn repeat(&mut self, record: Record, message: &mut FromHost) {
+        match record {
+            Record::Restore(bytes) => {
+                message.memory = Some(Memory::Restore(bytes));
+                self.alone = Some(Alone::Restore);
+            }
+            Record::Turn { run, turn, request } => {
+                message.turns.push(turn_of(run, turn));
+                self.alone = Some(Alone::Repeated(run, request));
+            }
+            Record::Abort(run) => {
+                message.turns.push(turn_of(run, Turn::Abort(Nothing {})));
+                if self.keeper == Keeper::Host {
+                    self.journal.forget(run);
+                }
+            }
+        }
+    }
+
+    fn accept(&mut self, turn: Turn, step: Step) {
+        let run = RunId(step.run);
+        if step.end.is_some() && self.keeper == Keeper::Host {
+            self.journal.forget(run);
+        } else {
+            self.journal.add(Record::Turn { run, turn, request: request(&step).cloned() });
+        }
+        self.answers.push(Answer::Step(step));
+    }
+
+    /// The recorded results do not fit what the run asks now, so it gets no further one.
+    fn on_divergence(&mut self, run: RunId) {
+        self.journal.forget(run);
+        match self.suspects.remove(&run).or_else(|| self.ready.remove(&run)) {
+            Some(_) => self.answers.push(divergence(run)),
+            None => _ = self.diverged.insert(run),
+        }
+    }
+
+    fn begin_with(&mut self, snapshot: Vec<u8>) {
+        self.diverged.clear();
+        self.journal = Journal::default();
+        self.journal.add(Record::Restore(snapshot));
+    }
+}
+
+/// A turn without its step.
+#[derive(Debug)]
+struct Pending {
+    place: Place,
+    turn: Turn,
+    sending: u64,
+    /// Time since it went out together with others.
+    waited: Duration,
+    /// Processes that ended while it was alone in them.
+    crashes: u32,
+}
+
+#[derive(Debug)]
+enum Alone {
+    /// The snapshot of the journal.
+    Restore,
+    /// A turn of the journal, with the request that answered it before.
+    Repeated(RunId, Option<Operation>),
+    Suspect(RunId, Pending),
+    Question(Memory),
+}
+
+impl Alone {
+    fn run(&self) -> Option<RunId> {
+        match self {
+            Alone::Repeated(run, _) | Alone::Suspect(run, _) => Some(*run),
+            Alone::Restore | Alone::Question(_) => None,
+        }
+    }
+}
+
+fn turn_of(run: RunId, turn: Turn) -> v1::Turn {
+    v1::Turn { run: run.0, turn: Some(turn) }
+}
+
+fn divergence(run: RunId) -> Answer {
+    let why = "it did something else when a new process repeated it, so it is not deterministic";
+    Answer::Step(Step { run: run.0, operations: Vec::new(), end: Some(End::Failure(why.to_owned())) })
+}
+
+#[cfg(test)]
+mod tests;

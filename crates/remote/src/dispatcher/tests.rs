@@ -1,0 +1,146 @@
+use smr_crypto::Digest;
+use smr_wire::Slot;
+
+use super::*;
+
+fn place(run: u64) -> Place {
+    Place { slot: Slot(run), position: 0, path: Vec::new(), history: Digest::default() }
+}
+
+fn asks(run: u64, container: u32) -> Step {
+    Step { run, operations: vec![Operation { container, operation: None }], end: None }
+}
+
+fn ends(run: u64) -> Step {
+    Step { run, operations: Vec::new(), end: Some(End::Reply(Vec::new())) }
+}
+
+impl Dispatcher {
+    fn start(&mut self, run: u64) {
+        self.turn(RunId(run), place(run), Turn::Start(v1::Start::default()));
+    }
+
+    fn grant(&mut self, run: u64) {
+        self.turn(RunId(run), place(run), Turn::Result(v1::Result::default()));
+    }
+
+    /// Checks the next message, and answers it. Returns how many answers the host gets.
+    #[track_caller]
+    fn exchange<const N: usize>(&mut self, expected: &str, steps: [Step; N]) -> usize {
+        let message = self.next().unwrap_or_default();
+        let turns = message.turns.iter().map(|turn| match turn.turn.as_ref().unwrap() {
+            Turn::Start(_) => format!("start {}", turn.run),
+            Turn::Result(_) => format!("result {}", turn.run),
+            Turn::Abort(_) => format!("abort {}", turn.run),
+        });
+        let memory = message.memory.iter().map(|memory| format!("{memory:?}"));
+        assert_eq!(turns.chain(memory).collect::<Vec<_>>().join(", "), expected);
+        steps.into_iter().for_each(|step| self.on_step(step).unwrap());
+        self.answers().count()
+    }
+
+    fn computes(&self) -> Vec<u64> {
+        self.computing().keys().map(|place| place.slot.0).collect()
+    }
+}
+
+fn started(keeper: Keeper, runs: u64) -> Dispatcher {
+    let mut dispatcher = Dispatcher::new(keeper);
+    (1..=runs).for_each(|run| dispatcher.start(run));
+    dispatcher
+}
+
+#[test]
+fn a_new_process_repeats_the_open_runs_and_the_host_hears_each_step_once() {
+    let mut it = started(Keeper::Host, 3);
+    assert_eq!(it.exchange("start 1, start 2, start 3", [asks(1, 0), ends(2), asks(3, 0)]), 3);
+    it.grant(1);
+    it.abort(RunId(3));
+    it.exchange("abort 3, result 1", []);
+    it.on_end();
+    it.start(4);
+    assert_eq!(it.exchange("start 1", [asks(1, 0)]), 0);
+    assert_eq!(it.exchange("result 1", [ends(1)]), 1);
+    assert_eq!(it.exchange("start 4", [ends(4)]), 1);
+    it.on_end();
+    it.exchange("", []);
+}
+
+#[test]
+fn own_memory_is_rebuilt_from_the_snapshot_in_the_order_of_the_locks() {
+    let mut it = started(Keeper::Process, 1);
+    it.exchange("start 1", [ends(1)]);
+    it.ask(Memory::Snapshot(Nothing {}));
+    it.exchange("Snapshot(Nothing)", []);
+    it.on_end();
+    it.exchange("start 1", [ends(1)]);
+    it.exchange("Snapshot(Nothing)", []);
+    it.on_memory(Outcome::Snapshot(vec![7])).unwrap();
+    (2..=3).for_each(|run| it.start(run));
+    it.exchange("start 2, start 3", [asks(2, 0), asks(3, 0)]);
+    for run in [3, 2] {
+        it.grant(run);
+        it.exchange(&format!("result {run}"), [ends(run)]);
+    }
+    it.on_end();
+    it.exchange("Restore([7])", []);
+    it.on_memory(Outcome::Restored(Nothing {})).unwrap();
+    let again =
+        [("start 2", asks(2, 0)), ("start 3", asks(3, 0)), ("result 3", ends(3)), ("result 2", ends(2))];
+    for (turn, step) in again {
+        assert_eq!(it.exchange(turn, [step]), 0);
+    }
+}
+
+#[test]
+fn only_the_command_that_hangs_alone_is_given_up() {
+    let mut it = started(Keeper::Host, 3);
+    it.exchange("start 1, start 2, start 3", []);
+    assert_eq!(it.computes(), [1, 2, 3]);
+    assert_eq!(it.on_time(SILENCE_MAX), Err(Unfit::Silent(SILENCE_MAX)));
+    assert!(it.computes().is_empty());
+    it.on_end();
+    it.exchange("start 1", [ends(1)]);
+    it.exchange("start 2", []);
+    it.on_time(SILENCE_MAX).unwrap();
+    let computing = it.computing();
+    assert_eq!(it.computes(), [2]);
+    it.on_time(ALONE_MAX).unwrap_err();
+    it.on_end();
+    it.exchange("start 3", [ends(3)]);
+    assert_eq!((it.computing(), it.given_up()), (computing, Some(&place(2))));
+}
+
+#[test]
+fn a_command_that_ends_each_process_is_given_up_without_an_answer() {
+    let mut it = started(Keeper::Host, 1);
+    for _ in 0..=CRASHES_MAX {
+        assert_eq!(it.given_up(), None);
+        it.exchange("start 1", []);
+        it.on_end();
+    }
+    assert_eq!(it.exchange("", []), 0);
+    assert_eq!(it.computes(), [1]);
+}
+
+#[test]
+fn a_run_that_asks_a_new_process_for_something_else_fails() {
+    let mut it = started(Keeper::Host, 1);
+    it.exchange("start 1", [asks(1, 0)]);
+    it.on_end();
+    it.exchange("start 1", [asks(1, 9)]);
+    it.grant(1);
+    assert_eq!(it.answers().collect::<Vec<_>>(), [divergence(RunId(1))]);
+    it.exchange("", []);
+}
+
+#[test]
+fn a_process_has_a_limited_number_of_turns_and_may_answer_only_those() {
+    let last = TURNS_MAX as u64 + 1;
+    let mut it = started(Keeper::Host, last);
+    assert_eq!(it.next().unwrap().turns.len(), TURNS_MAX);
+    assert_eq!(it.on_step(ends(last)), Err(Unfit::Unasked));
+    assert_eq!(it.on_memory(Outcome::Restored(Nothing {})), Err(Unfit::Unasked));
+    it.exchange("", [ends(1)]);
+    it.exchange(&format!("start {last}"), []);
+}

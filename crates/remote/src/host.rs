@@ -1,0 +1,140 @@
+//! An application in another process, and its hosts.
+
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
+
+use smr_app::host::BadHostConfig;
+use smr_app::state::Chunk;
+use smr_app::{
+    AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotWork, Strategy,
+    WhichCommand,
+};
+use smr_uds::Scheduler;
+use smr_wire::{Slot, Timestamp};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use crate::link::{Link, Recipe};
+use crate::note::{self, Note, Tell};
+use crate::process::{GRACE, Launch, Process, StartError};
+use crate::relay::Relay;
+
+/// An application that has started once and declared itself. Each of its hosts has a process of its own.
+pub struct Remote {
+    recipe: Recipe,
+    runtime: &'static Handle,
+    /// For the first host.
+    first: Mutex<Option<Process>>,
+    failure: Arc<OnceLock<String>>,
+}
+
+impl Remote {
+    /// Starts the application, and blocks until it has declared itself. Its output goes to the log.
+    ///
+    /// # Errors
+    /// The reason, with the last output of the process.
+    pub fn start(launch: Launch) -> Result<Remote, StartError> {
+        Remote::telling(launch, note::log)
+    }
+
+    pub(crate) fn telling(launch: Launch, tell: Tell) -> Result<Remote, StartError> {
+        let (runtime, (answer, answered), first) = (runtime()?, mpsc::channel(), launch.clone());
+        runtime.spawn(async move { drop(answer.send(Process::start(&first, tell).await)) });
+        let (process, declared) = answered.recv().expect("the runtime never ends")?;
+        let recipe = Recipe { launch, declared: Arc::new(declared), tell };
+        Ok(Remote { recipe, runtime, first: Mutex::new(Some(process)), failure: Arc::default() })
+    }
+
+    /// The name that the application has declared.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.recipe.declared.name
+    }
+
+    /// Why the first command failed that did.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.failure.get().cloned()
+    }
+
+    /// A host before slot 1, as [`Host::new`]. It does not wait for its process.
+    ///
+    /// # Errors
+    /// If a setting is out of range.
+    pub fn host(&self, config: HostConfig, sink: EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> {
+        Ok(Box::new(RemoteHost::new(self, config, sink)?))
+    }
+}
+
+impl std::fmt::Debug for Remote {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Remote").field(&self.recipe.launch).finish()
+    }
+}
+
+/// The one thread of all streams. A host blocks for snapshots, so it cannot share the replica's runtime.
+fn runtime() -> Result<&'static Handle, StartError> {
+    static RUNTIME: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
+    let build = || Builder::new_multi_thread().worker_threads(1).thread_name("remote").enable_all().build();
+    let runtime = RUNTIME.get_or_init(build).as_ref();
+    runtime.map(Runtime::handle).map_err(|error| StartError::new(format!("no thread for it: {error}")))
+}
+
+/// Dropping it ends its process.
+pub(crate) struct RemoteHost {
+    host: Host<Relay>,
+    pub(crate) link: Arc<Link>,
+}
+
+impl RemoteHost {
+    pub(crate) fn new(of: &Remote, config: HostConfig, sink: EventSink) -> Result<RemoteHost, BadHostConfig> {
+        let process = of.first.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let link = Arc::new(Link::start(of.runtime, of.recipe.clone(), process));
+        let (tell, first) = (of.recipe.tell, Arc::clone(&of.failure));
+        let failed = Box::new(move |why: String| {
+            tell(Note::Failure(&why));
+            first.get_or_init(|| why);
+        });
+        let relay = Relay::new(Arc::clone(&of.recipe.declared), Arc::clone(&link), failed);
+        Ok(RemoteHost { host: Host::new(relay, config, sink)?, link })
+    }
+}
+
+impl Drop for RemoteHost {
+    fn drop(&mut self) {
+        self.link.close(GRACE);
+    }
+}
+
+impl AnyHost for RemoteHost {
+    fn execute(&self, work: SlotWork) -> Result<(), HostError> {
+        self.host.execute(work)
+    }
+
+    fn checkpoint(&self, slot: Slot, strategy: Strategy) -> Result<(), HostError> {
+        self.host.checkpoint(slot, strategy)
+    }
+
+    fn restore(&self, slot: Slot, chunks: Vec<Chunk>) {
+        self.host.restore(slot, chunks);
+    }
+
+    fn flip_bit(&self, draw: u64) -> bool {
+        self.host.flip_bit(draw)
+    }
+
+    fn due(&self) -> Option<Timestamp> {
+        self.host.due()
+    }
+
+    fn computing(&self) -> Vec<Computing> {
+        let computing = self.link.computing();
+        self.host.computing_elsewhere(|place| computing.get(place).copied())
+    }
+
+    fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
+        self.host.result(slot, which)
+    }
+
+    fn scheduler(&self) -> &Scheduler {
+        self.host.scheduler()
+    }
+}

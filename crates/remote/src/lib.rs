@@ -1,0 +1,28 @@
+//! The host of an application in another process, in any language. `proto/smrcloud/v1/application.proto` is
+//! the protocol.
+//!
+//! ```text
+//!   Host --> Relay: a task for each command --turn--> Link: one thread --gRPC--> Process
+//!              Run: locks, reads, writes    <--step--   Dispatcher decides
+//! ```
+//!
+//! The state, the locks and their order stay in the replica, in the containers and the scheduler that Rust
+//! applications use. The process only computes what lies between two operations of a command.
+
+mod broken;
+mod commands;
+mod declaration;
+mod dispatcher;
+mod host;
+mod json;
+pub mod limits;
+mod link;
+mod note;
+mod process;
+mod relay;
+mod run;
+pub mod trial;
+
+pub use host::Remote;
+pub use note::Note;
+pub use process::{Launch, StartError, Transport};

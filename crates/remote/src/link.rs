@@ -1,0 +1,126 @@
+//! The way from the tasks of one host to the process, whichever process that is by now.
+
+mod driver;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc as blocking};
+use std::time::Duration;
+
+use smr_app::Place;
+use smr_proto::v1::Step;
+use smr_proto::v1::from_host::Memory;
+use smr_proto::v1::memory::Outcome;
+use smr_proto::v1::turn::Turn;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::declaration::Declared;
+use crate::dispatcher::RunId;
+use crate::limits::PATIENCE;
+use crate::note::Tell;
+use crate::process::{Launch, Process};
+use driver::{Driver, Input, Look};
+
+/// A look that is older counts no command as computing: the driver may have stood still, not the command.
+const LOOK_AGE_MAX: Duration = Duration::from_secs(1);
+
+/// All that is needed to start further processes of an application.
+#[derive(Clone, Debug)]
+pub(crate) struct Recipe {
+    pub(crate) launch: Launch,
+    pub(crate) declared: Arc<Declared>,
+    pub(crate) tell: Tell,
+}
+
+pub(crate) struct Link {
+    /// Each open run has at most one input in it.
+    inputs: mpsc::UnboundedSender<Input>,
+    looks: watch::Receiver<Look>,
+    runs: AtomicU64,
+}
+
+impl Link {
+    /// A link that begins with `process`, or starts one.
+    pub(crate) fn start(runtime: &Handle, recipe: Recipe, process: Option<Process>) -> Link {
+        let (inputs, received) = mpsc::unbounded_channel();
+        let (driver, looks) = Driver::new(recipe, received);
+        runtime.spawn(driver.run(process));
+        Link { inputs, looks, runs: AtomicU64::new(1) }
+    }
+
+    pub(crate) fn open(&self, place: Place) -> RemoteRun<'_> {
+        RemoteRun { link: self, id: RunId(self.runs.fetch_add(1, Ordering::Relaxed)), place, waits: false }
+    }
+
+    /// Blocks until the process has taken a snapshot or restored one.
+    pub(crate) fn ask(&self, question: Memory) -> Outcome {
+        let (answer, answered) = blocking::channel();
+        self.send(Input::Ask(question, answer));
+        // A process may have to start first.
+        let patience = 2 * PATIENCE;
+        let none = |_| Outcome::Failure(format!("no process has answered within {patience:?}"));
+        answered.recv_timeout(patience).unwrap_or_else(none)
+    }
+
+    /// See [`crate::dispatcher::Dispatcher::computing`].
+    pub(crate) fn computing(&self) -> BTreeMap<Place, u64> {
+        let look = self.looks.borrow();
+        if look.at.elapsed() < LOOK_AGE_MAX { look.computing.clone() } else { BTreeMap::new() }
+    }
+
+    pub(crate) fn given_up(&self) -> Option<Place> {
+        self.looks.borrow().given_up.clone()
+    }
+
+    /// Why the last processes ended, if several in a row answered nothing.
+    pub(crate) fn trouble(&self) -> Option<String> {
+        self.looks.borrow().trouble.clone()
+    }
+
+    /// Kills the process after this many further steps, as `smrcloud try` does.
+    pub(crate) fn kill_after(&self, steps: u32) {
+        self.send(Input::KillAfter(steps));
+    }
+
+    /// Ends the process for good. The result tells whether it ended by itself within `patience`.
+    pub(crate) fn close(&self, patience: Duration) -> blocking::Receiver<bool> {
+        let (answer, answered) = blocking::channel();
+        self.send(Input::Close(patience, answer));
+        answered
+    }
+
+    fn send(&self, input: Input) {
+        // It fails once the link is closed.
+        let _ = self.inputs.send(input);
+    }
+}
+
+/// The part of a run that is in the process. Dropping it before its end aborts it.
+pub(crate) struct RemoteRun<'a> {
+    link: &'a Link,
+    id: RunId,
+    place: Place,
+    /// Whether it waits for a result.
+    waits: bool,
+}
+
+impl RemoteRun<'_> {
+    pub(crate) async fn step(&mut self, turn: Turn) -> Step {
+        let (answer, answered) = oneshot::channel();
+        self.waits = false;
+        self.link.send(Input::Turn { run: self.id, place: self.place.clone(), turn, answer });
+        // A closed link is local, so it must not give the command a result.
+        let Ok(step) = answered.await else { return std::future::pending().await };
+        self.waits = step.end.is_none();
+        step
+    }
+}
+
+impl Drop for RemoteRun<'_> {
+    fn drop(&mut self) {
+        if self.waits {
+            self.link.send(Input::Abort(self.id));
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! The loop around a [`Dispatcher`]: it starts processes, and carries messages and time.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::mpsc as blocking;
+use std::time::Duration;
+
+use smr_app::Place;
+use smr_proto::v1::from_host::Memory;
+use smr_proto::v1::memory::Outcome;
+use smr_proto::v1::turn::Turn;
+use smr_proto::v1::{FromApplication, Step};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+
+use super::Recipe;
+use crate::dispatcher::{Answer, Dispatcher, RunId, Unfit};
+use crate::limits::CRASHES_MAX;
+use crate::note::Note;
+use crate::process::Process;
+
+/// Time counts in these periods, so a machine that slept takes no process for silent.
+const PERIOD: Duration = Duration::from_millis(100);
+
+/// Longest pause between two processes that answer nothing.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// One command can end this many processes in a row. Further ones point to the application as a whole.
+const FRUITLESS_USUAL: u32 = CRASHES_MAX + 1;
+
+pub(super) enum Input {
+    Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Step> },
+    Abort(RunId),
+    Ask(Memory, blocking::Sender<Outcome>),
+    KillAfter(u32),
+    Close(Duration, blocking::Sender<bool>),
+}
+
+/// What other threads may know of the dispatcher.
+pub(super) struct Look {
+    pub(super) at: Instant,
+    pub(super) computing: BTreeMap<Place, u64>,
+    pub(super) given_up: Option<Place>,
+    pub(super) trouble: Option<String>,
+}
+
+pub(super) struct Driver {
+    recipe: Recipe,
+    dispatcher: Dispatcher,
+    inputs: mpsc::UnboundedReceiver<Input>,
+    looks: watch::Sender<Look>,
+    steps_for: BTreeMap<RunId, oneshot::Sender<Step>>,
+    memory_for: Option<blocking::Sender<Outcome>>,
+    kill_after: Option<u32>,
+    /// Processes that have ended since the host last got an answer, and why the last one did.
+    fruitless: (u32, String),
+}
+
+/// Why the driver stops serving a process.
+enum Stop {
+    Unfit(String),
+    StreamEnded,
+    Killed,
+    Closed(Duration, blocking::Sender<bool>),
+    Dropped,
+}
+
+impl From<Unfit> for Stop {
+    fn from(unfit: Unfit) -> Stop {
+        Stop::Unfit(unfit.to_string())
+    }
+}
+
+impl Driver {
+    pub(super) fn new(
+        recipe: Recipe,
+        inputs: mpsc::UnboundedReceiver<Input>,
+    ) -> (Driver, watch::Receiver<Look>) {
+        let first = Look { at: Instant::now(), computing: BTreeMap::new(), given_up: None, trouble: None };
+        let (looks, looked) = watch::channel(first);
+        let driver = Driver {
+            dispatcher: Dispatcher::new(recipe.declared.keeper),
+            recipe,
+            inputs,
+            looks,
+            steps_for: BTreeMap::new(),
+            memory_for: None,
+            kill_after: None,
+            fruitless: (0, String::new()),
+        };
+        (driver, looked)
+    }
+
+    pub(super) async fn run(mut self, mut process: Option<Process>) {
+        loop {
+            let Err(stop) = self.serve(&mut process).await;
+            self.dispatcher.on_end();
+            self.hand_out();
+            self.show();
+            let why = match (stop, process.take()) {
+                (Stop::Unfit(why), _) => why,
+                (Stop::StreamEnded, Some(process)) => {
+                    process.leave(PERIOD).await.unwrap_or_else(|| "its stream has ended".to_owned())
+                }
+                (Stop::Killed | Stop::StreamEnded, _) => continue,
+                (Stop::Closed(patience, answer), Some(process)) => {
+                    let _ = answer.send(process.leave(patience).await.is_some());
+                    return;
+                }
+                (Stop::Closed(..) | Stop::Dropped, _) => return,
+            };
+            (self.recipe.tell)(Note::Restart(&why));
+            self.fruitless = (self.fruitless.0.saturating_add(1), why);
+        }
+    }
+
+    /// Serves one process, which it starts first if there is none.
+    async fn serve(&mut self, process: &mut Option<Process>) -> Result<std::convert::Infallible, Stop> {
+        let process = match process {
+            Some(process) => process,
+            None => process.insert(self.start().await?),
+        };
+        let mut periods = interval(PERIOD);
+        periods.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            self.kill_if_due()?;
+            self.hand_out();
+            while let Some(message) = self.dispatcher.next() {
+                process.send(message);
+            }
+            tokio::select! {
+                input = self.inputs.recv() => self.on_inputs(input)?,
+                message = process.receive() => self.on_message(message.ok_or(Stop::StreamEnded)?)?,
+                _ = periods.tick() => {
+                    self.dispatcher.on_time(PERIOD)?;
+                    self.show();
+                }
+            }
+        }
+    }
+
+    async fn start(&mut self) -> Result<Process, Stop> {
+        let Recipe { launch, declared, tell } = self.recipe.clone();
+        let pause = PERIOD.saturating_mul(self.fruitless.0.saturating_sub(FRUITLESS_USUAL).saturating_pow(2));
+        let mut started = pin!(async {
+            sleep(pause.min(PAUSE_MAX)).await;
+            Process::start(&launch, tell).await
+        });
+        let mut periods = interval(PERIOD);
+        loop {
+            tokio::select! {
+                started = &mut started => return match started {
+                    Ok((process, now)) if now == *declared => Ok(process),
+                    Ok(_) => Err(Stop::Unfit("it has other commands or containers than before".to_owned())),
+                    Err(error) => Err(Stop::Unfit(error.why)),
+                },
+                input = self.inputs.recv() => self.on_inputs(input)?,
+                _ = periods.tick() => self.show(),
+            }
+        }
+    }
+
+    /// Takes `first` and all inputs behind it, so that they share a message.
+    fn on_inputs(&mut self, first: Option<Input>) -> Result<(), Stop> {
+        let mut next = Some(first.ok_or(Stop::Dropped)?);
+        while let Some(input) = next {
+            match input {
+                Input::Turn { run, place, turn, answer } => {
+                    self.steps_for.insert(run, answer);
+                    self.dispatcher.turn(run, place, turn);
+                }
+                Input::Abort(run) => self.dispatcher.abort(run),
+                Input::Ask(question, answer) => {
+                    self.memory_for = Some(answer);
+                    self.dispatcher.ask(question);
+                }
+                Input::KillAfter(steps) => self.kill_after = Some(steps),
+                Input::Close(patience, answer) => return Err(Stop::Closed(patience, answer)),
+            }
+            next = self.inputs.try_recv().ok();
+        }
+        Ok(())
+    }
+
+    fn on_message(&mut self, message: FromApplication) -> Result<(), Stop> {
+        for step in message.steps {
+            self.kill_if_due()?;
+            self.kill_after = self.kill_after.map(|steps| steps - 1);
+            self.dispatcher.on_step(step)?;
+        }
+        if let Some(memory) = message.memory {
+            self.dispatcher.on_memory(memory.outcome.ok_or(Unfit::Unasked)?)?;
+        }
+        Ok(())
+    }
+
+    fn kill_if_due(&mut self) -> Result<(), Stop> {
+        self.kill_after.take_if(|steps| *steps == 0).map_or(Ok(()), |_| Err(Stop::Killed))
+    }
+
+    /// Passes answers to the host, which may be gone.
+    fn hand_out(&mut self) {
+        for answer in self.dispatcher.answers() {
+            self.fruitless.0 = 0;
+            match answer {
+                Answer::Step(step) => _ = self.steps_for.remove(&RunId(step.run)).map(|to| to.send(step)),
+                Answer::Memory(outcome) => _ = self.memory_for.take().map(|to| to.send(outcome)),
+            }
+        }
+    }
+
+    fn show(&self) {
+        let (count, why) = &self.fruitless;
+        self.looks.send_replace(Look {
+            at: Instant::now(),
+            computing: self.dispatcher.computing(),
+            given_up: self.dispatcher.given_up().cloned(),
+            trouble: (*count > 2 * FRUITLESS_USUAL).then(|| why.clone()),
+        });
+    }
+}

@@ -1,0 +1,245 @@
+//! Carries out the operations of one command, as a task of the deterministic scheduler.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use smr_app::Context;
+use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Table, VALUE_BYTES_MAX, Whole};
+use smr_app::text::write_word;
+use smr_proto::v1::container::Kind;
+use smr_proto::v1::operation::Operation;
+use smr_proto::v1::{self, Entry, Scan, Spawn};
+use smr_wire::Timestamp;
+
+use crate::broken::Broken;
+use crate::commands::{Call, Commands};
+use crate::json;
+use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
+
+type Bytes = Vec<u8>;
+
+/// A container that the host keeps for the application.
+pub(crate) enum Container {
+    Entries(Entries),
+    Counter(Cell<u64>),
+}
+
+/// A table. A cell and a mutex are tables with one key.
+pub(crate) struct Entries {
+    declared: v1::Container,
+    table: Table<Bytes, Bytes>,
+}
+
+impl Container {
+    pub(crate) fn new(declared: &v1::Container, state: &mut State) -> Container {
+        let table = match declared.kind() {
+            Kind::Counter => return Container::Counter(state.cell(&declared.name, || 0)),
+            Kind::Table => state.table(&declared.name),
+            Kind::Cell | Kind::Mutex => state.table_in_stripes(&declared.name, 1),
+        };
+        Container::Entries(Entries { declared: declared.clone(), table })
+    }
+}
+
+impl Entries {
+    fn check_key(&self, key: &[u8]) -> Result<(), Broken> {
+        match key.len() {
+            1.. if self.declared.kind() != Kind::Table => Err(Broken::Unknown),
+            0..=KEY_BYTES_MAX => Ok(()),
+            bytes => Err(Broken::KeyTooLong(bytes)),
+        }
+    }
+
+    /// The form in which the table stores `value`.
+    fn stored(&self, mut value: Bytes) -> Result<Bytes, Broken> {
+        if self.declared.json {
+            value = json::canonical(&value).map_err(|error| Broken::Json(error.to_string()))?;
+        }
+        // The table stores the length too.
+        let bytes = size_of::<u32>() + value.len();
+        if bytes <= VALUE_BYTES_MAX { Ok(value) } else { Err(Broken::ValueTooLong(bytes)) }
+    }
+
+    fn name(&self) -> &str {
+        &self.declared.name
+    }
+
+    fn not_locked(&self) -> Broken {
+        Broken::NotLocked(self.name().to_owned())
+    }
+}
+
+/// One execution of a command. Dropping it releases its locks.
+pub(crate) struct Run<'a> {
+    containers: &'a [Container],
+    commands: &'a Commands,
+    ctx: &'a Context,
+    reads_only: bool,
+    /// By the name of the container.
+    held: BTreeMap<&'a str, Held<'a>>,
+    operations: usize,
+    read: ReadBytes,
+}
+
+enum Held<'a> {
+    Keys(Many<'a, Bytes, Bytes>),
+    All(Whole<'a, Bytes, Bytes>),
+}
+
+impl<'a> Run<'a> {
+    pub(crate) fn new(
+        containers: &'a [Container],
+        commands: &'a Commands,
+        ctx: &'a Context,
+        call: &Call,
+    ) -> Run<'a> {
+        let (reads_only, held) = (call.reads_only, BTreeMap::new());
+        Run { containers, commands, ctx, reads_only, held, operations: 0, read: ReadBytes(0) }
+    }
+
+    pub(crate) async fn perform(&mut self, operation: v1::Operation) -> Result<v1::Result, Broken> {
+        self.operations += 1;
+        if self.operations > OPERATIONS_MAX {
+            return Err(Broken::TooManyOperations);
+        }
+        let container = self.containers.get(operation.container as usize);
+        let operation = operation.operation.ok_or(Broken::Unknown)?;
+        let changes =
+            matches!(operation, Operation::Write(_) | Operation::Spawn(_) | Operation::Count(..=-1 | 1..));
+        if self.reads_only && changes {
+            return Err(Broken::ReadsOnly);
+        }
+        let mut result = v1::Result::default();
+        match (operation, container) {
+            (Operation::Spawn(spawn), _) => self.spawn(spawn).await?,
+            (Operation::Count(more), Some(Container::Counter(cell))) => {
+                result.count = count(cell, more).await
+            }
+            (operation, Some(Container::Entries(of))) => result.entries = self.access(of, operation).await?,
+            _ => return Err(Broken::Unknown),
+        }
+        Ok(result)
+    }
+
+    async fn access(&mut self, of: &'a Entries, operation: Operation) -> Result<Vec<Entry>, Broken> {
+        match operation {
+            Operation::Lock(_) | Operation::LockAll(_) if self.held.contains_key(of.name()) => {
+                return Err(Broken::Relock(of.name().to_owned()));
+            }
+            Operation::Lock(lock) => return self.lock(of, &lock.keys).await,
+            Operation::Read(key) => return self.read(of, &key).await,
+            Operation::Scan(scan) => return self.scan(of, scan).await,
+            Operation::LockAll(_) => drop(self.held.insert(of.name(), Held::All(of.table.lock_all().await))),
+            Operation::Unlock(_) => drop(self.held.remove(of.name()).ok_or_else(|| of.not_locked())?),
+            Operation::Write(entry) if of.declared.kind() != Kind::Mutex => self.write(of, entry).await?,
+            Operation::Wait(wait) => self.wait(of, wait.until_ms.map(Timestamp)).await?,
+            Operation::Notify(key) => of.table.notify_all(&key).await,
+            Operation::Write(_) | Operation::Count(_) | Operation::Spawn(_) => return Err(Broken::Unknown),
+        }
+        Ok(Vec::new())
+    }
+
+    async fn lock(&mut self, of: &'a Entries, keys: &[Bytes]) -> Result<Vec<Entry>, Broken> {
+        keys.iter().try_for_each(|key| of.check_key(key))?;
+        if keys.is_empty() || keys.iter().collect::<BTreeSet<_>>().len() < keys.len() {
+            return Err(Broken::Keys);
+        }
+        let locked = of.table.lock_many(keys).await;
+        let entries = self.read.all(keys.iter().map(|key| (Vec::new(), locked.get(key))));
+        self.held.insert(of.name(), Held::Keys(locked));
+        entries
+    }
+
+    async fn read(&mut self, of: &Entries, key: &[u8]) -> Result<Vec<Entry>, Broken> {
+        let value = match self.lock_of(of, key)? {
+            None => of.table.get(key).await,
+            Some(Held::Keys(locked)) => locked.get(key),
+            Some(Held::All(locked)) => locked.get(key),
+        };
+        self.read.all([(Vec::new(), value)])
+    }
+
+    async fn write(&mut self, of: &Entries, Entry { key, value }: Entry) -> Result<(), Broken> {
+        let value = value.map(|value| of.stored(value)).transpose()?;
+        match (self.lock_of(of, &key)?, &value) {
+            (None, Some(value)) => of.table.insert(&key, value).await,
+            (None, None) => _ = of.table.remove(&key).await,
+            (Some(Held::Keys(locked)), value) => locked.set(&key, value.as_ref()),
+            (Some(Held::All(locked)), Some(value)) => locked.insert(&key, value),
+            (Some(Held::All(locked)), None) => _ = locked.remove(&key),
+        }
+        Ok(())
+    }
+
+    async fn scan(&mut self, of: &Entries, Scan { start, end, limit }: Scan) -> Result<Vec<Entry>, Broken> {
+        let range = (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded));
+        let limit = limit.map_or(usize::MAX, |limit| limit as usize);
+        let entry = |(key, value)| (key, Some(value));
+        match self.held.get_mut(of.name()) {
+            None => self.read.all(of.table.view().await.range(range).take(limit).map(entry)),
+            Some(Held::All(locked)) => self.read.all(locked.range(range).take(limit).map(entry)),
+            Some(Held::Keys(_)) => Err(of.not_locked()),
+        }
+    }
+
+    async fn wait(&mut self, of: &Entries, until: Option<Timestamp>) -> Result<(), Broken> {
+        match self.held.get_mut(of.name()) {
+            Some(Held::Keys(locked)) if locked.count() == 1 => locked.wait(until).await,
+            _ => return Err(Broken::Wait(of.name().to_owned())),
+        }
+        Ok(())
+    }
+
+    async fn spawn(&mut self, Spawn { words, delay_ms }: Spawn) -> Result<(), Broken> {
+        let mut command = Vec::new();
+        for word in &words {
+            write_word(&mut command, word.as_bytes());
+            command.push(b' ');
+        }
+        command.pop();
+        // Its reply is dropped, so a later refusal would go unnoticed.
+        self.commands.call(&command).map_err(Broken::Refused)?;
+        Ok(match delay_ms {
+            Some(delay_ms) => self.ctx.after(delay_ms, command).await,
+            None => self.ctx.spawn(command).await,
+        }?)
+    }
+
+    /// The lock that covers `key`, or `None` if the run holds none of this container. Another key may share
+    /// the lock that the run holds. So it is always refused, not only for some keys.
+    fn lock_of(&mut self, of: &Entries, key: &[u8]) -> Result<Option<&mut Held<'a>>, Broken> {
+        of.check_key(key)?;
+        match self.held.get_mut(of.name()) {
+            Some(Held::Keys(locked)) if !locked.has_locked(key) => Err(of.not_locked()),
+            held => Ok(held),
+        }
+    }
+}
+
+async fn count(counter: &Cell<u64>, more: i64) -> Option<u64> {
+    let mut number = counter.lock().await;
+    let sum = number.checked_add_signed(more).filter(|sum| *sum <= COUNT_MAX)?;
+    if more != 0 {
+        *number = sum;
+    }
+    Some(sum)
+}
+
+/// What a run has read so far.
+struct ReadBytes(usize);
+
+/// What an entry counts beside its key and value. It is fixed, since all replicas must count alike.
+const ENTRY_BYTES: usize = 48;
+
+impl ReadBytes {
+    fn all(
+        &mut self,
+        entries: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
+    ) -> Result<Vec<Entry>, Broken> {
+        let counted = |(key, value): (Bytes, Option<Bytes>)| {
+            self.0 += ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Vec::len);
+            if self.0 <= READ_BYTES_MAX { Ok(Entry { key, value }) } else { Err(Broken::ReadTooMuch) }
+        };
+        entries.into_iter().map(counted).collect()
+    }
+}

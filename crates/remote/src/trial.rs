@@ -1,0 +1,213 @@
+//! Tries an application without a network. Two processes execute each command, and their replies, writes and
+//! states are compared. The second process is replaced from time to time. So a trial shows what would make
+//! replicas diverge: clocks, random numbers, the order of a hash table, and state in global variables.
+
+mod differences;
+mod replica;
+
+use std::time::Duration;
+
+use smr_app::state::Chunk;
+use smr_app::{AnyHost, CommandOutcome, Deadlines, HostCommand, Rulings, SlotWork};
+use smr_crypto::Digest;
+use smr_wire::{Slot, Timestamp};
+
+use crate::host::Remote;
+use crate::note::Note;
+use crate::process::{GRACE, Launch, StartError};
+use replica::{Executed, Replica};
+
+/// Time for a process to notice that its host is gone, on a busy machine.
+const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
+
+/// Most slots of delayed commands in one [`Trial::pass`]. A command may delay itself without end.
+const TIMED_SLOTS_MAX: u32 = 100_000;
+
+/// An application on two replicas. Its agreed time starts at 0.
+pub struct Trial {
+    remotes: [Remote; 2],
+    replicas: [Replica; 2],
+    slot: Slot,
+    now: Timestamp,
+    /// The last checkpoint of the first replica.
+    checkpoint: (Slot, Vec<Chunk>),
+    /// The slots after it.
+    log: Vec<SlotWork>,
+    /// Number of commands that wait on a condition.
+    waiting: usize,
+    /// Whether a difference was reported. The states may differ from then on.
+    has_diverged: bool,
+}
+
+/// What the first replica did, and where the second did something else.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Tried {
+    /// The outcome of each given command; `None` if it waits on a condition.
+    pub outcomes: Vec<Option<CommandOutcome>>,
+    /// The outcomes of earlier commands that have waited.
+    pub woken: Vec<CommandOutcome>,
+    /// A sentence for each difference.
+    pub differences: Vec<String>,
+}
+
+/// Why a trial cannot go on.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum TrialError {
+    /// The application does not start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// It has failed as a whole, not only at a command.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl Trial {
+    /// Starts two processes. `tell` gets the notes of the first.
+    ///
+    /// # Errors
+    /// [`TrialError`].
+    pub fn start(launch: Launch, tell: fn(Note<'_>)) -> Result<Trial, TrialError> {
+        let remotes = [Remote::telling(launch.clone(), tell)?, Remote::telling(launch, |_| ())?];
+        let replicas = [Replica::new(&remotes[0])?, Replica::new(&remotes[1])?];
+        let (slot, now) = (Slot(0), Timestamp(0));
+        let checkpoint = (slot, replicas[0].checkpoint(slot)?);
+        Ok(Trial {
+            remotes,
+            replicas,
+            slot,
+            now,
+            checkpoint,
+            log: Vec::new(),
+            waiting: 0,
+            has_diverged: false,
+        })
+    }
+
+    /// Executes commands in one slot, side by side.
+    ///
+    /// # Errors
+    /// [`TrialError`].
+    pub fn execute(&mut self, commands: Vec<HostCommand>) -> Result<Tried, TrialError> {
+        if self.slot.0.is_power_of_two() {
+            self.replicas[1].host.link.kill_after(0);
+        }
+        self.slot = self.slot.next();
+        let (slot, time) = (self.slot, self.now);
+        let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
+        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
+        let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
+        let [first, second] = self.decide(work)?;
+        self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
+        self.waiting = self.waiting.saturating_sub(first.woken.len());
+        let mut differences = differences::between(&first, &second);
+        self.has_diverged |= !differences.is_empty();
+        // A checkpoint starts waiting commands again, which would hide a missing notification.
+        if self.waiting == 0 {
+            differences.extend(self.compare_states()?);
+        }
+        Ok(Tried { outcomes: first.outcomes, woken: first.woken, differences })
+    }
+
+    /// Lets agreed time pass, with the delayed commands and the ends of waits in it.
+    ///
+    /// # Errors
+    /// [`TrialError`].
+    pub fn pass(&mut self, time_ms: u64) -> Result<Tried, TrialError> {
+        let (end, mut all) = (self.now.plus_ms(time_ms), Tried::default());
+        for _ in 0..TIMED_SLOTS_MAX {
+            let Some(due) = self.replicas[0].host.due().filter(|due| *due <= end) else {
+                self.now = end;
+                return Ok(all);
+            };
+            self.now = self.now.max(due);
+            let tried = self.execute(Vec::new())?;
+            all.woken.extend(tried.woken);
+            all.differences.extend(tried.differences);
+        }
+        Err(TrialError::Failed(format!("commands are due more than {TIMED_SLOTS_MAX} times in {time_ms} ms")))
+    }
+
+    /// Kills the first process after this many further steps of commands.
+    pub fn kill_after(&self, steps: u32) {
+        self.replicas[0].host.link.kill_after(steps);
+    }
+
+    /// Takes a checkpoint, leaves both processes without a host, and restores the checkpoint for new ones.
+    ///
+    /// # Errors
+    /// [`TrialError`], also if a process does not end by itself.
+    pub fn restore(&mut self) -> Result<Tried, TrialError> {
+        let differences = self.compare_states()?.into_iter().collect();
+        if !self.close(LEAVING_PATIENCE) {
+            return Err(TrialError::Failed("the application goes on although its host is gone".to_owned()));
+        }
+        self.begin_again()?;
+        Ok(Tried { differences, ..Tried::default() })
+    }
+
+    /// A digest of the last checkpoint. That is the current state, unless commands wait.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        digest(&self.checkpoint.1)
+    }
+
+    /// Executes a slot on both replicas. As in a service, they begin again without a command that never ends.
+    fn decide(&mut self, mut work: SlotWork) -> Result<[Executed; 2], TrialError> {
+        loop {
+            self.replicas.iter().try_for_each(|replica| replica.give(&work))?;
+            match (self.replicas[0].executed()?, self.replicas[1].executed()?) {
+                (Ok(first), Ok(second)) => {
+                    self.log.push(work);
+                    return Ok([first, second]);
+                }
+                (Err(endless), _) | (_, Err(endless)) => work.rulings.stops.push(endless),
+            }
+            self.begin_again()?;
+        }
+    }
+
+    fn begin_again(&mut self) -> Result<(), TrialError> {
+        self.replicas = [Replica::new(&self.remotes[0])?, Replica::new(&self.remotes[1])?];
+        self.has_diverged = false;
+        let endless = |_| TrialError::Failed("a command that has ended before does not end now".to_owned());
+        for replica in &self.replicas {
+            replica.restore(self.checkpoint.0, self.checkpoint.1.clone())?;
+            for work in &self.log {
+                replica.give(work)?;
+                replica.executed()?.map_err(endless)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a checkpoint. Returns a difference that no reply or write has shown.
+    fn compare_states(&mut self) -> Result<Option<String>, TrialError> {
+        self.checkpoint = (self.slot, self.replicas[0].checkpoint(self.slot)?);
+        self.log.clear();
+        let is_new = self.digest() != digest(&self.replicas[1].checkpoint(self.slot)?) && !self.has_diverged;
+        self.has_diverged |= is_new;
+        Ok(is_new.then(|| "the two processes have other snapshots or other delayed commands".to_owned()))
+    }
+
+    /// Whether both processes end by themselves. One that had not started yet is killed.
+    fn close(&self, patience: Duration) -> bool {
+        let closed = self.replicas.each_ref().map(|replica| replica.host.link.close(patience));
+        !closed.map(|closed| closed.recv()).contains(&Ok(false))
+    }
+}
+
+impl Drop for Trial {
+    fn drop(&mut self) {
+        self.close(GRACE);
+    }
+}
+
+impl std::fmt::Debug for Trial {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Trial").field("slot", &self.slot).field("now", &self.now).finish_non_exhaustive()
+    }
+}
+
+fn digest(chunks: &[Chunk]) -> Digest {
+    Digest::of_value("SMRCLOUD-TRIAL-STATE-V1", &chunks.iter().map(Chunk::digest).collect::<Vec<_>>())
+}

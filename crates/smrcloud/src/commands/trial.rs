@@ -1,0 +1,174 @@
+//! `smrcloud try`: runs an application in another language on two replicas without a network.
+
+mod script;
+mod session;
+
+use std::ffi::OsString;
+use std::io::{BufRead, IsTerminal, Read, stdin};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use serde::Serialize;
+use smr_remote::trial::{Trial, TrialError};
+use smr_remote::{Launch, Note, StartError, Transport};
+
+use crate::input;
+use crate::output::{self, Output, Trouble};
+use script::{Action, Line};
+use session::Session;
+
+/// Longest script, and longest line on standard input.
+const TEXT_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Args)]
+pub(crate) struct Try {
+    /// Run this file, or all `.txt` files of this folder, and check the lines that begin with `=`.
+    #[arg(long, value_name = "PATH")]
+    script: Vec<PathBuf>,
+    /// Connect the application by TCP instead of a Unix socket.
+    #[arg(long)]
+    tcp: bool,
+    /// The command that starts the application, such as `python3 clinic.py`.
+    #[arg(required = true, trailing_var_arg = true)]
+    command: Vec<OsString>,
+}
+
+impl Try {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        let mut cases = Vec::new();
+        for path in &self.script {
+            cases.extend(cases_in(path)?);
+        }
+        let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
+        let launch = Launch { command: self.command, dir: ".".into(), transport };
+        let mut session = Session::new(Trial::start(launch, tell).map_err(trouble)?);
+        let is_good = match cases.is_empty() {
+            true => converse(&mut session, output)?,
+            false => check(&mut session, cases, output)?,
+        };
+        Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+}
+
+/// Answers the lines of standard input. Returns whether the replicas have always agreed.
+fn converse(session: &mut Session, output: Output) -> Result<bool, Trouble> {
+    let is_typed = stdin().is_terminal();
+    if is_typed {
+        output.note("Type commands of the application; Ctrl-D ends.");
+    }
+    let mut have_agreed = true;
+    while let Some(line) = next_line()? {
+        match line.parse() {
+            Ok(Line::Act(action)) => {
+                let told = session.act(action).map_err(trouble)?;
+                have_agreed &= told.differences.is_empty();
+                let lines = told.lines();
+                if output.json || !lines.is_empty() {
+                    output.event(&told, |_| lines.join("\n"))?;
+                }
+            }
+            Ok(Line::Nothing | Line::Expect(_)) => {}
+            Err(why) if is_typed => output.warning(&why),
+            Err(why) => return Err(Trouble::new(why)),
+        }
+    }
+    Ok(have_agreed)
+}
+
+fn next_line() -> Result<Option<String>, Trouble> {
+    let mut line = String::new();
+    match stdin().lock().take(TEXT_BYTES_MAX as u64).read_line(&mut line) {
+        Ok(0) => Ok(None),
+        Ok(TEXT_BYTES_MAX) => Err(Trouble::new(format!("a line has {TEXT_BYTES_MAX} bytes or more"))),
+        Ok(_) => Ok(Some(line)),
+        Err(error) => Err(Trouble::new(format!("standard input: {error}"))),
+    }
+}
+
+/// An action of a script.
+struct Case {
+    /// File and line.
+    at: String,
+    action: Action,
+    expected: Vec<String>,
+}
+
+#[derive(Serialize, Default)]
+struct Verdict {
+    passed: usize,
+    failed: Vec<Failed>,
+}
+
+#[derive(Serialize)]
+struct Failed {
+    at: String,
+    expected: Vec<String>,
+    printed: Vec<String>,
+}
+
+fn check(session: &mut Session, cases: Vec<Case>, output: Output) -> Result<bool, Trouble> {
+    let mut verdict = Verdict::default();
+    for Case { at, action, expected } in cases {
+        let told = session.act(action).map_err(|error| Trouble::new(format!("{at}: {error}")))?;
+        let printed = told.lines();
+        let may_differ = expected.iter().any(|line| line.starts_with("differs"));
+        let fits = expected.is_empty() || script::fits(&expected, &printed);
+        if fits && (may_differ || told.differences.is_empty()) {
+            verdict.passed += usize::from(!expected.is_empty());
+            continue;
+        }
+        let lines = |lines: &[String]| lines.join("\n            ");
+        output.progress(&format!(
+            "{at}\n  expected  {}\n  printed   {}",
+            lines(&expected),
+            lines(&printed)
+        ))?;
+        verdict.failed.push(Failed { at, expected, printed });
+    }
+    output.result(&verdict, |it| format!("{} passed, {} failed", it.passed, it.failed.len()))?;
+    Ok(verdict.failed.is_empty())
+}
+
+/// The cases of a file, or of the files of a folder in the order of their names.
+fn cases_in(path: &Path) -> Result<Vec<Case>, Trouble> {
+    let is_script = |file: &PathBuf| file.extension().is_some_and(|end| end.eq_ignore_ascii_case("txt"));
+    let mut files = match path.read_dir() {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()).filter(is_script).collect(),
+        Err(_) => vec![path.to_owned()],
+    };
+    files.sort();
+    let mut cases: Vec<Case> = Vec::new();
+    for file in files {
+        for (number, line) in (1..).zip(input::text(&file, TEXT_BYTES_MAX).map_err(Trouble::new)?.lines()) {
+            let at = format!("{}:{number}", file.display());
+            match (line.parse().map_err(|why| Trouble::new(format!("{at}: {why}")))?, cases.last_mut()) {
+                (Line::Nothing, _) => {}
+                (Line::Act(action), _) => cases.push(Case { at, action, expected: Vec::new() }),
+                (Line::Expect(text), Some(case)) => case.expected.push(text),
+                (Line::Expect(_), None) => return Err(Trouble::new(format!("{at}: `=` follows no command"))),
+            }
+        }
+    }
+    if cases.is_empty() {
+        Err(Trouble::new(format!("{} has no commands", path.display())))
+    } else {
+        Ok(cases)
+    }
+}
+
+fn tell(note: Note<'_>) {
+    match note {
+        Note::Output(line) => output::tell(line),
+        Note::Failure(why) => output::tell(&format!("the command failed: {}", why.trim_end())),
+        Note::Restart(why) => output::tell(&format!("starting a new process: {why}")),
+    }
+}
+
+fn trouble(error: TrialError) -> Trouble {
+    match error {
+        // Its output was shown as it came.
+        TrialError::Start(error) => Trouble::new(StartError { output: Vec::new(), ..error }),
+        TrialError::Failed(why) => Trouble::new(why),
+    }
+}

@@ -1,0 +1,122 @@
+//! The lines that `smrcloud try` reads.
+
+use std::str::FromStr;
+
+use smr_app::text::write_word;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Line {
+    /// An empty line or a comment.
+    Nothing,
+    /// The next line that the last action must have printed.
+    Expect(String),
+    Act(Action),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Action {
+    Command(Vec<u8>),
+    /// Commands that run in the slot of the next one.
+    Beside {
+        command: Vec<u8>,
+        times: u16,
+    },
+    PassMs(u64),
+    As(u8),
+    KillAfter(u32),
+    Restore,
+    Digest,
+}
+
+impl FromStr for Line {
+    type Err = String;
+
+    fn from_str(line: &str) -> Result<Line, String> {
+        let line = line.trim_start_matches('\u{feff}').trim_ascii();
+        Ok(Line::Act(match line.as_bytes().first() {
+            None | Some(b'#') => return Ok(Line::Nothing),
+            Some(b'=') => return Ok(Line::Expect(line[1..].trim_ascii().to_owned())),
+            Some(b'&') => {
+                let (times, command) =
+                    line[1..].split_once(' ').ok_or("write `& COMMAND` or `&5 COMMAND`")?;
+                Action::Beside { command: command.into(), times: number(times, Some(1))? }
+            }
+            Some(b'!') => directive(&line[1..])?,
+            Some(_) => Action::Command(line.into()),
+        }))
+    }
+}
+
+fn directive(text: &str) -> Result<Action, String> {
+    let (name, rest) = text.split_once([' ', '\t']).unwrap_or((text, ""));
+    Ok(match (name.to_ascii_lowercase().as_str(), rest.trim_ascii()) {
+        ("words", list) => Action::Command(words(list).ok_or("`!words` takes a JSON array of strings")?),
+        ("hex", digits) => Action::Command(bytes(digits).ok_or("`!hex` takes pairs of hexadecimal digits")?),
+        ("pass", time_ms) => Action::PassMs(number(time_ms, None)?),
+        ("as", client) => Action::As(number(client, None)?),
+        ("kill", steps) => Action::KillAfter(number(steps, Some(0))?),
+        ("restore", "") => Action::Restore,
+        ("digest", "") => Action::Digest,
+        _ => {
+            return Err("there are !pass MS, !as N, !kill [STEPS], !restore, !digest, !words and !hex".into());
+        }
+    })
+}
+
+fn number<T: FromStr<Err: std::fmt::Display>>(text: &str, usual: Option<T>) -> Result<T, String> {
+    let read = || text.parse().map_err(|error| format!("`{text}` is no fitting number: {error}"));
+    usual.filter(|_| text.is_empty()).map_or_else(read, Ok)
+}
+
+fn words(list: &str) -> Option<Vec<u8>> {
+    let mut command = Vec::new();
+    for word in serde_json::from_str::<Vec<String>>(list).ok()? {
+        write_word(&mut command, word.as_bytes());
+        command.push(b' ');
+    }
+    command.pop();
+    Some(command)
+}
+
+fn bytes(digits: &str) -> Option<Vec<u8>> {
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+}
+
+/// Whether the `printed` lines are the `expected` ones. `...` at the end of an expected line stands for any
+/// text, and as the first line for any number of lines.
+pub(super) fn fits(expected: &[String], printed: &[String]) -> bool {
+    let line_fits = |(expected, printed): (&String, &String)| match expected.strip_suffix("...") {
+        Some(start) => printed.trim_ascii_start().starts_with(start),
+        None => printed.trim_ascii() == expected,
+    };
+    let (expected, printed) = match expected {
+        [first, rest @ ..] if first == "..." => (rest, &printed[printed.len().saturating_sub(rest.len())..]),
+        _ => (expected, printed),
+    };
+    expected.len() == printed.len() && expected.iter().zip(printed).all(line_fits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_read_as_editors_save_them() {
+        let command = |bytes: &[u8]| Ok(Line::Act(Action::Command(bytes.to_vec())));
+        assert_eq!("\u{feff}put a 1\r\n".parse(), command(b"put a 1"));
+        assert_eq!(r#"!words ["put", "a b", ""]"#.parse(), command(br#"put "a b" """#));
+        assert_eq!("!hex 00fF".parse(), command(&[0, 255]));
+        assert_eq!(" !Pass  5 ".parse(), Ok(Line::Act(Action::PassMs(5))));
+        for wrong in ["!hex 0", "!hex é", "!pass", "!as 256", "!restore now", "&x y", "!words [1]"] {
+            assert!(wrong.parse::<Line>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn an_expectation_covers_all_printed_lines() {
+        let lines = |text: &str| text.split('|').map(str::to_owned).collect::<Vec<_>>();
+        let fit = |expected| fits(&lines(expected), &lines("ok|woken: 1"));
+        assert!(["ok|woken: 1", "ok|woken...", "...|woken: 1"].into_iter().all(fit));
+        assert!(!["ok", "ok|woken", "...|ok", "ok|woken: 1|ok"].into_iter().any(fit));
+    }
+}

@@ -1,0 +1,102 @@
+//! Carries out the actions of `smrcloud try`, and words their results.
+
+use serde::Serialize;
+use smr_app::{CommandOutcome, HostCommand};
+use smr_crypto::PublicKey;
+use smr_remote::trial::{Trial, TrialError, Tried};
+use smr_wire::ClientId;
+
+use super::script::Action;
+
+/// Most commands in one slot.
+const BESIDE_MAX: usize = 4096;
+
+pub(super) struct Session {
+    trial: Trial,
+    client: u8,
+    beside: Vec<HostCommand>,
+}
+
+/// The result of an action.
+#[derive(Serialize, Default)]
+pub(super) struct Told {
+    /// Of the commands that ran in the same slot.
+    beside: Vec<Reply>,
+    #[serde(flatten)]
+    reply: Reply,
+    woken: Vec<Reply>,
+    pub(super) differences: Vec<String>,
+}
+
+#[derive(Serialize, Default)]
+struct Reply {
+    reply: Option<String>,
+    fault: Option<String>,
+    waits: bool,
+}
+
+impl Session {
+    pub(super) fn new(trial: Trial) -> Session {
+        Session { trial, client: 0, beside: Vec::new() }
+    }
+
+    pub(super) fn act(&mut self, action: Action) -> Result<Told, TrialError> {
+        let mut tried = Tried::default();
+        match action {
+            Action::Command(command) => {
+                self.add(command, 1)?;
+                tried = self.trial.execute(std::mem::take(&mut self.beside))?;
+            }
+            Action::Beside { command, times } => self.add(command, times.into())?,
+            Action::PassMs(time_ms) => tried = self.trial.pass(time_ms)?,
+            Action::As(client) => self.client = client,
+            Action::KillAfter(steps) => self.trial.kill_after(steps),
+            Action::Restore => tried = self.trial.restore()?,
+            Action::Digest => {
+                tried.outcomes.push(Some(CommandOutcome::Answer(self.trial.digest().to_string().into())));
+            }
+        }
+        let mut beside: Vec<Reply> = tried.outcomes.into_iter().map(Reply::of).collect();
+        let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
+        Ok(Told { reply: beside.pop().unwrap_or_default(), beside, woken, differences: tried.differences })
+    }
+
+    fn add(&mut self, command: Vec<u8>, times: usize) -> Result<(), TrialError> {
+        if self.beside.len() + times > BESIDE_MAX {
+            return Err(TrialError::Failed(format!("at most {BESIDE_MAX} commands can run side by side")));
+        }
+        let caller = ClientId(PublicKey([self.client; 32]));
+        self.beside.extend(std::iter::repeat_n(HostCommand { caller, command }, times));
+        Ok(())
+    }
+}
+
+impl Told {
+    /// What people read, and what scripts expect.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let replies = self.beside.iter().chain([&self.reply]).filter_map(Reply::text);
+        let woken = self.woken.iter().filter_map(Reply::text).map(|text| format!("woken: {text}"));
+        let differences = self.differences.iter().map(|text| format!("differs: {text}"));
+        let split =
+            |text: String| text.trim_end_matches('\n').split('\n').map(str::to_owned).collect::<Vec<_>>();
+        replies.chain(woken).chain(differences).flat_map(split).collect()
+    }
+}
+
+impl Reply {
+    fn of(outcome: Option<CommandOutcome>) -> Reply {
+        let none = Reply::default();
+        match outcome {
+            Some(CommandOutcome::Answer(bytes)) => {
+                Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none }
+            }
+            Some(CommandOutcome::Fault(fault)) => Reply { fault: Some(fault.to_string()), ..none },
+            None => Reply { waits: true, ..none },
+        }
+    }
+
+    fn text(&self) -> Option<String> {
+        let fault = self.fault.as_ref().map(|fault| format!("fault: {fault}"));
+        self.reply.clone().or(fault).or_else(|| self.waits.then(|| "(waits)".to_owned()))
+    }
+}
