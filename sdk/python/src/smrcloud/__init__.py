@@ -1,0 +1,23 @@
+"""Replicated services for SMRCloud. `smrcloud.client` calls them, and `smrcloud.testing` tests them."""
+
+from ._application import Application
+from ._containers import Cell, Counter, Mutex, Table
+from ._context import Context
+from ._errors import InvalidProof, OutOfRange, Refusal
+from ._locks import Entry, Guard
+from ._proof import verify
+
+__all__ = [
+    "Application",
+    "Cell",
+    "Context",
+    "Counter",
+    "Entry",
+    "Guard",
+    "InvalidProof",
+    "Mutex",
+    "OutOfRange",
+    "Refusal",
+    "Table",
+    "verify",
+]

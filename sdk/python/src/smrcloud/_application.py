@@ -1,0 +1,110 @@
+"""The declaration of an application: its containers and commands."""
+
+import inspect
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from ._codec import BYTES, JSON
+from ._containers import Cell, Counter, Mutex, Table
+from ._context import Context
+from ._generated import application_pb2 as pb
+from ._handlers import Handlers, Memory, Reply
+from ._process import serve
+
+_PROTOCOL_VERSION = 1
+
+T = TypeVar("T")
+Handler = TypeVar("Handler", bound=Callable[..., Reply])
+Fallback = TypeVar("Fallback", bound=Callable[[Context, bytes], Reply])
+
+
+class Application:
+    """A replicated service. Declare its containers and commands, alike at each start, and call `run`."""
+
+    def __init__(self, name: str) -> None:
+        self._declaration = pb.Declaration(version=_PROTOCOL_VERSION, name=name)
+        self._handlers = Handlers()
+        self._has_started = False
+
+    def table(self, name: str) -> Table[Any]:
+        """A table of JSON values. An annotation types them: `slots: Table[Slot] = app.table("slots")`."""
+        return Table(self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True)), JSON)
+
+    def bytes_table(self, name: str) -> Table[bytes]:
+        """A table whose values are stored as they are."""
+        return Table(self._declare(pb.Container(name=name, kind=pb.Container.TABLE)), BYTES)
+
+    def cell(self, name: str, first: T) -> Cell[T]:
+        """One JSON value, which is `first` until a command sets it."""
+        return Cell(self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True)), first)
+
+    def counter(self, name: str) -> Counter:
+        """A number that commands change without a lock."""
+        return Counter(self._declare(pb.Container(name=name, kind=pb.Container.COUNTER)), name)
+
+    def mutex(self, name: str) -> Mutex:
+        """A lock that all replicas grant in the same order."""
+        return Mutex(self._declare(pb.Container(name=name, kind=pb.Container.MUTEX)))
+
+    def command(self, usage: str, *, reads_only: bool = False) -> Callable[[Handler], Handler]:
+        """Decorates the handler of a command: `book SLOT PATIENT`, `list [DOCTOR]`, `tag SLOT WORD...`.
+
+        The handler gets the context, and a `str` for each word after the verb. It returns text, bytes, or
+        None for `ok`. With `reads_only`, clients that may only read may give the command.
+        """
+        command = pb.Command(usage=usage, reads_only=reads_only)
+
+        def declare(handler: Handler) -> Handler:
+            self._check_not_started()
+            _check_synchronous(handler)
+            self._declaration.commands.append(command)
+            self._handlers.commands.append(handler)
+            return handler
+
+        return declare
+
+    def fallback(self, handler: Fallback) -> Fallback:
+        """Decorates the handler of commands without a declared verb. It gets the context and their bytes."""
+        self._check_not_started()
+        _check_synchronous(handler)
+        if self._declaration.has_fallback:
+            raise ValueError(f"application {self._declaration.name} has a fallback already")
+        self._declaration.has_fallback = True
+        self._handlers.fallback = handler
+        return handler
+
+    def memory(self, snapshot: Callable[[], bytes], restore: Callable[[bytes], object]) -> None:
+        """Declares that the process keeps the state itself, behind mutexes and without other containers.
+
+        Equal states must give equal snapshots. `restore` replaces the whole state.
+        """
+        self._check_not_started()
+        _check_synchronous(snapshot)
+        _check_synchronous(restore)
+        if self._declaration.own_memory:
+            raise ValueError(f"application {self._declaration.name} has a memory already")
+        self._declaration.own_memory = True
+        self._handlers.memory = Memory(snapshot=snapshot, restore=restore)
+
+    def run(self) -> None:
+        """Serves the replica that started this process. Returns when it ends, or on SIGTERM or SIGINT.
+
+        Open commands are abandoned then, and the process should end. Without a replica, exits with code 2.
+        """
+        self._check_not_started()
+        self._has_started = True
+        serve(self._declaration, self._handlers)
+
+    def _declare(self, container: pb.Container) -> int:
+        self._check_not_started()
+        self._declaration.containers.append(container)
+        return len(self._declaration.containers) - 1
+
+    def _check_not_started(self) -> None:
+        if self._has_started:
+            raise RuntimeError(f"application {self._declaration.name} has started; `run` must come last")
+
+
+def _check_synchronous(function: object) -> None:
+    if inspect.iscoroutinefunction(function):
+        raise TypeError(f"{function!r} is asynchronous; declare it with `def`, not `async def`")

@@ -1,0 +1,151 @@
+"""State that the host keeps. Each method is one operation of the protocol, as in the other SDKs."""
+
+import operator
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Generic, TypeVar
+
+from ._codec import JSON, Codec
+from ._context import Context
+from ._errors import OutOfRange
+from ._generated import application_pb2 as pb
+from ._locks import Entry, Guard
+from ._run import NOTHING
+
+T = TypeVar("T")
+
+_ONLY_KEY = b""
+
+
+class Table(Generic[T]):
+    """Values by key, sorted by the UTF-8 bytes of the keys. Made by `Application.table`.
+
+    A command holds at most one lock of a table. While it does, it may use only the locked keys.
+    """
+
+    def __init__(self, index: int, codec: Codec[T]) -> None:
+        self._index = index
+        self._codec = codec
+
+    def get(self, ctx: Context, key: str) -> T | None:
+        """A copy of the value, or None. To write a value that depends on it, use `lock` instead."""
+        return self._decode(ctx._run.read(self._index, key.encode()))
+
+    def put(self, ctx: Context, key: str, value: T) -> None:
+        """Stores the value."""
+        ctx._run.write(self._index, key.encode(), self._codec.encode(value))
+
+    def delete(self, ctx: Context, key: str) -> None:
+        """Removes the value, if there is one."""
+        ctx._run.write(self._index, key.encode(), None)
+
+    def scan(
+        self, ctx: Context, start: str = "", end: str | None = None, limit: int | None = None
+    ) -> list[tuple[str, T]]:
+        """The keys and values at one moment, from `start` (included) to `end` (excluded)."""
+        scan = pb.Scan(start=start.encode(), end=None if end is None else end.encode(), limit=limit)
+        result = ctx._run.ask(pb.Operation(container=self._index, scan=scan))
+        return [(entry.key.decode(), self._codec.decode(entry.value)) for entry in result.entries]
+
+    @contextmanager
+    def lock(self, ctx: Context, key: str) -> Iterator[Entry[T, None]]:
+        """Locks one key, which need not have a value."""
+        encoded = key.encode()
+        ctx._run.lock(self._index, [encoded])
+        try:
+            yield self._entry(ctx, encoded)
+        finally:
+            ctx._run.unlock(self._index)
+
+    @contextmanager
+    def lock_each(self, ctx: Context, keys: Iterable[str]) -> Iterator[list[Entry[T, None]]]:
+        """Locks one or more different keys without a deadlock. The entries have the order of the keys."""
+        if isinstance(keys, str | set | frozenset):
+            raise TypeError(
+                f"lock_each needs keys in a fixed order, as in a list, not a {type(keys).__name__}"
+            )
+        encoded = [key.encode() for key in keys]
+        ctx._run.lock(self._index, encoded)
+        try:
+            yield [self._entry(ctx, key) for key in encoded]
+        finally:
+            ctx._run.unlock(self._index)
+
+    @contextmanager
+    def lock_all(self, ctx: Context) -> Iterator[None]:
+        """Locks the whole table, for `get`, `put`, `delete` and `scan`."""
+        ctx._run.ask(pb.Operation(container=self._index, lock_all=NOTHING))
+        try:
+            yield
+        finally:
+            ctx._run.unlock(self._index)
+
+    def _entry(self, ctx: Context, key: bytes) -> Entry[T, None]:
+        return Entry(ctx._run, self._index, key, self._codec.encode, self._decode)
+
+    def _decode(self, data: bytes | None) -> T | None:
+        return None if data is None else self._codec.decode(data)
+
+
+class Cell(Generic[T]):
+    """One JSON value. Made by `Application.cell`."""
+
+    def __init__(self, index: int, first: T) -> None:
+        self._index = index
+        self._codec: Codec[T] = JSON
+        self._first = self._codec.encode(first)
+
+    def get(self, ctx: Context) -> T:
+        """A copy of the value. To write a value that depends on it, use `lock` instead."""
+        return self._decode(ctx._run.read(self._index, _ONLY_KEY))
+
+    def set(self, ctx: Context, value: T) -> None:
+        """Stores the value."""
+        ctx._run.write(self._index, _ONLY_KEY, self._codec.encode(value))
+
+    @contextmanager
+    def lock(self, ctx: Context) -> Iterator[Entry[T, T]]:
+        """Locks the cell."""
+        ctx._run.lock(self._index, [_ONLY_KEY])
+        try:
+            yield Entry(ctx._run, self._index, _ONLY_KEY, self._codec.encode, self._decode)
+        finally:
+            ctx._run.unlock(self._index)
+
+    def _decode(self, data: bytes | None) -> T:
+        return self._codec.decode(self._first if data is None else data)
+
+
+class Counter:
+    """A number from 0 to 2^53 - 1, at first 0. Made by `Application.counter`."""
+
+    def __init__(self, index: int, name: str) -> None:
+        self._index = index
+        self._name = name
+
+    def add(self, ctx: Context, amount: int) -> int:
+        """Adds the amount, which may be negative. Returns the new number, or raises `OutOfRange`."""
+        result = ctx._run.ask(pb.Operation(container=self._index, count=operator.index(amount)))
+        if not result.HasField("count"):
+            raise OutOfRange(f"adding {amount} would take counter {self._name} out of 0 to 2^53 - 1")
+        return result.count
+
+    def get(self, ctx: Context) -> int:
+        """The current number."""
+        return self.add(ctx, 0)
+
+
+class Mutex:
+    """A lock without a value, for an application's own memory. Made by `Application.mutex`."""
+
+    def __init__(self, index: int) -> None:
+        self._index = index
+
+    @contextmanager
+    def lock(self, ctx: Context) -> Iterator[Guard]:
+        """Locks the mutex."""
+        ctx._run.lock(self._index, [_ONLY_KEY])
+        try:
+            yield Guard(ctx._run, self._index, _ONLY_KEY)
+        finally:
+            ctx._run.unlock(self._index)

@@ -1,0 +1,93 @@
+"""Time, chance and further commands, equal on all replicas."""
+
+import hashlib
+from datetime import datetime, timedelta, timezone
+from uuid import UUID
+
+from ._codec import milliseconds
+from ._generated import application_pb2 as pb
+from ._run import Run
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_U64_MAX = (1 << 64) - 1
+
+
+class Context:
+    """The first argument of a handler. It works on the handler's thread, until the handler ends.
+
+    Its random values are predictable, so they are no secrets.
+    """
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._blocks_hashed = 0
+        self._unused_bytes = bytearray()
+
+    @property
+    def now(self) -> datetime:
+        """The agreed time, in UTC."""
+        return _EPOCH + timedelta(milliseconds=self.now_ms)
+
+    @property
+    def now_ms(self) -> int:
+        """`now`, in milliseconds since 1970."""
+        return self._start().now_ms
+
+    @property
+    def decided(self) -> datetime:
+        """The agreed time at which the command entered the log. Unlike `now`, a wait does not change it."""
+        return _EPOCH + timedelta(milliseconds=self.decided_ms)
+
+    @property
+    def decided_ms(self) -> int:
+        """`decided`, in milliseconds since 1970."""
+        return self._start().decided_ms
+
+    @property
+    def caller(self) -> bytes:
+        """The public key of the client, 32 bytes."""
+        return self._start().caller
+
+    def random_bytes(self, count: int) -> bytes:
+        """The next `count` random bytes."""
+        seed = self._start().seed
+        if count < 0:
+            raise ValueError(f"the count of random bytes must not be negative, but is {count}")
+        while len(self._unused_bytes) < count:
+            self._unused_bytes += hashlib.sha256(seed + self._blocks_hashed.to_bytes(8, "little")).digest()
+            self._blocks_hashed += 1
+        drawn = bytes(self._unused_bytes[:count])
+        del self._unused_bytes[:count]
+        return drawn
+
+    def random_below(self, bound: int) -> int:
+        """A uniform number from 0 to `bound - 1`."""
+        if not 1 <= bound <= _U64_MAX:
+            raise ValueError(f"the bound of a random number must be from 1 to 2^64 - 1, but is {bound}")
+        while True:
+            drawn = self._random_u64()
+            if drawn < _U64_MAX - _U64_MAX % bound:
+                return drawn % bound
+
+    def random_fraction(self) -> float:
+        """A uniform number that is at least 0 and less than 1."""
+        return (self._random_u64() >> 11) / (1 << 53)
+
+    def new_id(self) -> str:
+        """A UUID of version 4."""
+        return str(UUID(bytes=self.random_bytes(16), version=4))
+
+    def after(self, delay: timedelta, *words: str) -> None:
+        """Starts another command after this much agreed time. Its reply is dropped."""
+        self._run.tell(pb.Operation(spawn=pb.Spawn(words=words, delay_ms=milliseconds(delay))))
+
+    def spawn(self, *words: str) -> None:
+        """Starts another command at once. Its reply is dropped."""
+        self._run.tell(pb.Operation(spawn=pb.Spawn(words=words)))
+
+    def _random_u64(self) -> int:
+        return int.from_bytes(self.random_bytes(8), "little")
+
+    def _start(self) -> pb.Start:
+        self._run.check()
+        return self._run.start

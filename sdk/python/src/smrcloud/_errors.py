@@ -1,0 +1,22 @@
+"""The exceptions of handlers and of proofs."""
+
+REFUSAL_PREFIX = "error: "
+
+
+class Refusal(Exception):
+    """The application declines a command. The reply is `error: ` and the text; earlier writes stay.
+
+    A handler raises it, and `Client.call` raises it again at the caller.
+    """
+
+
+class OutOfRange(OverflowError):
+    """A counter would leave the range from 0 to 2^53 - 1. It is unchanged."""
+
+
+class InvalidProof(Exception):
+    """A proof does not show that the service gave a reply."""
+
+
+class Aborted(BaseException):
+    """Unwinds a handler whose run is over. It passes `except Exception`."""

@@ -1,0 +1,1 @@
+"""Generated from application.proto by tools/generate. Do not edit."""

@@ -1,0 +1,202 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class FromApplication(_message.Message):
+    __slots__ = ("declaration", "steps", "memory")
+    DECLARATION_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_FIELD_NUMBER: _ClassVar[int]
+    declaration: Declaration
+    steps: _containers.RepeatedCompositeFieldContainer[Step]
+    memory: Memory
+    def __init__(self, declaration: _Optional[_Union[Declaration, _Mapping]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., memory: _Optional[_Union[Memory, _Mapping]] = ...) -> None: ...
+
+class FromHost(_message.Message):
+    __slots__ = ("turns", "snapshot", "restore")
+    TURNS_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
+    turns: _containers.RepeatedCompositeFieldContainer[Turn]
+    snapshot: Nothing
+    restore: bytes
+    def __init__(self, turns: _Optional[_Iterable[_Union[Turn, _Mapping]]] = ..., snapshot: _Optional[_Union[Nothing, _Mapping]] = ..., restore: _Optional[bytes] = ...) -> None: ...
+
+class Nothing(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class Memory(_message.Message):
+    __slots__ = ("snapshot", "restored", "failure")
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    snapshot: bytes
+    restored: Nothing
+    failure: str
+    def __init__(self, snapshot: _Optional[bytes] = ..., restored: _Optional[_Union[Nothing, _Mapping]] = ..., failure: _Optional[str] = ...) -> None: ...
+
+class Declaration(_message.Message):
+    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory")
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    COMMANDS_FIELD_NUMBER: _ClassVar[int]
+    CONTAINERS_FIELD_NUMBER: _ClassVar[int]
+    HAS_FALLBACK_FIELD_NUMBER: _ClassVar[int]
+    OWN_MEMORY_FIELD_NUMBER: _ClassVar[int]
+    version: int
+    token: str
+    name: str
+    commands: _containers.RepeatedCompositeFieldContainer[Command]
+    containers: _containers.RepeatedCompositeFieldContainer[Container]
+    has_fallback: bool
+    own_memory: bool
+    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ...) -> None: ...
+
+class Command(_message.Message):
+    __slots__ = ("usage", "reads_only")
+    USAGE_FIELD_NUMBER: _ClassVar[int]
+    READS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    usage: str
+    reads_only: bool
+    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ...) -> None: ...
+
+class Container(_message.Message):
+    __slots__ = ("name", "kind", "json")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        TABLE: _ClassVar[Container.Kind]
+        CELL: _ClassVar[Container.Kind]
+        COUNTER: _ClassVar[Container.Kind]
+        MUTEX: _ClassVar[Container.Kind]
+    TABLE: Container.Kind
+    CELL: Container.Kind
+    COUNTER: Container.Kind
+    MUTEX: Container.Kind
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    JSON_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    kind: Container.Kind
+    json: bool
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ...) -> None: ...
+
+class Turn(_message.Message):
+    __slots__ = ("run", "start", "result", "abort")
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    ABORT_FIELD_NUMBER: _ClassVar[int]
+    run: int
+    start: Start
+    result: Result
+    abort: Nothing
+    def __init__(self, run: _Optional[int] = ..., start: _Optional[_Union[Start, _Mapping]] = ..., result: _Optional[_Union[Result, _Mapping]] = ..., abort: _Optional[_Union[Nothing, _Mapping]] = ...) -> None: ...
+
+class Start(_message.Message):
+    __slots__ = ("command", "raw", "arguments", "caller", "now_ms", "decided_ms", "seed")
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    RAW_FIELD_NUMBER: _ClassVar[int]
+    ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
+    CALLER_FIELD_NUMBER: _ClassVar[int]
+    NOW_MS_FIELD_NUMBER: _ClassVar[int]
+    DECIDED_MS_FIELD_NUMBER: _ClassVar[int]
+    SEED_FIELD_NUMBER: _ClassVar[int]
+    command: int
+    raw: bytes
+    arguments: _containers.RepeatedScalarFieldContainer[str]
+    caller: bytes
+    now_ms: int
+    decided_ms: int
+    seed: bytes
+    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., arguments: _Optional[_Iterable[str]] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ...) -> None: ...
+
+class Step(_message.Message):
+    __slots__ = ("run", "operations", "reply", "failure")
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    OPERATIONS_FIELD_NUMBER: _ClassVar[int]
+    REPLY_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    run: int
+    operations: _containers.RepeatedCompositeFieldContainer[Operation]
+    reply: bytes
+    failure: str
+    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ...) -> None: ...
+
+class Operation(_message.Message):
+    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn")
+    CONTAINER_FIELD_NUMBER: _ClassVar[int]
+    LOCK_FIELD_NUMBER: _ClassVar[int]
+    LOCK_ALL_FIELD_NUMBER: _ClassVar[int]
+    UNLOCK_FIELD_NUMBER: _ClassVar[int]
+    READ_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    SCAN_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
+    NOTIFY_FIELD_NUMBER: _ClassVar[int]
+    SPAWN_FIELD_NUMBER: _ClassVar[int]
+    container: int
+    lock: Lock
+    lock_all: Nothing
+    unlock: Nothing
+    read: bytes
+    write: Entry
+    scan: Scan
+    count: int
+    wait: Wait
+    notify: bytes
+    spawn: Spawn
+    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ...) -> None: ...
+
+class Lock(_message.Message):
+    __slots__ = ("keys",)
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, keys: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class Entry(_message.Message):
+    __slots__ = ("key", "value")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    value: bytes
+    def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ...) -> None: ...
+
+class Scan(_message.Message):
+    __slots__ = ("start", "end", "limit")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    start: bytes
+    end: bytes
+    limit: int
+    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class Wait(_message.Message):
+    __slots__ = ("until_ms",)
+    UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    until_ms: int
+    def __init__(self, until_ms: _Optional[int] = ...) -> None: ...
+
+class Spawn(_message.Message):
+    __slots__ = ("words", "delay_ms")
+    WORDS_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    words: _containers.RepeatedScalarFieldContainer[str]
+    delay_ms: int
+    def __init__(self, words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+
+class Result(_message.Message):
+    __slots__ = ("entries", "count")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    entries: _containers.RepeatedCompositeFieldContainer[Entry]
+    count: int
+    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ...) -> None: ...

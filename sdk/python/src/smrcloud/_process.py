@@ -1,0 +1,53 @@
+"""The life of an application's process, from its declaration to the end of the stream."""
+
+import io
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from queue import SimpleQueue
+
+import grpc
+
+from ._generated import application_pb2 as pb
+from ._handlers import Handlers
+from ._relay import Relay
+from ._stream import Stream
+
+
+def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
+    address = os.environ.get("SMRCLOUD_HOST")
+    if not address:
+        print(f"Try this application with: smrcloud try -- python3 {sys.argv[0]}", file=sys.stderr)
+        print(f"Run it as a service with:  smrcloud up {declaration.name}.toml", file=sys.stderr)
+        sys.exit(2)
+    declaration.token = os.environ.get("SMRCLOUD_TOKEN", "")
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        # The replica's log is no terminal, so `print` would hold lines back.
+        sys.stdout.reconfigure(line_buffering=True)
+
+    # Unlike an Event, a SimpleQueue is safe in a signal handler.
+    ends: SimpleQueue[BaseException | None] = SimpleQueue()
+    with _on_signals(lambda: ends.put(None)), closing(Stream(address, on_end=ends.put)) as stream:
+        stream.send(pb.FromApplication(declaration=declaration).SerializeToString())
+        Relay(stream, handlers.perform, on_crash=ends.put).start()
+        end = ends.get()
+    if isinstance(end, grpc.RpcError):
+        print(f"smrcloud: the stream to the replica ended: {end.details()}", file=sys.stderr)
+    elif end is not None:
+        raise end
+
+
+@contextmanager
+def _on_signals(stop: Callable[[], None]) -> Iterator[None]:
+    # Python lets only the main thread handle signals.
+    is_main = threading.current_thread() is threading.main_thread()
+    numbers = (signal.SIGTERM, signal.SIGINT) if is_main else ()
+    earlier = {number: signal.signal(number, lambda *_: stop()) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in earlier.items():
+            signal.signal(number, handler)

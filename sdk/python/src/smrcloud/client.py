@@ -1,0 +1,121 @@
+"""Calls a service through `smrcloud gateway`."""
+
+import base64
+import json
+import random
+import time
+import uuid
+from collections.abc import Callable
+from contextlib import closing, suppress
+from datetime import timedelta
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from ._call_errors import CallError, Fault, NotRun, Rejected, Unknown, error_type
+from ._codec import milliseconds
+from ._errors import REFUSAL_PREFIX, Refusal
+
+__all__ = ["CallError", "Client", "Fault", "NotRun", "Rejected", "Unknown"]
+
+_T = TypeVar("_T")
+
+# Pauses after `busy`.
+_PAUSE_FIRST_S = 0.02
+_PAUSE_MAX_S = 1.0
+
+# The gateway's answer at the deadline tells whether the command ran. The client waits this much longer.
+_GRACE_S = 5.0
+
+
+class Client:
+    """A client of one gateway. Threads may share it.
+
+    It repeats a call only after `busy`, until the deadline. A lost connection raises `Unknown`, since a
+    restarted gateway has forgotten the idempotency key and would run the command again.
+    """
+
+    def __init__(self, url: str, *, deadline: timedelta = timedelta(seconds=30)) -> None:
+        self._url = urlsplit(url)
+        if self._url.scheme not in ("http", "https") or not self._url.hostname:
+            raise ValueError(f"{url!r} is not the URL of a gateway, such as http://127.0.0.1:8080")
+        self._deadline = deadline
+
+    def call(self, *words: str, deadline: timedelta | None = None, idempotency_key: str | None = None) -> str:
+        """Returns the reply, which must be UTF-8. Raises `Refusal` if it begins with `error: `."""
+        reply = self._call({"words": words}, _reply_of, deadline, idempotency_key).decode()
+        if reply.startswith(REFUSAL_PREFIX):
+            raise Refusal(reply.removeprefix(REFUSAL_PREFIX))
+        return reply
+
+    def call_raw(
+        self, command: bytes, *, deadline: timedelta | None = None, idempotency_key: str | None = None
+    ) -> bytes:
+        """Returns the bytes of the reply, also those of a refusal."""
+        request = {"command_base64": base64.b64encode(command).decode()}
+        return self._call(request, _reply_of, deadline, idempotency_key)
+
+    def call_with_proof(
+        self, *words: str, deadline: timedelta | None = None, idempotency_key: str | None = None
+    ) -> dict[str, Any]:
+        """Returns the proof of the reply. `smrcloud.verify` checks it, and takes the reply out of it."""
+        return self._call({"words": words, "proof": True}, _proof_of, deadline, idempotency_key)
+
+    def _call(
+        self, request: dict[str, Any], read: Callable[[Any], _T], deadline: timedelta | None, key: str | None
+    ) -> _T:
+        key = str(uuid.uuid4()) if key is None else key
+        left_ms = milliseconds(self._deadline if deadline is None else deadline)
+        end_s = time.monotonic() + left_ms / 1000
+        pause_s = _PAUSE_FIRST_S
+        while True:
+            try:
+                return _interpret(*self._post(request, left_ms, key), read, key)
+            except NotRun as error:
+                if error.code != "busy" or time.monotonic() + pause_s >= end_s:
+                    raise
+            time.sleep(random.uniform(pause_s / 2, pause_s))
+            pause_s = min(2 * pause_s, _PAUSE_MAX_S)
+            left_ms = max(1, int((end_s - time.monotonic()) * 1000))
+
+    def _post(self, request: dict[str, Any], deadline_ms: int, key: str) -> tuple[int, bytes]:
+        body = json.dumps({**request, "deadline_ms": deadline_ms}).encode()
+        headers = {"Content-Type": "application/json", "Idempotency-Key": key}
+        address = self._url.netloc
+        connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
+        # A kept connection may close just as a request leaves, and the outcome would be unknown.
+        with closing(connect(address, timeout=deadline_ms / 1000 + _GRACE_S)) as connection:
+            try:
+                connection.connect()
+            except OSError as error:
+                raise NotRun(f"cannot reach the gateway at {address}: {error}", "unreachable", key) from error
+            try:
+                # The gateway refuses a large body before its end. That answer can still be read.
+                with suppress(BrokenPipeError, ConnectionResetError):
+                    connection.request("POST", f"{self._url.path.rstrip('/')}/v1/call", body, headers)
+                with connection.getresponse() as response:
+                    return response.status, response.read()
+            except (OSError, HTTPException) as error:
+                message = f"the gateway at {address} did not answer, and the command may have run: {error}"
+                raise Unknown(message, "unknown", key) from error
+
+
+def _interpret(status: int, body: bytes, read: Callable[[Any], _T], key: str) -> _T:
+    try:
+        answer = json.loads(body)
+        if status == HTTPStatus.OK:
+            return read(answer)
+        code, message = str(answer["code"]), str(answer["error"])
+    except (ValueError, KeyError, TypeError) as error:
+        message = f"the answer with status {status} is not a gateway's, and the command may have run"
+        raise Unknown(message, "unknown", key) from error
+    raise error_type(code)(message, code, key)
+
+
+def _reply_of(answer: Any) -> bytes:
+    return base64.b64decode(answer["reply_base64"], validate=True)
+
+
+def _proof_of(answer: Any) -> dict[str, Any]:
+    return dict(answer["proof"])

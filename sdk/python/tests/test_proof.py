@@ -1,0 +1,44 @@
+import json
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from smrcloud import InvalidProof, verify
+
+CASES = json.loads((Path(__file__).parents[2] / "conformance/proofs.json").read_bytes())
+VALID = next(case for case in CASES if case["reply"] is not None)
+
+
+def verdict(case: dict[str, Any]) -> str | None:
+    try:
+        return verify(case["proof"], case["service"], bytes.fromhex(case["service_key"])).hex()
+    except InvalidProof:
+        return None
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
+def test_a_proof_of_the_kit_gets_its_verdict(case: dict[str, Any]) -> None:
+    assert verdict(case) == case["reply"]
+
+
+@pytest.mark.parametrize("field", sorted(VALID["proof"].keys() - {"service", "service_key"}))
+def test_a_field_of_the_wrong_form_is_refused(field: str) -> None:
+    for wrong in (None, True, -1, 1 << 64, 1.0, "é", "0", [0]):
+        assert verdict({**VALID, "proof": {**VALID["proof"], field: wrong}}) is None
+
+
+def test_py_ecc_stands_in_for_blspy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "blspy", None)
+    recursion_limit = sys.getrecursionlimit()
+    assert verdict(VALID) == VALID["reply"]
+    assert verdict({**VALID, "service": "ee" * 32}) is None
+    assert sys.getrecursionlimit() == recursion_limit
+
+
+def test_without_a_library_it_names_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
+    for library in ("blspy", "py_ecc"):
+        monkeypatch.setitem(sys.modules, library, None)
+    with pytest.raises(ImportError, match=r"\[verify\]"):
+        verdict(VALID)

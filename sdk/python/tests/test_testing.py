@@ -1,0 +1,54 @@
+import sys
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from smrcloud.testing import Differences, Fault, Outcome, Service
+
+ROOT = Path(__file__).parents[3]
+
+
+@pytest.fixture
+def stub() -> Iterator[Service]:
+    with Service(sys.executable, ROOT / "sdk/python/tools/stub.py") as stub:
+        yield stub
+
+
+def test_a_queued_patient_gets_a_cancelled_slot_after_a_restore() -> None:
+    with Service(sys.executable, ROOT / "examples/clinic/python/clinic.py") as clinic:
+        assert clinic.call("book", "mon 9", "Ann") == "error: no such slot"
+        assert clinic.call("create", "mon 9", "Grey") == "ok"
+        assert clinic.call("create", "mon 9", "Grey") == "error: there is such a slot already"
+        assert clinic.call("list") == "mon 9 Grey free\n"
+        assert clinic.call("book", "mon 9", "Ann") == "ok"
+        assert clinic.call("book", "mon 9", "Zoë") == "taken"
+        assert clinic.call("queue", "mon 9", "Zoë") is None
+        clinic.restore()
+        assert clinic.call("cancel", "mon 9", "Zoë") == "error: not booked by this patient"
+        assert clinic.call("cancel", "mon 9", "Ann") == "ok"
+        assert clinic.woken() == [Outcome("booked with Grey")]
+        assert clinic.call("list") == "mon 9 Grey Zoë\n"
+
+
+def test_a_test_chooses_client_time_and_bytes(stub: Service) -> None:
+    caller = str(stub.call("context")).split()[-1]
+    stub.as_client(7)
+    assert caller not in str(stub.call("context"))
+    assert stub.call_raw(b"take key 1000") is None
+    stub.pass_time(timedelta(seconds=2))
+    assert stub.woken() == [Outcome("late")]
+    assert stub.woken() == []
+
+
+def test_faults_and_differences_are_raised(stub: Service) -> None:
+    with pytest.raises(Fault):
+        stub.call("fail", "key")
+    with pytest.raises(Differences):
+        stub.call("pid")
+
+
+def test_an_application_that_does_not_start_is_reported() -> None:
+    with Service(sys.executable, "-c", "") as service, pytest.raises(RuntimeError, match="ended with code"):
+        service.call("list")
