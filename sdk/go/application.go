@@ -1,0 +1,132 @@
+package smrcloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+	"github.com/smrcloud/smrcloud/sdk/go/internal/stream"
+)
+
+// OK is the reply of a command that has no result.
+const OK = "ok"
+
+const protocolVersion = 1
+
+// Application is a set of commands and containers. Declare all of them before [Application.Run], in the same
+// order at each start.
+type Application struct {
+	declaration *pb.Declaration
+	handlers    []Handler
+	fallback    func(*Context, []byte) ([]byte, error)
+	memory      stream.Memory
+	started     bool
+}
+
+// New returns an application without commands and containers.
+func New(name string) *Application {
+	return &Application{declaration: &pb.Declaration{Version: protocolVersion, Name: name}}
+}
+
+// Command declares a command by its verb and arguments: "book SLOT PATIENT", "list [DOCTOR]",
+// "tag SLOT WORD..." (one or more) or "sum [NUMBER...]". The host refuses a wrong number of arguments.
+func (a *Application) Command(usage string, handler Handler) {
+	a.addCommand(&pb.Command{Usage: usage}, handler)
+}
+
+// ReadOnlyCommand declares a command that is also open to clients that may only read. It fails if it writes
+// or starts another command.
+func (a *Application) ReadOnlyCommand(usage string, handler Handler) {
+	a.addCommand(&pb.Command{Usage: usage, ReadsOnly: true}, handler)
+}
+
+// Fallback handles the commands without a declared verb, as bytes. Its errors are those of a [Handler].
+func (a *Application) Fallback(handler func(ctx *Context, command []byte) ([]byte, error)) {
+	a.requireNotStarted()
+	a.declaration.HasFallback = true
+	a.fallback = handler
+}
+
+// Memory declares that the process keeps its state itself, behind containers of the type [Mutex] and no
+// others. Both functions run while no command holds a lock. Equal states must give equal snapshots.
+func (a *Application) Memory(snapshot func() ([]byte, error), restore func([]byte) error) {
+	a.requireNotStarted()
+	a.declaration.OwnMemory = true
+	a.memory = stream.Memory{Snapshot: snapshot, Restore: restore}
+}
+
+// Run serves the host that started this process. It returns when the stream to the host ends or breaks, or on
+// SIGTERM or SIGINT. It does not wait for open commands, so main must clean up and return then.
+//
+// Run exits with code 2 if no host started the process, and with code 1 if it cannot attach to the host.
+func (a *Application) Run() {
+	address := os.Getenv("SMRCLOUD_HOST")
+	if address == "" {
+		fmt.Fprintf(os.Stderr, "To try this SMRCloud application: smrcloud try -- %s\n"+
+			"To run it as a service: smrcloud up DESCRIPTION.toml\n", strings.Join(os.Args, " "))
+		os.Exit(2)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	defer stop()
+	if err := a.serve(ctx, address); err != nil && ctx.Err() == nil {
+		fmt.Fprintf(os.Stderr, "%s cannot attach to its host at %s: %v\n", a.declaration.Name, address, err)
+		os.Exit(1)
+	}
+}
+
+// Handler executes a command, given the words after the verb. The reply may hold any bytes.
+//
+// An error that is or wraps a [Refusal] becomes the reply. Any other error, and any panic, goes to the log of
+// the replica, and the client gets a fault. Earlier writes stay in all cases.
+type Handler func(ctx *Context, args []string) (reply string, err error)
+
+// Refusal is an error for the caller, which gets the reply "error: " and this text.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+func (a *Application) serve(ctx context.Context, address string) error {
+	a.started = true
+	a.declaration.Token = os.Getenv("SMRCLOUD_TOKEN")
+	served := stream.Application{Declaration: a.declaration, Execute: a.execute, Memory: a.memory}
+	return stream.Serve(ctx, address, served)
+}
+
+func (a *Application) execute(run *stream.Run) ([]byte, error) {
+	reply, err := a.handle(&Context{run: run}, run.Start)
+	if refusal, ok := errors.AsType[Refusal](err); ok {
+		return []byte("error: " + refusal), nil
+	}
+	return reply, err
+}
+
+func (a *Application) handle(ctx *Context, start *pb.Start) ([]byte, error) {
+	if raw, ok := start.Handler.(*pb.Start_Raw); ok {
+		return a.fallback(ctx, raw.Raw)
+	}
+	reply, err := a.handlers[start.GetCommand()](ctx, start.Arguments)
+	return []byte(reply), err
+}
+
+func (a *Application) addCommand(command *pb.Command, handler Handler) {
+	a.requireNotStarted()
+	a.declaration.Commands = append(a.declaration.Commands, command)
+	a.handlers = append(a.handlers, handler)
+}
+
+func (a *Application) addContainer(declared *pb.Container) container {
+	a.requireNotStarted()
+	a.declaration.Containers = append(a.declaration.Containers, declared)
+	return container{name: declared.Name, index: uint32(len(a.declaration.Containers) - 1)}
+}
+
+func (a *Application) requireNotStarted() {
+	if a.started {
+		panic("smrcloud: the application is running; declare commands and containers before Run")
+	}
+}

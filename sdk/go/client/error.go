@@ -1,0 +1,39 @@
+package client
+
+import "fmt"
+
+// Error is a call without a reply. Test for its code with errors.Is(err, client.Unknown).
+type Error struct {
+	Code Code
+	// IdempotencyKey repeats the call safely after [Unknown], as long as the gateway has not restarted.
+	IdempotencyKey string
+	Err            error
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("smrcloud gateway: %s: %v", e.Code, e.Err) }
+
+// Unwrap returns the code and the cause.
+func (e *Error) Unwrap() []error { return []error{e.Code, e.Err} }
+
+// Code is the kind of an [Error]. A newer gateway may have further codes; treat them as [Unknown].
+type Code string
+
+// After Fault the command ran, and after Unknown it may have. The other requests ran no command.
+const (
+	Invalid     Code = "invalid"     // The request is malformed.
+	Forbidden   Code = "forbidden"   // The client may not give this command.
+	TooLarge    Code = "too_large"   // The command exceeds the limit of the service.
+	KeyReused   Code = "key_reused"  // The idempotency key belongs to another command.
+	Busy        Code = "busy"        // The gateway had no room until the deadline.
+	Expired     Code = "expired"     // The call ended before the command ran.
+	Unreachable Code = "unreachable" // The client could not connect to the gateway.
+	Fault       Code = "fault"       // The application failed at the command. Its earlier writes stay.
+	Unknown     Code = "unknown"     // The outcome was lost, or came too late.
+)
+
+func (c Code) Error() string { return string(c) }
+
+// Refusal is the reason in a reply that begins with "error: ".
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }

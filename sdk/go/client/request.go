@@ -1,0 +1,51 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// verdictTime is kept back from the deadline, so that the gateway can tell whether a late command ran.
+const verdictTime = 2 * time.Second
+
+// Request is a command, given by exactly one of Words and Raw.
+type Request struct {
+	// Words are the verb and its arguments, in UTF-8. The gateway quotes them.
+	Words []string
+	// Raw reaches the service unchanged.
+	Raw []byte
+	// IdempotencyKey names the command, which one gateway process runs at most once. The default is random.
+	IdempotencyKey string
+	// WithProof asks for [Reply.Proof].
+	WithProof bool
+}
+
+type requestBody struct {
+	Words      []string `json:"words,omitempty"`
+	Raw        []byte   `json:"command_base64,omitzero"`
+	DeadlineMs int64    `json:"deadline_ms"`
+	Proof      bool     `json:"proof,omitzero"`
+}
+
+func (r Request) validate() error {
+	if (len(r.Words) == 0) == (r.Raw == nil) {
+		return errors.New("a request needs exactly one of Words and Raw")
+	}
+	for i, word := range r.Words {
+		if !utf8.ValidString(word) {
+			return fmt.Errorf("word %d is not UTF-8; send bytes as Raw", i+1)
+		}
+	}
+	if strings.ContainsFunc(r.IdempotencyKey, func(c rune) bool { return c < ' ' || c > '~' }) {
+		return fmt.Errorf("the idempotency key %q is not printable ASCII", r.IdempotencyKey)
+	}
+	return nil
+}
+
+func (r Request) body(left time.Duration) requestBody {
+	deadline := max(left-verdictTime, left/2, time.Millisecond)
+	return requestBody{Words: r.Words, Raw: r.Raw, DeadlineMs: deadline.Milliseconds(), Proof: r.WithProof}
+}

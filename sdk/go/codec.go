@@ -1,0 +1,67 @@
+package smrcloud
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"unicode/utf8"
+)
+
+// codec converts between values and stored bytes. The two never share memory, and stored bytes are never nil,
+// which stands for a missing value.
+type codec[V any] interface {
+	encode(V) []byte
+	decode([]byte) V
+}
+
+func decodeIfPresent[V any](codec codec[V], stored []byte) (value V, found bool) {
+	if stored == nil {
+		return value, false
+	}
+	return codec.decode(stored), true
+}
+
+type bytesCodec struct{}
+
+func (bytesCodec) encode(value []byte) []byte  { return append([]byte{}, value...) }
+func (bytesCodec) decode(stored []byte) []byte { return bytes.Clone(stored) }
+
+type jsonCodec[V any] struct{ container string }
+
+func (c jsonCodec[V]) encode(value V) []byte {
+	// Through a pointer, so that a MarshalJSON with a pointer receiver applies as its UnmarshalJSON does.
+	stored, err := json.Marshal(&value)
+	if err != nil {
+		panic(fmt.Sprintf("smrcloud: a value for %q has no JSON form: %v", c.container, err))
+	}
+	if hasReplacedBytes(stored) {
+		panic(fmt.Sprintf("smrcloud: a value for %q has a string that is not UTF-8; use []byte", c.container))
+	}
+	return stored
+}
+
+func (c jsonCodec[V]) decode(stored []byte) (value V) {
+	if err := json.Unmarshal(stored, &value); err != nil {
+		panic(fmt.Sprintf("smrcloud: a value in %q does not fit the type %T: %v", c.container, value, err))
+	}
+	return value
+}
+
+// hasReplacedBytes reports whether json.Marshal lost data. It silently writes the escape \ufffd for a byte
+// that is not UTF-8, and leaves the real character U+FFFD unescaped.
+func hasReplacedBytes(encoded []byte) bool {
+	escape := []byte(`\ufffd`)
+	return bytes.Contains(encoded, escape) &&
+		bytes.Contains(bytes.ReplaceAll(encoded, []byte(`\\`), nil), escape)
+}
+
+func encodeKey(key string) []byte {
+	requireText("key", key)
+	return []byte(key)
+}
+
+func requireText(what, text string) {
+	if !utf8.ValidString(text) {
+		panic(fmt.Sprintf("smrcloud: the %s %.40q is not UTF-8", what, text))
+	}
+}

@@ -1,0 +1,33 @@
+package smrcloud
+
+import "github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+
+// container has the operations that several kinds of state share. Each public call maps to exactly one
+// operation, because replicas in different languages must do the same ones.
+type container struct {
+	name  string
+	index uint32
+}
+
+func (c container) read(ctx *Context, key []byte) []byte {
+	return c.ask(ctx, &pb.Operation{Operation: &pb.Operation_Read{Read: key}}).Entries[0].Value
+}
+
+func (c container) write(ctx *Context, entry *pb.Entry) {
+	c.record(ctx, &pb.Operation{Operation: &pb.Operation_Write{Write: entry}})
+}
+
+func (c container) lock(ctx *Context, keys ...[]byte) (*Lock, []*pb.Entry) {
+	result := c.ask(ctx, &pb.Operation{Operation: &pb.Operation_Lock{Lock: &pb.Lock{Keys: keys}}})
+	return &Lock{ctx: ctx, container: c}, result.Entries
+}
+
+func (c container) ask(ctx *Context, operation *pb.Operation) *pb.Result {
+	operation.Container = c.index
+	return ctx.run.Ask(operation)
+}
+
+func (c container) record(ctx *Context, operation *pb.Operation) {
+	operation.Container = c.index
+	ctx.run.Record(operation)
+}

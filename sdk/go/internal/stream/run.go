@@ -1,0 +1,71 @@
+package stream
+
+import (
+	"bytes"
+	"runtime"
+	"sync/atomic"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+)
+
+// Run is one execution of a command.
+type Run struct {
+	Start *pb.Start
+
+	id         uint64
+	dispatcher *dispatcher
+	inbox      worker
+	operations []*pb.Operation
+	aborted    bool
+	// ended is atomic, because a context that outlives its handler is used from other goroutines.
+	ended atomic.Bool
+}
+
+// Record collects an operation for the next step.
+func (r *Run) Record(operation *pb.Operation) {
+	r.RequireOpen()
+	r.operations = append(r.operations, operation)
+}
+
+// Ask ends the step with an operation, and returns its result. If the run is aborted, Ask ends the goroutine.
+// Unlike a panic, a handler cannot recover from that.
+func (r *Run) Ask(operation *pb.Operation) *pb.Result {
+	r.Record(operation)
+	var result *pb.Result
+	if r.submit(&pb.Step{}) {
+		result = (<-r.inbox).GetResult()
+	}
+	if result == nil {
+		r.aborted = true
+		runtime.Goexit()
+	}
+	return result
+}
+
+// RequireOpen panics if the handler has ended.
+func (r *Run) RequireOpen() {
+	if r.ended.Load() {
+		panic("smrcloud: a context or lock was used after its command ended; do not keep it")
+	}
+}
+
+func (r *Run) execute() {
+	var reply []byte
+	attempt(func() (err error) {
+		reply, err = r.dispatcher.app.Execute(r)
+		return err
+	}, func(failure *string) {
+		r.ended.Store(true)
+		if failure != nil {
+			r.submit(&pb.Step{End: &pb.Step_Failure{Failure: *failure}})
+		} else {
+			r.submit(&pb.Step{End: &pb.Step_Reply{Reply: bytes.Clone(reply)}})
+		}
+	})
+}
+
+func (r *Run) submit(step *pb.Step) bool {
+	step.Run, step.Operations = r.id, r.operations
+	r.operations = nil
+	return !r.aborted && r.dispatcher.submit(step, r.inbox)
+}

@@ -1,0 +1,60 @@
+package smrcloud
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// RandomBytes returns the next n random bytes of the command. They are predictable: never use them, or the
+// other random values of a context, as secrets.
+func (c *Context) RandomBytes(n int) []byte {
+	return c.random.next(c.start().Seed, n)
+}
+
+// RandomBelow returns a uniform number in [0, n). It panics if n is 0.
+func (c *Context) RandomBelow(n uint64) uint64 {
+	if n == 0 {
+		panic("smrcloud: RandomBelow needs a bound of at least 1")
+	}
+	for {
+		if x := c.randomUint64(); x < math.MaxUint64-math.MaxUint64%n {
+			return x % n
+		}
+	}
+}
+
+// RandomFraction returns a uniform number in [0, 1).
+func (c *Context) RandomFraction() float64 {
+	return float64(c.randomUint64()>>11) / (1 << 53)
+}
+
+// NewID returns a UUID of version 4, in lower case.
+func (c *Context) NewID() string {
+	id := c.RandomBytes(16)
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+func (c *Context) randomUint64() uint64 {
+	return binary.LittleEndian.Uint64(c.RandomBytes(8))
+}
+
+// randomStream is a position in SHA-256(seed, 0), SHA-256(seed, 1), ...
+type randomStream struct {
+	blocks uint64
+	unread []byte
+}
+
+func (s *randomStream) next(seed []byte, n int) []byte {
+	for ; len(s.unread) < n; s.blocks++ {
+		block := sha256.Sum256(binary.LittleEndian.AppendUint64(slices.Clip(seed), s.blocks))
+		s.unread = append(s.unread, block[:]...)
+	}
+	drawn := s.unread[:n:n]
+	s.unread = s.unread[n:]
+	return drawn
+}

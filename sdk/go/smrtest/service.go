@@ -1,0 +1,140 @@
+// Package smrtest tests an application with `smrcloud try`, which runs it in two processes and compares their
+// replies and writes. It takes smrcloud from $SMRCLOUD or PATH.
+package smrtest
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+)
+
+// stopTimeout is the time that smrcloud has to end before it is killed.
+const stopTimeout = 30 * time.Second
+
+// Service is an application under test. Each method fails the test if the two processes differ, so only the
+// goroutine of the test may call it.
+type Service struct {
+	t      testing.TB
+	input  io.Writer
+	output *json.Decoder
+	woken  []Outcome
+}
+
+// Build compiles a main package, such as ".", and returns the path of the program for [Start].
+func Build(t testing.TB, pkg string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "application")
+	if output, err := exec.Command("go", "build", "-o", program, pkg).CombinedOutput(); err != nil {
+		t.Fatalf("cannot build %s: %v\n%s", pkg, err, output)
+	}
+	return program
+}
+
+// Start runs the command line of an application until the test ends. Its output goes to the log of the test.
+func Start(t testing.TB, command ...string) *Service {
+	t.Helper()
+	arguments := append([]string{"try", "--json", "--"}, command...)
+	process := exec.CommandContext(t.Context(), cmp.Or(os.Getenv("SMRCLOUD"), "smrcloud"), arguments...)
+	input, err := process.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	output, err := process.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	process.Stderr, process.Cancel, process.WaitDelay = t.Output(), input.Close, stopTimeout
+	if err := process.Start(); err != nil {
+		t.Fatalf("cannot start smrcloud: %v; add it to PATH, or set SMRCLOUD", err)
+	}
+	// The exit code adds nothing: a difference or an early end has failed the test already.
+	t.Cleanup(func() { _ = process.Wait() })
+	return &Service{t: t, input: input, output: json.NewDecoder(output)}
+}
+
+// Call returns the reply to a verb and its arguments. It fails the test on a fault, or if the command waits.
+func (s *Service) Call(words ...string) string {
+	s.t.Helper()
+	outcome := s.Send(words...)
+	if outcome.Waits || outcome.Fault != "" {
+		s.t.Fatalf("%q has no reply: %+v; use Send if that is expected", words, outcome)
+	}
+	return outcome.Reply
+}
+
+// Send returns the outcome of a verb and its arguments.
+func (s *Service) Send(words ...string) Outcome {
+	s.t.Helper()
+	array, err := json.Marshal(words)
+	if err != nil || !utf8.ValidString(strings.Join(words, " ")) {
+		s.t.Fatalf("%q is not UTF-8; use SendRaw", words)
+	}
+	return s.exchange("!words " + string(array))
+}
+
+// SendRaw returns the outcome of a command of any bytes.
+func (s *Service) SendRaw(command []byte) Outcome {
+	s.t.Helper()
+	return s.exchange(fmt.Sprintf("!hex %x", command))
+}
+
+// Pass lets agreed time pass, for timers and for waits with a timeout.
+func (s *Service) Pass(duration time.Duration) {
+	s.t.Helper()
+	s.exchange(fmt.Sprintf("!pass %d", duration.Milliseconds()))
+}
+
+// As makes later commands come from another client.
+func (s *Service) As(client uint8) {
+	s.t.Helper()
+	s.exchange(fmt.Sprintf("!as %d", client))
+}
+
+// Restore takes a checkpoint, and restores it in new processes.
+func (s *Service) Restore() {
+	s.t.Helper()
+	s.exchange("!restore")
+}
+
+// Woken returns the outcomes of the waiting commands that ended since the last call of Woken.
+func (s *Service) Woken() []Outcome {
+	woken := s.woken
+	s.woken = nil
+	return woken
+}
+
+// Outcome is a reply, a fault, or the fact that the command waits on a condition.
+type Outcome struct {
+	Reply string `json:"reply"`
+	Fault string `json:"fault"`
+	Waits bool   `json:"waits"`
+}
+
+func (s *Service) exchange(line string) Outcome {
+	s.t.Helper()
+	var report struct {
+		Outcome
+		Woken       []Outcome `json:"woken"`
+		Differences []string  `json:"differences"`
+	}
+	_, err := fmt.Fprintln(s.input, line)
+	if err == nil {
+		err = s.output.Decode(&report)
+	}
+	if err != nil {
+		s.t.Fatalf("smrcloud try did not answer %.200s: %v; its output says why", line, err)
+	}
+	if len(report.Differences) > 0 {
+		s.t.Fatalf("two replicas differ after %.200s:\n%s", line, strings.Join(report.Differences, "\n"))
+	}
+	s.woken = append(s.woken, report.Woken...)
+	return report.Outcome
+}

@@ -1,0 +1,73 @@
+package smrtest_test
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/smrcloud/smrcloud/sdk/go/smrtest"
+)
+
+// stub is made by the script sdk/go/build.
+const stub = "../.build/stub"
+
+func TestAWaitSurvivesARestoreAndEndsWhenTimePasses(t *testing.T) {
+	service := smrtest.Start(t, stub)
+	if got := service.Send("take", "a key", "60000"); !got.Waits {
+		t.Fatalf("got %+v", got)
+	}
+	service.Restore()
+	service.Pass(time.Minute)
+	for _, want := range [][]smrtest.Outcome{{{Reply: "late"}}, nil} {
+		if got := service.Woken(); !slices.Equal(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestCommandsComeFromTheChosenClient(t *testing.T) {
+	service := smrtest.Start(t, stub)
+	caller := strings.Fields(service.Call("context"))[2]
+	service.As(7)
+	if got := service.Call("context"); strings.HasSuffix(got, caller) {
+		t.Errorf("the caller is unchanged: %s", got)
+	}
+}
+
+func TestRawBytesReachTheFallback(t *testing.T) {
+	if got := smrtest.Start(t, stub).SendRaw([]byte("\x00\na")); got.Reply != "a\n\x00" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAMistakeFailsTheTest(t *testing.T) {
+	for _, c := range []struct{ program, command, want string }{
+		{stub, "pid", "two replicas differ"},
+		{stub, "fail key", "has no reply"},
+		{stub, "take key", "has no reply"},
+		{stub, "echo \xff", "not UTF-8"},
+		{"false", "echo", "did not answer"},
+	} {
+		inner := &recorder{TB: t}
+		var test sync.WaitGroup
+		test.Go(func() { smrtest.Start(inner, c.program).Call(strings.Fields(c.command)...) })
+		test.Wait()
+		if !strings.Contains(inner.failure, c.want) {
+			t.Errorf("%q: got %q, want %q", c.command, inner.failure, c.want)
+		}
+	}
+}
+
+type recorder struct {
+	testing.TB
+	failure string
+}
+
+func (r *recorder) Fatalf(format string, args ...any) {
+	r.failure = fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}

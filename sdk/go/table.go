@@ -1,0 +1,111 @@
+package smrcloud
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+)
+
+// Table holds values by key. Keys are UTF-8, and sorted by their bytes. Values are copied in and out.
+//
+// Each of Get, Put, Delete and Scan is atomic by itself. To decide on a value and then change it, lock it.
+type Table[V any] struct {
+	container container
+	codec     codec[V]
+}
+
+// NewTable declares a table whose values are stored as JSON, by [encoding/json].
+func NewTable[V any](app *Application, name string) *Table[V] {
+	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
+	return &Table[V]{app.addContainer(declared), jsonCodec[V]{name}}
+}
+
+// NewBytesTable declares a table whose values are stored unchanged. A nil slice is an empty value.
+func NewBytesTable(app *Application, name string) *Table[[]byte] {
+	return &Table[[]byte]{app.addContainer(&pb.Container{Name: name, Kind: pb.Container_TABLE}), bytesCodec{}}
+}
+
+// Get returns the value of a key, or the zero value and false.
+func (t *Table[V]) Get(ctx *Context, key string) (value V, found bool) {
+	return decodeIfPresent(t.codec, t.container.read(ctx, encodeKey(key)))
+}
+
+// Put inserts or replaces the value of a key.
+func (t *Table[V]) Put(ctx *Context, key string, value V) {
+	t.container.write(ctx, &pb.Entry{Key: encodeKey(key), Value: t.codec.encode(value)})
+}
+
+// Delete removes a key, if it exists.
+func (t *Table[V]) Delete(ctx *Context, key string) {
+	t.container.write(ctx, &pb.Entry{Key: encodeKey(key)})
+}
+
+// Scan returns the rows at one moment, sorted by key. [From], [Before] and [Limit] narrow it.
+func (t *Table[V]) Scan(ctx *Context, options ...ScanOption) []Row[V] {
+	scan := &pb.Scan{}
+	for _, option := range options {
+		option.apply(scan)
+	}
+	found := t.container.ask(ctx, &pb.Operation{Operation: &pb.Operation_Scan{Scan: scan}}).Entries
+	rows := make([]Row[V], len(found))
+	for i, entry := range found {
+		rows[i] = Row[V]{Key: string(entry.Key), Value: t.codec.decode(entry.Value)}
+	}
+	return rows
+}
+
+// Lock locks a key, which need not exist. Until Unlock, the command may use no other key of this table.
+func (t *Table[V]) Lock(ctx *Context, key string) *Entry[V] {
+	encoded := encodeKey(key)
+	lock, found := t.container.lock(ctx, encoded)
+	return &Entry[V]{lock: lock, codec: t.codec, key: encoded, stored: found[0].Value}
+}
+
+// LockEach locks several different keys at once, without a deadlock between them. It returns their entries in
+// the order of the keys, and the one lock that they share.
+func (t *Table[V]) LockEach(ctx *Context, keys ...string) ([]*Entry[V], *Lock) {
+	encoded := make([][]byte, len(keys))
+	for i, key := range keys {
+		encoded[i] = encodeKey(key)
+	}
+	lock, found := t.container.lock(ctx, encoded...)
+	entries := make([]*Entry[V], len(keys))
+	for i, key := range encoded {
+		entries[i] = &Entry[V]{lock: lock, codec: t.codec, key: key, stored: found[i].Value}
+	}
+	return entries, lock
+}
+
+// LockAll locks the whole table. Get, Put, Delete and Scan work under this lock.
+func (t *Table[V]) LockAll(ctx *Context) *Lock {
+	t.container.ask(ctx, &pb.Operation{Operation: &pb.Operation_LockAll{LockAll: &pb.Nothing{}}})
+	return &Lock{ctx: ctx, container: t.container}
+}
+
+// Row is a key and a copy of its value.
+type Row[V any] struct {
+	Key   string
+	Value V
+}
+
+// ScanOption narrows a [Table.Scan].
+type ScanOption struct{ apply func(*pb.Scan) }
+
+// From starts a scan at a key, which is included.
+func From(start string) ScanOption {
+	return ScanOption{func(scan *pb.Scan) { scan.Start = encodeKey(start) }}
+}
+
+// Before ends a scan at a key, which is excluded.
+func Before(end string) ScanOption {
+	return ScanOption{func(scan *pb.Scan) { scan.End = encodeKey(end) }}
+}
+
+// Limit ends a scan after a number of rows.
+func Limit(rows int) ScanOption {
+	if rows < 0 || int64(rows) > math.MaxUint32 {
+		panic(fmt.Sprintf("smrcloud: the limit %d of a scan is not between 0 and 2^32 - 1", rows))
+	}
+	return ScanOption{func(scan *pb.Scan) { scan.Limit = new(uint32(rows)) }}
+}

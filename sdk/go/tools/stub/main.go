@@ -1,0 +1,46 @@
+// Command stub is the application that sdk/conformance/README.md specifies.
+package main
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	smrcloud "github.com/smrcloud/smrcloud/sdk/go"
+)
+
+func main() {
+	app := smrcloud.New("stub")
+	if slices.Contains(os.Args[1:], "memory") {
+		declareMemory(app)
+	} else {
+		items := smrcloud.NewBytesTable(app, "items")
+		declareUnlocked(app, items)
+		declareLocked(app, items)
+		declareWaits(app, items)
+		declareValues(app)
+		declareContext(app)
+		declareMistakes(app, items)
+	}
+	app.Run()
+}
+
+func show(value []byte, found bool) string {
+	if !found {
+		return "(none)"
+	}
+	return string(value)
+}
+
+func number(word string) int64 {
+	parsed, err := strconv.ParseInt(word, 10, 64)
+	if err != nil {
+		panic(err)
+	}
+	return parsed
+}
+
+func milliseconds(word string) time.Duration {
+	return time.Duration(number(word)) * time.Millisecond
+}
