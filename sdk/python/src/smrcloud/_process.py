@@ -7,9 +7,8 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from functools import partial
 from queue import SimpleQueue
-
-import grpc
 
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers
@@ -30,14 +29,13 @@ def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
 
     # Unlike an Event, a SimpleQueue is safe in a signal handler.
     ends: SimpleQueue[BaseException | None] = SimpleQueue()
-    with _on_signals(lambda: ends.put(None)), closing(Stream(address, on_end=ends.put)) as stream:
+    stop = partial(ends.put, None)
+    with _on_signals(stop), closing(Stream(address, on_end=stop)) as stream:
         stream.send(pb.FromApplication(declaration=declaration).SerializeToString())
         Relay(stream, handlers.perform, on_crash=ends.put).start()
-        end = ends.get()
-    if isinstance(end, grpc.RpcError):
-        print(f"smrcloud: the stream to the replica ended: {end.details()}", file=sys.stderr)
-    elif end is not None:
-        raise end
+        crash = ends.get()
+    if crash is not None:
+        raise crash
 
 
 @contextmanager

@@ -30,7 +30,7 @@ class Stream:
     `receive` is not called, or a handler in an endless loop would keep the process alive.
     """
 
-    def __init__(self, address: str, on_end: Callable[[grpc.RpcError | None], None]) -> None:
+    def __init__(self, address: str, on_end: Callable[[], None]) -> None:
         self._on_end = on_end
         self._outbox: SimpleQueue[bytes | None] = SimpleQueue()
         self._channel = grpc.insecure_channel(address, _OPTIONS)
@@ -95,9 +95,8 @@ class Stream:
     def _read(self) -> pb.FromHost | None:
         try:
             return next(self._call)
-        except StopIteration:
-            self._on_end(None)
-        except grpc.RpcError as error:
-            self._on_end(error)
-        self._ended.set()
-        return None
+        except (StopIteration, grpc.RpcError):
+            # An error is the usual end: the host cuts the connection.
+            self._ended.set()
+            self._on_end()
+            return None
