@@ -1,0 +1,152 @@
+// A client of `smrcloud gateway`. It uses node:http, since fetch gives up on a command that waits for more
+// than five minutes.
+
+import { randomUUID } from "node:crypto";
+import http from "node:http";
+import https from "node:https";
+import { text } from "node:stream/consumers";
+import { setTimeout } from "node:timers/promises";
+
+import { parse, stringify } from "lossless-json";
+
+import { checkInteger, checkText } from "./encoding.js";
+
+const DEFAULT_DEADLINE_MS = 30_000;
+/** How long after the deadline the gateway may take to say whether the command ran. */
+const VERDICT_MS = 10_000;
+/** Node's timers count up to 2^31 - 1 ms. */
+const MAX_DEADLINE_MS = 2 ** 31 - 1 - VERDICT_MS;
+const FIRST_PAUSE_MS = 20;
+const MAX_PAUSE_MS = 1000;
+
+export class Client {
+  readonly #url: URL;
+
+  /** @param gateway Such as `http://127.0.0.1:8080`. */
+  constructor(gateway: string) {
+    if (!/^https?:\/\//.test(gateway)) throw new TypeError(`${gateway} must begin with http:// or https://`);
+    this.#url = new URL("v1/call", gateway.endsWith("/") ? gateway : `${gateway}/`);
+  }
+
+  /**
+   * Gives a command, as words or raw bytes. Sends it again only if the gateway says that it did not run.
+   * Rejects with a `CallError` if there is no reply.
+   */
+  call(command: Command, options: CallOptions & { proof: true }): Promise<Reply & { proof: string }>;
+  call(command: Command, options?: CallOptions): Promise<Reply>;
+  async call(command: Command, options: CallOptions = {}): Promise<Reply> {
+    const { deadlineMs = DEFAULT_DEADLINE_MS, idempotencyKey = randomUUID(), proof = false } = options;
+    checkInteger("deadlineMs", deadlineMs, { min: 1, max: MAX_DEADLINE_MS });
+    http.validateHeaderValue("Idempotency-Key", idempotencyKey);
+    const fields = { ...commandField(command), proof };
+    const deadline = performance.now() + deadlineMs;
+    const leftMs = () => Math.max(1, Math.ceil(deadline - performance.now()));
+
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+      const outcome = await this.#attempt({ ...fields, deadline_ms: leftMs() }, idempotencyKey);
+      if (!(outcome instanceof CallError)) return outcome;
+      if (!REPEATED.has(outcome.code) || leftMs() <= pauseMs) throw outcome;
+      await setTimeout(pauseMs);
+    }
+  }
+
+  async #attempt(body: Body, idempotencyKey: string): Promise<Reply | CallError> {
+    try {
+      const response = await this.#post(body, idempotencyKey);
+      const fields = parse(await text(response)) as Record<string, unknown>;
+      if (response.statusCode === 200) return readReply(fields, body);
+      return new CallError(checkText(fields.error), { code: checkText(fields.code), idempotencyKey });
+    } catch (cause) {
+      const code = neverConnected(cause) ? "unreachable" : "unknown";
+      const verdict = code === "unknown" ? "may have run" : "was not sent";
+      const message = `no valid answer from the gateway at ${this.#url.origin}; the command ${verdict}`;
+      return new CallError(message, { code, idempotencyKey, cause });
+    }
+  }
+
+  #post(body: Body, idempotencyKey: string): Promise<http.IncomingMessage> {
+    const { request } = this.#url.protocol === "https:" ? https : http;
+    const headers = { "Content-Type": "application/json", "Idempotency-Key": idempotencyKey };
+    const signal = AbortSignal.timeout(body.deadline_ms + VERDICT_MS);
+    return new Promise((resolve, reject) => {
+      request(this.#url, { method: "POST", headers, signal }, resolve)
+        .on("error", reject)
+        .end(JSON.stringify(body));
+    });
+  }
+}
+
+export type Command = readonly string[] | Uint8Array;
+
+export interface CallOptions {
+  /** For all attempts together. The default is 30,000. */
+  deadlineMs?: number;
+  /** One gateway process runs the command at most once for each key. The default is a new UUID. */
+  idempotencyKey?: string;
+  proof?: boolean;
+}
+
+export interface Reply {
+  /** Undefined if the bytes are not UTF-8. */
+  text: string | undefined;
+  bytes: Uint8Array;
+  /** Whether the reply begins with `error: `. */
+  refused: boolean;
+  /** JSON text for `verify`, if the call asked for it. */
+  proof?: string;
+}
+
+/** The codes of the gateway, which may add others, and `unreachable` if no connection came about. */
+export type ErrorCode = (typeof NOT_RUN)[number] | "fault" | "unknown" | (string & {});
+
+export class CallError extends Error {
+  override readonly name = "CallError";
+  readonly code: ErrorCode;
+  /** After `unknown`, a call with this key is safe as long as the gateway has not restarted. */
+  readonly idempotencyKey: string;
+
+  constructor(message: string, details: { code: ErrorCode; idempotencyKey: string; cause?: unknown }) {
+    super(message, details);
+    this.code = details.code;
+    this.idempotencyKey = details.idempotencyKey;
+  }
+
+  /** False if this call certainly changed nothing. */
+  get mayHaveRun(): boolean {
+    return !NOT_RUN.some((code) => code === this.code);
+  }
+}
+
+const NOT_RUN = [
+  "invalid",
+  "forbidden",
+  "too_large",
+  "key_reused",
+  "busy",
+  "expired",
+  "unreachable",
+] as const;
+const REPEATED = new Set<ErrorCode>(["busy", "expired"]);
+
+type Body = ReturnType<typeof commandField> & { deadline_ms: number; proof: boolean };
+
+function commandField(command: Command): { words: string[] } | { command_base64: string } {
+  if (command instanceof Uint8Array) return { command_base64: Buffer.from(command).toString("base64") };
+  if (!Array.isArray(command)) throw new TypeError("a command is an array of words or a Uint8Array");
+  return { words: command.map(checkText) };
+}
+
+function readReply(fields: Record<string, unknown>, asked: Body): Reply {
+  return {
+    text: typeof fields.reply === "string" ? fields.reply : undefined,
+    bytes: Buffer.from(checkText(fields.reply_base64), "base64"),
+    refused: fields.refused === true,
+    ...(asked.proof && { proof: checkText(stringify(fields.proof)) }),
+  };
+}
+
+function neverConnected(error: unknown): boolean {
+  if (error instanceof AggregateError) return error.errors.every(neverConnected);
+  const { syscall } = error as NodeJS.ErrnoException;
+  return syscall === "connect" || syscall === "getaddrinfo";
+}

@@ -1,0 +1,75 @@
+// Conversions to the types of the protocol. Each refuses a value that would change on its way, and does so
+// inside the handler, where an exception costs one command.
+
+/** The stored form of a container's values. A value never shares memory with its stored form. */
+export interface Codec<Value> {
+  encode(value: Value): Uint8Array;
+  decode(stored: Uint8Array): Value;
+}
+
+export const bytesCodec: Codec<Uint8Array> = { encode: copyBytes, decode: copyBytes };
+
+export function jsonCodec<Value>(): Codec<Value> {
+  return {
+    encode(value) {
+      if (value === undefined) throw notJson("undefined");
+      return Buffer.from(JSON.stringify(value, checkJson));
+    },
+    decode: (stored) => JSON.parse(decodeText(stored)) as Value,
+  };
+}
+
+export function checkText(text: unknown): string {
+  if (typeof text !== "string") throw new TypeError(`expected a string, not ${typeName(text)}`);
+  if (!text.isWellFormed()) throw new TypeError("a string with a lone surrogate has no form in UTF-8");
+  return text;
+}
+
+export function encodeText(text: string): Uint8Array {
+  return Buffer.from(checkText(text));
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+export function decodeText(bytes: Uint8Array): string {
+  return utf8.decode(bytes);
+}
+
+export function copyBytes(bytes: unknown): Uint8Array {
+  if (!(bytes instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, not ${typeName(bytes)}`);
+  return Buffer.from(bytes);
+}
+
+export function encodeReply(reply: unknown = "ok"): Uint8Array {
+  if (typeof reply === "string") return encodeText(reply);
+  if (reply instanceof Uint8Array) return reply;
+  throw new TypeError(`a handler returns a string, a Uint8Array or nothing, not ${typeName(reply)}`);
+}
+
+export function checkInteger(
+  name: string,
+  value: number,
+  { min = 0, max = Number.MAX_SAFE_INTEGER } = {},
+): number {
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new RangeError(`${name} must be an integer from ${min} to ${max}, not ${value}`);
+}
+
+const JSON_TYPES = new Set(["Null", "Boolean", "Number", "String", "Array", "Object"]);
+
+/** Left alone, JSON.stringify writes `null` for NaN, `{}` for a Map or a Promise, and text for a Date. */
+function checkJson(this: Record<string, unknown>, key: string, converted: unknown): unknown {
+  const value = this[checkText(key)];
+  if (value === undefined && !Array.isArray(this)) return undefined;
+  if (!JSON_TYPES.has(typeName(value))) throw notJson(typeName(value));
+  if (typeof converted === "number" && !Number.isFinite(converted)) throw notJson(String(converted));
+  return typeof converted === "string" ? checkText(converted) : converted;
+}
+
+function notJson(what: string): TypeError {
+  return new TypeError(`${what} cannot be stored as JSON`);
+}
+
+function typeName(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}

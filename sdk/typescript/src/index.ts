@@ -1,0 +1,10 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+export { Application, type CommandOptions } from "./application.js";
+export type { Cell, Counter, Mutex } from "./containers.js";
+export type { Context } from "./context.js";
+export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";
+export type { Arguments, Handler, Memory, Reply } from "./handler.js";
+export type { Condition, Entry, Lock } from "./lock.js";
+export type { Random } from "./random.js";
+export type { Range, Table } from "./table.js";

@@ -1,0 +1,119 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+
+import { checkInteger, checkText } from "./encoding.js";
+
+const MAX_CLIENT = 255;
+const MAX_LOG_CHARACTERS = 16_384;
+
+/**
+ * An application under `smrcloud try`, which runs it in two processes and compares them. Every method rejects
+ * with a `DifferenceError` if they differ. `smrcloud` comes from $SMRCLOUD or PATH.
+ */
+export class Service implements AsyncDisposable {
+  readonly #process: ChildProcessWithoutNullStreams;
+  readonly #lines: AsyncIterator<string>;
+  readonly #closed: Promise<unknown>;
+  readonly #woken: Outcome[] = [];
+  #log = "";
+
+  /** @param command The command line of the application, such as `["node", "clinic.js"]`. */
+  constructor(command: readonly string[]) {
+    this.#process = spawn(process.env.SMRCLOUD ?? "smrcloud", ["try", "--json", "--", ...command]);
+    this.#lines = createInterface(this.#process.stdout)[Symbol.asyncIterator]();
+    this.#closed = new Promise((resolve) => this.#process.once("close", resolve));
+    this.#process.on("error", (error) =>
+      this.#note(`${error.message}: put smrcloud on PATH, or set SMRCLOUD\n`),
+    );
+    this.#process.stdin.on("error", (error) => this.#note(`${error.message}\n`));
+    this.#process.stderr.setEncoding("utf8").on("data", (text: string) => this.#note(text));
+  }
+
+  /** The latest output of the application, with the exceptions of failed commands. Complete after `close`. */
+  get log(): string {
+    return this.#log;
+  }
+
+  /** The reply, or `undefined` if the command waits. Rejects with a `FaultError` if the command fails. */
+  async call(command: readonly string[] | Uint8Array): Promise<string | undefined> {
+    const { reply, fault } = await this.#exchange(
+      command instanceof Uint8Array
+        ? `!hex ${Buffer.from(command).toString("hex")}`
+        : `!words ${JSON.stringify(command.map(checkText))}`,
+    );
+    if (fault !== null) throw new FaultError(`${fault}\n${this.#log}`.trimEnd());
+    return reply ?? undefined;
+  }
+
+  /** Lets agreed time pass, for timers and for waits with a timeout. */
+  async passTime(ms: number): Promise<void> {
+    await this.#exchange(`!pass ${checkInteger("the time in ms", ms)}`);
+  }
+
+  /** Later commands come from this client, 0 to 255. */
+  async asClient(client: number): Promise<void> {
+    await this.#exchange(`!as ${checkInteger("the client", client, { max: MAX_CLIENT })}`);
+  }
+
+  /** Takes a checkpoint and restores it in new processes. */
+  async restore(): Promise<void> {
+    await this.#exchange("!restore");
+  }
+
+  /** The outcomes of the waiting commands that have ended since the last call of this method. */
+  woken(): Outcome[] {
+    return this.#woken.splice(0);
+  }
+
+  async close(): Promise<void> {
+    this.#process.stdin.end();
+    await this.#closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #exchange(directive: string): Promise<Report> {
+    this.#process.stdin.write(`${directive}\n`);
+    const line = await this.#lines.next();
+    if (line.done) {
+      await this.#closed;
+      throw new Error(`smrcloud try has ended\n${this.#log}`.trimEnd());
+    }
+    const report = JSON.parse(line.value) as Report;
+    this.#woken.push(...report.woken.map(({ reply, fault }) => ({ reply, fault })));
+    if (report.differences.length > 0) throw new DifferenceError(report.differences);
+    return report;
+  }
+
+  #note(text: string): void {
+    this.#log = (this.#log + text).slice(-MAX_LOG_CHARACTERS);
+  }
+}
+
+export interface Outcome {
+  reply: string | null;
+  fault: string | null;
+}
+
+/** The command failed in both processes. */
+export class FaultError extends Error {
+  override readonly name = "FaultError";
+}
+
+/** The application is not deterministic. */
+export class DifferenceError extends Error {
+  override readonly name = "DifferenceError";
+
+  constructor(readonly differences: readonly string[]) {
+    super(differences.join("\n"));
+  }
+}
+
+interface Report extends Outcome {
+  woken: Outcome[];
+  differences: string[];
+}

@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { test } from "node:test";
+
+import { CARELESS, emptyResult, startHost } from "./host.js";
+
+const ENDINGS: Record<string, (host: Awaited<ReturnType<typeof startHost>>) => void> = {
+  "the end of the stream": ({ stream }) => stream.end(),
+  "a broken stream": ({ server }) => server.forceShutdown(),
+  SIGTERM: ({ child }) => child.kill("SIGTERM"),
+};
+
+for (const [name, end] of Object.entries(ENDINGS)) {
+  test(`${name} unwinds the handlers and lets the application clean up`, async () => {
+    await using host = await startHost();
+    await host.exchange(host.start(1n, "swallow"));
+    await host.exchange(emptyResult(1n));
+    end(host);
+    assert.deepEqual(await host.ended, { code: 0, output: "unwound\ncleaned up\n" });
+  });
+}
+
+test("an open timer does not keep the process", async () => {
+  await using host = await startHost();
+  await host.play("interval");
+  host.stream.end();
+  assert.equal((await host.ended).code, 0);
+});
+
+test("a process that computes for ever does not outlive its parent", async () => {
+  const parent = `child_process.spawn(process.execPath, [process.argv[1]], { stdio: "inherit" })`;
+  await using host = await startHost(["--eval", parent, CARELESS]);
+  host.stream.write({ turns: [host.start(1n, "spin")] });
+  await once(host.child.stdout, "data");
+  host.child.kill("SIGKILL");
+  // The output ends only when the application, which shares it, has ended too.
+  assert.equal((await host.ended).output, "spinning\n");
+});
+
+test("without a host the application says how to start it", () => {
+  const { status, stderr } = spawnSync(process.execPath, [CARELESS], { env: {}, encoding: "utf8" });
+  assert.equal(status, 2);
+  assert.match(stderr, /^.*smrcloud try.*\n.*smrcloud up.*\n$/);
+});

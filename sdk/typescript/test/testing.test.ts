@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { DifferenceError, FaultError, Service } from "smrcloud/testing";
+
+import { CARELESS } from "./host.js";
+
+test("a patient in the queue gets the cancelled slot, also after a restore", async () => {
+  await using clinic = new Service([".build/clinic"]);
+  assert.equal(await clinic.call(["book", "mon 9", "Ann"]), "error: no such slot");
+  assert.equal(await clinic.call(["create", "mon 9", "Lee"]), "ok");
+  assert.equal(await clinic.call(["book", "mon 9", "Ann"]), "ok");
+  assert.equal(await clinic.call(["book", "mon 9", "Bob"]), "taken");
+  assert.equal(await clinic.call(["queue", "mon 9", "Bob"]), undefined);
+  await clinic.restore();
+  assert.equal(await clinic.call(["cancel", "mon 9", "Ann"]), "ok");
+  assert.deepEqual(clinic.woken(), [{ reply: "booked with Lee", fault: null }]);
+  assert.deepEqual(clinic.woken(), []);
+  assert.equal(await clinic.call(["list"]), "mon 9 Lee Bob\n");
+});
+
+test("a test controls time, caller and bytes, and learns of differences", async () => {
+  await using stub = new Service([".build/stub"]);
+  await stub.call(["take", "a", "1000"]);
+  await stub.passTime(2000);
+  assert.deepEqual(stub.woken(), [{ reply: "late", fault: null }]);
+  const caller = async () => (await stub.call(["context"]))?.split(" ")[2];
+  const first = await caller();
+  await stub.asClient(7);
+  assert.notEqual(await caller(), first);
+  assert.equal(await stub.call(Buffer.from("xyz")), "zyx");
+  await assert.rejects(stub.call(["pid"]), DifferenceError);
+});
+
+test("a forgotten await is the same fault in both processes, and leaves no lock or write", async () => {
+  await using service = new Service([process.execPath, CARELESS]);
+  await assert.rejects(service.call(["forget-lock"]), FaultError);
+  assert.equal(await service.call(["get"]), "null");
+  await service.close();
+  assert.match(service.log, /await each request/);
+});
+
+test("an application that does not start is reported with its output", async () => {
+  await using service = new Service([process.execPath, "missing.js"]);
+  await assert.rejects(service.call(["get"]), /smrcloud try has ended.*Cannot find module/s);
+});
+
+test("a missing smrcloud is reported with the remedy", async (t) => {
+  const { env } = process;
+  t.after(() => (process.env = env));
+  process.env = { SMRCLOUD: "./missing" };
+  await using service = new Service([".build/stub"]);
+  await assert.rejects(service.call(["echo"]), /put smrcloud on PATH/);
+});

@@ -1,0 +1,177 @@
+// The application of the conformance kit: ../../conformance/README.md.
+
+import { Application, type Entry, OutOfRange, Refusal } from "smrcloud";
+
+const NONE = "(none)";
+const text = (bytes: Uint8Array) => Buffer.from(bytes).toString();
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
+const optionalNumber = (word: string | undefined) => (word === undefined ? undefined : Number(word));
+
+const app = new Application("stub");
+if (process.argv[2] === "memory") {
+  declareMemory();
+} else {
+  declareItems();
+  declareOtherContainers();
+  declareStateless();
+}
+await app.run();
+
+function declareItems(): void {
+  const items = app.bytesTable("items");
+  const others = app.bytesTable("others");
+
+  app.command("get KEY", { readsOnly: true }, async (ctx, key) => (await items.get(ctx, key)) ?? NONE);
+  app.command("put KEY VALUE", (ctx, key, value) => items.put(ctx, key, Buffer.from(value)));
+  app.command("delete KEY", (ctx, key) => items.delete(ctx, key));
+  app.command("fill KEY BYTES", (ctx, key, bytes) => items.put(ctx, key, Buffer.alloc(Number(bytes), "x")));
+  app.command("size KEY", async (ctx, key) => String((await items.get(ctx, key))?.length ?? NONE));
+  app.command("cheat KEY", { readsOnly: true }, (ctx, key) => items.put(ctx, key, Buffer.from("x")));
+
+  app.command("append KEY TEXT", async (ctx, key, more) => {
+    using entry = await items.lock(ctx, key);
+    entry.set(Buffer.concat([entry.get() ?? new Uint8Array(), Buffer.from(more)]));
+    return entry.get();
+  });
+
+  app.command("swap KEY OTHER", async (ctx, key, other) => {
+    using entries = await items.lockEach(ctx, [key, other]);
+    const [first, second] = entries;
+    const earlier = first.get();
+    replace(first, second.get());
+    replace(second, earlier);
+  });
+
+  app.command("copy KEY", async (ctx, key) => {
+    using source = await items.lock(ctx, key);
+    using target = await others.lock(ctx, key);
+    const [value, earlier] = [source.get(), target.get()];
+    if (value) target.set(value);
+    return earlier ?? NONE;
+  });
+
+  app.command("relock KEY", async (ctx, key) => {
+    using _first = await items.lock(ctx, key);
+    using _second = await items.lock(ctx, key);
+  });
+
+  app.command("spinlock KEY TIMES", async (ctx, key, times) => {
+    for (let left = Number(times); left > 0; left--) (await items.lock(ctx, key)).unlock();
+  });
+
+  app.command("scan START [END] [LIMIT]", async (ctx, start, end, limit) => {
+    const found = await items.scan(ctx, { start, end, limit: optionalNumber(limit) });
+    return found.map(([key, value]) => `${key}=${text(value)}`).join(",");
+  });
+
+  app.command("clear", async (ctx) => {
+    using _all = await items.lockAll(ctx);
+    const found = await items.scan(ctx);
+    for (const [key] of found) items.delete(ctx, key);
+    return String(found.length);
+  });
+
+  app.command("give KEY VALUE", async (ctx, key, value) => {
+    using entry = await items.lock(ctx, key);
+    entry.set(Buffer.from(value));
+    entry.notifyAll();
+  });
+
+  app.command("take KEY [MS]", async (ctx, key, ms) => {
+    using entry = await items.lock(ctx, key);
+    if (!(await entry.waitWhile((value) => !value, optionalNumber(ms)))) return "late";
+    const value = entry.get();
+    entry.delete();
+    return value;
+  });
+
+  app.command("fail KEY", async (ctx, key) => {
+    using entry = await items.lock(ctx, key);
+    entry.set(Buffer.from("before"));
+    throw new Error("the command asked for a failure");
+  });
+}
+
+function declareOtherContainers(): void {
+  const documents = app.table<unknown>("documents");
+  const note = app.cell("note", "empty");
+  const visits = app.counter("visits");
+
+  app.command("store KEY JSON", (ctx, key, json) => documents.put(ctx, key, JSON.parse(json)));
+
+  app.command("count NUMBER", async (ctx, amount) => {
+    try {
+      return String(await visits.add(ctx, Number(amount)));
+    } catch (error) {
+      if (error instanceof OutOfRange) return "out of range";
+      throw error;
+    }
+  });
+
+  app.command("field KEY NAME", async (ctx, key, name) => {
+    const document = (await documents.get(ctx, key)) as Record<string, string> | undefined;
+    return document?.[name] ?? NONE;
+  });
+
+  app.command("note TEXT", async (ctx, next) => {
+    using entry = await note.lock(ctx);
+    const earlier = entry.get();
+    entry.set(next);
+    return earlier;
+  });
+}
+
+function declareStateless(): void {
+  app.command("echo [WORD...]", { readsOnly: true }, (_, words) => words.join(","));
+  app.command("after MS WORD...", (ctx, ms, words) => ctx.after(Number(ms), words));
+  app.command("spawn WORD...", (ctx, words) => ctx.spawn(words));
+  app.command("context", (ctx) => `${ctx.now} ${ctx.decided} ${hex(ctx.caller)}`);
+  app.command("pid", () => String(process.pid));
+  app.command("exit", () => process.exit(3));
+  app.fallback((_, command) => command.toReversed());
+
+  app.command("random", (ctx) => {
+    const { random } = ctx;
+    return [hex(random.bytes(5)), random.below(1000), Math.floor(random.fraction() * 1e6), ctx.newId()].join(
+      " ",
+    );
+  });
+
+  app.command("refuse TEXT", (_, reason) => {
+    throw new Refusal(reason);
+  });
+
+  app.command("spin", () => {
+    for (;;);
+  });
+}
+
+function declareMemory(): void {
+  const mutex = app.mutex("total");
+  let total = 0n;
+
+  app.memory({
+    snapshot: () => Buffer.from(String(total)),
+    restore(snapshot) {
+      total = BigInt(text(snapshot));
+    },
+  });
+
+  app.command("add NUMBER", async (ctx, amount) => {
+    using lock = await mutex.lock(ctx);
+    total += BigInt(amount);
+    lock.notifyAll();
+    return String(total);
+  });
+
+  app.command("reach NUMBER", async (ctx, goal) => {
+    using lock = await mutex.lock(ctx);
+    await lock.waitWhile(() => total < BigInt(goal));
+    return String(total);
+  });
+}
+
+function replace(entry: Entry<Uint8Array>, value: Uint8Array | undefined): void {
+  if (value) entry.set(value);
+  else entry.delete();
+}
