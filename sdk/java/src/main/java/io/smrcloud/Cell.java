@@ -1,0 +1,77 @@
+package io.smrcloud;
+
+import com.google.protobuf.ByteString;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Predicate;
+
+/** One value behind a lock. */
+public final class Cell<V> {
+  private static final ByteString KEY = ByteString.EMPTY;
+
+  private final int container;
+  private final Codec<V> codec;
+  // Encoded, so that a handler cannot change it through a mutable value.
+  private final ByteString first;
+
+  Cell(int container, Codec<V> codec, V first) {
+    this.container = container;
+    this.codec = codec;
+    this.first = codec.encode(first);
+  }
+
+  /** A copy of the value. */
+  public V get(Context ctx) {
+    return codec.decode(ctx.run().read(container, KEY).orElse(first));
+  }
+
+  /** Replaces the value without reading it. */
+  public void set(Context ctx, V value) {
+    ctx.run().write(container, KEY, Optional.of(codec.encode(value)));
+  }
+
+  /** Locks the cell, so that a read and a write are atomic together. */
+  public LockedValue lock(Context ctx) {
+    return new LockedValue(ctx.run().lock(container, List.of(KEY)));
+  }
+
+  /** The lock of a cell. */
+  public final class LockedValue implements Locked {
+    private final HeldLock lock;
+
+    private LockedValue(HeldLock lock) {
+      this.lock = lock;
+    }
+
+    /** A copy of the value. Only {@link #set} changes the cell. */
+    public V get() {
+      return codec.decode(lock.value(KEY).orElse(first));
+    }
+
+    /** Stores a value, which must not be null. */
+    public void set(V value) {
+      lock.write(KEY, Optional.of(codec.encode(value)));
+    }
+
+    /** Starts the commands again that wait on this cell. */
+    public void signalAll() {
+      lock.signalAll(KEY);
+    }
+
+    /** As {@link Table.LockedEntry#waitWhile(Predicate)}. */
+    public void waitWhile(Predicate<V> condition) {
+      lock.waitWhile(() -> condition.test(get()));
+    }
+
+    /** As {@link Table.LockedEntry#waitWhile(Predicate, Duration)}. */
+    public boolean waitWhile(Predicate<V> condition, Duration timeout) {
+      return lock.waitWhile(() -> condition.test(get()), timeout);
+    }
+
+    @Override
+    public void close() {
+      lock.release();
+    }
+  }
+}

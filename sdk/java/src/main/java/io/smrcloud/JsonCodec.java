@@ -1,0 +1,60 @@
+package io.smrcloud;
+
+import com.google.protobuf.ByteString;
+import java.util.Locale;
+import java.util.Objects;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.json.JsonWriteFeature;
+import tools.jackson.core.type.TypeReference;
+import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.JavaType;
+import tools.jackson.databind.ObjectReader;
+import tools.jackson.databind.ObjectWriter;
+import tools.jackson.databind.json.JsonMapper;
+
+/** Values as JSON. Missing and unknown fields are accepted, so a new version can read old state. */
+final class JsonCodec<V> implements Codec<V> {
+  private static final JsonMapper MAPPER =
+      JsonMapper.builder()
+          .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
+          .disable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
+          .disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS)
+          .defaultLocale(Locale.ROOT)
+          .build();
+
+  private final ObjectReader reader;
+  private final ObjectWriter writer;
+
+  /** Jackson inspects the type here, and not during the first command. */
+  private JsonCodec(JavaType type) {
+    reader = MAPPER.readerFor(type);
+    writer = MAPPER.writerFor(type);
+  }
+
+  static <V> Codec<V> of(Class<V> type) {
+    return new JsonCodec<>(MAPPER.constructType(type));
+  }
+
+  static <V> Codec<V> of(TypeReference<V> type) {
+    return new JsonCodec<>(MAPPER.constructType(type));
+  }
+
+  @Override
+  public ByteString encode(V value) {
+    String json = writer.writeValueAsString(Objects.requireNonNull(value, "a value is null"));
+    // Jackson cannot refuse these numbers when it writes. Its parser tells them from text.
+    if (json.contains("NaN") || json.contains("Infinity")) {
+      try {
+        MAPPER.readTree(json);
+      } catch (JacksonException cause) {
+        throw new IllegalArgumentException("JSON cannot hold NaN or an infinite number", cause);
+      }
+    }
+    return Wire.text(json);
+  }
+
+  @Override
+  public V decode(ByteString stored) {
+    return reader.readValue(stored.toByteArray());
+  }
+}

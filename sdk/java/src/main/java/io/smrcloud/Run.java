@@ -1,0 +1,135 @@
+package io.smrcloud;
+
+import com.google.protobuf.ByteString;
+import io.smrcloud.proto.Lock;
+import io.smrcloud.proto.Operation;
+import io.smrcloud.proto.Result;
+import io.smrcloud.proto.Start;
+import io.smrcloud.proto.Step;
+import io.smrcloud.proto.Turn;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/** One execution of a command. It collects operations into steps, and belongs to one thread. */
+final class Run {
+  private final Start start;
+  private final Exchange host;
+  private final Step.Builder step;
+  private final Thread thread = Thread.currentThread();
+  private final Map<Integer, HeldLock> locks = new HashMap<>();
+  private State state = State.ACTIVE;
+
+  Run(Turn first, Exchange host) {
+    this.host = host;
+    start = first.getStart();
+    step = Step.newBuilder().setRun(first.getRun());
+  }
+
+  /** Calls the handler. Returns the last step, or nothing if the host aborted the run. */
+  Optional<Step> execute(Program program) {
+    try {
+      step.setReply(program.reply(new Context(this), start));
+    } catch (Throwable failure) {
+      if (state == State.ACTIVE) {
+        step.setFailureBytes(Wire.failure(failure));
+      }
+    }
+    Optional<Step> last = state == State.ACTIVE ? Optional.of(step.build()) : Optional.empty();
+    state = State.ENDED;
+    return last;
+  }
+
+  Start start() {
+    return start;
+  }
+
+  void collect(Operation.Builder operation) {
+    step.addOperations(operation);
+  }
+
+  /** Ends the step with an operation, and blocks until the host answers. */
+  Result ask(Operation.Builder operation) {
+    Turn turn = host.exchange(step.addOperations(operation).build());
+    step.clearOperations();
+    if (!turn.hasResult()) {
+      state = State.ABORTED;
+      throw new Abort();
+    }
+    return turn.getResult();
+  }
+
+  Optional<ByteString> read(int container, ByteString key) {
+    return Wire.value(ask(Wire.on(container).setRead(key)), 0);
+  }
+
+  void write(int container, ByteString key, Optional<ByteString> value) {
+    var entry = io.smrcloud.proto.Entry.newBuilder().setKey(key);
+    value.ifPresent(entry::setValue);
+    collect(Wire.on(container).setWrite(entry));
+    HeldLock lock = locks.get(container);
+    if (lock != null) {
+      lock.written(key, value);
+    }
+  }
+
+  HeldLock lock(int container, List<ByteString> keys) {
+    Result result = ask(Wire.on(container).setLock(Lock.newBuilder().addAllKeys(keys)));
+    Map<ByteString, Optional<ByteString>> values = new HashMap<>();
+    for (int i = 0; i < result.getEntriesCount(); i++) {
+      values.put(keys.get(i), Wire.value(result, i));
+    }
+    return hold(container, values);
+  }
+
+  HeldLock lockAll(int container) {
+    ask(Wire.on(container).setLockAll(Wire.NOTHING));
+    return hold(container, new HashMap<>());
+  }
+
+  /** Does not throw while an aborted handler unwinds: the host has released its locks. */
+  void unlock(int container) {
+    if (state != State.ABORTED) {
+      requireActive();
+      locks.remove(container);
+      collect(Wire.on(container).setUnlock(Wire.NOTHING));
+    }
+  }
+
+  void requireActive() {
+    if (state == State.ENDED || Thread.currentThread() != thread) {
+      throw new IllegalStateException(
+          "a context or lock was used after its command ended, or on another thread");
+    }
+    if (state == State.ABORTED) {
+      throw new Abort();
+    }
+  }
+
+  /** Gives the host a step, and returns its next turn. */
+  interface Exchange {
+    Turn exchange(Step step);
+  }
+
+  private enum State {
+    ACTIVE,
+    ABORTED,
+    ENDED
+  }
+
+  /** An Error, so that it passes a handler's {@code catch (Exception e)}. */
+  private static final class Abort extends Error {
+    private static final long serialVersionUID = 1;
+
+    Abort() {
+      super("the host ended this run; do not catch this error", null, false, false);
+    }
+  }
+
+  private HeldLock hold(int container, Map<ByteString, Optional<ByteString>> values) {
+    var lock = new HeldLock(this, container, values);
+    locks.put(container, lock);
+    return lock;
+  }
+}

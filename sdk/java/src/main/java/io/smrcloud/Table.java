@@ -1,0 +1,135 @@
+package io.smrcloud;
+
+import com.google.protobuf.ByteString;
+import io.smrcloud.proto.Result;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Predicate;
+
+/**
+ * Values by key, sorted by the UTF-8 bytes of the keys.
+ *
+ * <p>A command holds at most one lock of a table, and may then use only the locked keys. Without a
+ * lock, each call is atomic by itself.
+ */
+public final class Table<V> {
+  private final int container;
+  private final Codec<V> codec;
+
+  Table(int container, Codec<V> codec) {
+    this.container = container;
+    this.codec = codec;
+  }
+
+  /** A copy of the key's value. */
+  public Optional<V> get(Context ctx, String key) {
+    return ctx.run().read(container, Wire.text(key)).map(codec::decode);
+  }
+
+  /** Stores a value, which must not be null. */
+  public void put(Context ctx, String key, V value) {
+    ctx.run().write(container, Wire.text(key), Optional.of(codec.encode(value)));
+  }
+
+  /** Removes the key, if the table has it. */
+  public void delete(Context ctx, String key) {
+    ctx.run().write(container, Wire.text(key), Optional.empty());
+  }
+
+  /** All entries at one moment. The map iterates in the order of the table. */
+  public Map<String, V> scan(Context ctx) {
+    return scan(ctx, Range.from(""));
+  }
+
+  /** The entries of a range at one moment. The map iterates in the order of the table. */
+  public Map<String, V> scan(Context ctx, Range range) {
+    Result result = ctx.run().ask(Wire.on(container).setScan(range.scan()));
+    Map<String, V> found = new LinkedHashMap<>();
+    for (var entry : result.getEntriesList()) {
+      found.put(entry.getKey().toStringUtf8(), codec.decode(entry.getValue()));
+    }
+    return Collections.unmodifiableMap(found);
+  }
+
+  /** Locks one key, which need not have a value. */
+  public LockedEntry<V> lock(Context ctx, String key) {
+    ByteString encoded = Wire.text(key);
+    return new LockedEntry<>(ctx.run().lock(container, List.of(encoded)), encoded, codec);
+  }
+
+  /** Locks different keys in one operation, so their order cannot cause a deadlock. */
+  public LockedEntries<V> lockEach(Context ctx, List<String> keys) {
+    List<ByteString> encoded = keys.stream().map(Wire::text).toList();
+    HeldLock lock = ctx.run().lock(container, encoded);
+    Map<String, Entry<V>> entries = new HashMap<>();
+    for (ByteString key : encoded) {
+      entries.put(key.toStringUtf8(), new Entry<>(lock, key, codec));
+    }
+    return new LockedEntries<>(lock, entries);
+  }
+
+  /** Locks the whole table. Its get, put, delete and scan then work under that lock. */
+  public Locked lockAll(Context ctx) {
+    return ctx.run().lockAll(container)::release;
+  }
+
+  /** The lock of one key. */
+  public static final class LockedEntry<V> extends Entry<V> implements Locked {
+    private LockedEntry(HeldLock lock, ByteString key, Codec<V> codec) {
+      super(lock, key, codec);
+    }
+
+    /**
+     * Returns if the condition is false. Otherwise the handler unwinds, and starts from the top
+     * after {@link #signalAll}. The command must have changed nothing, and must hold no other lock.
+     */
+    public void waitWhile(Predicate<Optional<V>> condition) {
+      lock.waitWhile(() -> condition.test(get()));
+    }
+
+    /**
+     * Waits as {@link #waitWhile(Predicate)} does, with a timeout that counts from {@link
+     * Context#decided}.
+     *
+     * @return whether the condition ended; the lock is held in both cases
+     */
+    public boolean waitWhile(Predicate<Optional<V>> condition, Duration timeout) {
+      return lock.waitWhile(() -> condition.test(get()), timeout);
+    }
+
+    @Override
+    public void close() {
+      lock.release();
+    }
+  }
+
+  /** The lock of several keys. */
+  public static final class LockedEntries<V> implements Locked {
+    private final HeldLock lock;
+    private final Map<String, Entry<V>> entries;
+
+    private LockedEntries(HeldLock lock, Map<String, Entry<V>> entries) {
+      this.lock = lock;
+      this.entries = entries;
+    }
+
+    /** The entry of one of the locked keys. */
+    public Entry<V> entry(String key) {
+      Entry<V> entry = entries.get(key);
+      if (entry == null) {
+        throw new IllegalArgumentException("the key `" + key + "` was not given to lockEach");
+      }
+      return entry;
+    }
+
+    @Override
+    public void close() {
+      lock.release();
+    }
+  }
+}

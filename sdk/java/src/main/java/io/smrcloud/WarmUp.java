@@ -1,0 +1,62 @@
+package io.smrcloud;
+
+import com.google.protobuf.ByteString;
+import io.smrcloud.proto.Declaration;
+import io.smrcloud.proto.FromApplication;
+import io.smrcloud.proto.FromHost;
+import io.smrcloud.proto.HostGrpc;
+import io.smrcloud.proto.Result;
+import io.smrcloud.proto.Start;
+import io.smrcloud.proto.Turn;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.function.Consumer;
+
+/**
+ * Runs a private application before the Declaration. The host times each step, so the first command
+ * must not pay for loading the classes of JSON, the messages and SHA-256.
+ */
+final class WarmUp {
+  private WarmUp() {}
+
+  static void run(Declaration declaration, ScheduledExecutorService timer) {
+    if (declaration.getContainersList().stream().anyMatch(container -> container.getJson())) {
+      Codec<Sample> codec = JsonCodec.of(Sample.class);
+      codec.decode(codec.encode(new Sample("text", 1, List.of(0.5))));
+    }
+    var first = new CompletableFuture<FromApplication>();
+    var last = new CompletableFuture<FromApplication>();
+    Consumer<FromApplication> host = message -> (first.isDone() ? last : first).complete(message);
+    try (var dispatcher = new Dispatcher(program(), host, timer)) {
+      dispatcher.receive(parsed(Turn.newBuilder().setStart(Start.newBuilder().addArguments("k"))));
+      first.join().toByteArray();
+      var granted = Result.newBuilder().addEntries(io.smrcloud.proto.Entry.getDefaultInstance());
+      dispatcher.receive(parsed(Turn.newBuilder().setResult(granted)));
+      last.join().toByteArray();
+    }
+  }
+
+  record Sample(String text, long number, List<Double> list) {}
+
+  private static Program program() {
+    var app = new Application("warm-up");
+    Table<byte[]> table = app.bytesTable("table");
+    app.command(
+        "touch KEY",
+        (ctx, key) -> {
+          try (var entry = table.lock(ctx, key)) {
+            entry.set(entry.get().orElse(ctx.randomBytes(1)));
+            ctx.after(Duration.ZERO, "touch", key);
+            throw new Refusal(key);
+          }
+        });
+    return app.program("");
+  }
+
+  private static FromHost parsed(Turn.Builder turn) {
+    byte[] bytes = FromHost.newBuilder().addTurns(turn).build().toByteArray();
+    return HostGrpc.getAttachMethod().parseResponse(ByteString.copyFrom(bytes).newInput());
+  }
+}

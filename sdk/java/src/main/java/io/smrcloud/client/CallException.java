@@ -1,0 +1,25 @@
+package io.smrcloud.client;
+
+/** A call that did not succeed. */
+public sealed class CallException extends Exception permits RefusedException {
+  private static final long serialVersionUID = 1;
+
+  private final Code code;
+  private final String idempotencyKey;
+
+  CallException(Code code, String message, String idempotencyKey, Throwable cause) {
+    super(message, cause);
+    this.code = code;
+    this.idempotencyKey = idempotencyKey;
+  }
+
+  /** Tells whether the command ran. */
+  public Code code() {
+    return code;
+  }
+
+  /** With this key, the same gateway process runs a repeated command at most once. */
+  public String idempotencyKey() {
+    return idempotencyKey;
+  }
+}

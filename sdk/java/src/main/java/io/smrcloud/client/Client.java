@@ -1,0 +1,124 @@
+package io.smrcloud.client;
+
+import java.net.ConnectException;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpConnectTimeoutException;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.time.Duration;
+import java.util.UUID;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import tools.jackson.core.JacksonException;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+
+/** Calls a service through {@code smrcloud gateway}. Threads may share one client. */
+public final class Client {
+  // The gateway's answer at the deadline tells whether the command ran, so it is worth a wait.
+  private static final Duration GRACE = Duration.ofSeconds(5);
+  private static final long FIRST_PAUSE_MS = 20;
+  private static final long MAX_PAUSE_MS = 1000;
+  private static final int OK = 200;
+
+  private final URI endpoint;
+  private final HttpClient http;
+
+  /** A client of the gateway at an address such as {@code http://127.0.0.1:8080}, without proxy. */
+  public Client(URI gateway) {
+    this(
+        gateway,
+        HttpClient.newBuilder()
+            .version(HttpClient.Version.HTTP_1_1)
+            .proxy(HttpClient.Builder.NO_PROXY)
+            .connectTimeout(GRACE)
+            .build());
+  }
+
+  /** A client with the caller's settings for TLS and proxies. */
+  public Client(URI gateway, HttpClient http) {
+    this.http = http;
+    endpoint = URI.create(gateway.toString().replaceFirst("/+$", "") + "/v1/call");
+  }
+
+  /** Calls a verb with its arguments, and returns the reply as text. */
+  public String call(String... words) throws CallException, InterruptedException {
+    return call(Request.of(words)).text();
+  }
+
+  /**
+   * Sends a request. Repeats it until its deadline while the gateway says that it did not run.
+   * Never repeats it after a lost connection: a restarted gateway has forgotten the idempotency
+   * key.
+   *
+   * @throws RefusedException if the reply begins with {@code error: }
+   * @throws CallException if there is no reply
+   * @throws InterruptedException if the thread is interrupted; the command may have run
+   */
+  public Reply call(Request request) throws CallException, InterruptedException {
+    String key = request.idempotencyKey().orElseGet(() -> UUID.randomUUID().toString());
+    long begin = System.nanoTime();
+    Duration left = request.deadline();
+    for (long pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+      try {
+        return read(post(request, key, left), key);
+      } catch (CallException failure) {
+        left = request.deadline().minusNanos(System.nanoTime() - begin).minusMillis(pauseMs);
+        boolean mayRepeat = failure.code() == Code.BUSY || failure.code() == Code.EXPIRED;
+        if (!mayRepeat || left.toMillis() <= 0) {
+          throw failure;
+        }
+        Thread.sleep(pauseMs);
+      }
+    }
+  }
+
+  private HttpResponse<byte[]> post(Request request, String key, Duration left)
+      throws CallException, InterruptedException {
+    HttpRequest post =
+        HttpRequest.newBuilder(endpoint)
+            .header("Content-Type", "application/json")
+            .header("Idempotency-Key", key)
+            .POST(HttpRequest.BodyPublishers.ofByteArray(request.body(left)))
+            .build();
+    // HttpRequest.timeout would not cover the body of the response.
+    var response = http.sendAsync(post, HttpResponse.BodyHandlers.ofByteArray());
+    try {
+      return response.get(left.plus(GRACE).toMillis(), TimeUnit.MILLISECONDS);
+    } catch (ExecutionException failure) {
+      throw unanswered(failure.getCause(), key);
+    } catch (TimeoutException failure) {
+      throw unanswered(failure, key);
+    } finally {
+      response.cancel(true);
+    }
+  }
+
+  private CallException unanswered(Throwable cause, String key) {
+    if (cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException) {
+      String message = "cannot connect to " + endpoint + "; start `smrcloud gateway`";
+      return new CallException(Code.UNREACHABLE, message, key, cause);
+    }
+    String message = "no valid answer from " + endpoint + "; the command may have run";
+    return new CallException(Code.UNKNOWN, message, key, cause);
+  }
+
+  private Reply read(HttpResponse<byte[]> response, String key) throws CallException {
+    try {
+      JsonNode body = JsonMapper.shared().readTree(response.body());
+      if (response.statusCode() != OK) {
+        Code code = Code.named(body.required("code").asString());
+        throw new CallException(code, body.required("error").asString(), key, null);
+      }
+      var reply = new Reply(body);
+      if (body.path("refused").asBoolean(false)) {
+        throw new RefusedException(reply, key);
+      }
+      return reply;
+    } catch (JacksonException | IllegalArgumentException malformed) {
+      throw unanswered(malformed, key);
+    }
+  }
+}

@@ -1,0 +1,38 @@
+package io.smrcloud.client;
+
+/** Why a call failed. */
+public enum Code {
+  /** The command ran, and the application replied with an error. */
+  REFUSED,
+  /** The request is malformed. */
+  INVALID,
+  /** The request is not allowed. */
+  FORBIDDEN,
+  /** The command exceeds the size limit. */
+  TOO_LARGE,
+  /** The idempotency key belongs to another command. */
+  KEY_REUSED,
+  /** The application failed at the command. Its earlier writes stay. */
+  FAULT,
+  /** There was no room for the command. It did not run. */
+  BUSY,
+  /** The deadline passed. The command did not run. */
+  EXPIRED,
+  /** No connection to the gateway was made. The command did not run. */
+  UNREACHABLE,
+  /** The command may have run. Also stands for codes of later gateways. */
+  UNKNOWN;
+
+  static Code named(String name) {
+    return switch (name) {
+      case "invalid" -> INVALID;
+      case "forbidden" -> FORBIDDEN;
+      case "too_large" -> TOO_LARGE;
+      case "key_reused" -> KEY_REUSED;
+      case "fault" -> FAULT;
+      case "busy" -> BUSY;
+      case "expired" -> EXPIRED;
+      default -> UNKNOWN;
+    };
+  }
+}

@@ -1,0 +1,33 @@
+package io.smrcloud.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.util.Base64;
+import java.util.Optional;
+import tools.jackson.databind.JsonNode;
+
+/** The application's answer to a command, as the gateway reports it. */
+public final class Reply {
+  private final byte[] bytes;
+  private final Proof proof;
+
+  Reply(JsonNode body) {
+    bytes = Base64.getDecoder().decode(body.required("reply_base64").asString());
+    proof = body.hasNonNull("proof") ? new Proof(body.get("proof").toString()) : null;
+  }
+
+  /** The answer, unchanged. */
+  public byte[] bytes() {
+    return bytes.clone();
+  }
+
+  /** The answer as UTF-8, with U+FFFD for malformed bytes. */
+  public String text() {
+    return new String(bytes, UTF_8);
+  }
+
+  /** Present after {@link Request#withProof}. This process has not verified it yet. */
+  public Optional<Proof> proof() {
+    return Optional.ofNullable(proof);
+  }
+}

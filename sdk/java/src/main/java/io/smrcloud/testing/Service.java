@@ -1,0 +1,154 @@
+package io.smrcloud.testing;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.BufferedReader;
+import java.io.BufferedWriter;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+
+/**
+ * An application under test. {@code smrcloud try} runs it in two processes and gives both every
+ * command. If their replies or writes differ, the method throws an {@link AssertionError} with the
+ * differences.
+ *
+ * <p>The program {@code smrcloud} comes from the variable SMRCLOUD, or from PATH. A service is for
+ * one thread.
+ */
+public final class Service implements AutoCloseable {
+  private static final long EXIT_TIMEOUT_S = 30;
+
+  private final Process process;
+  private final BufferedWriter input;
+  private final BufferedReader output;
+  private final Thread log;
+  private final List<Outcome> woken = new ArrayList<>();
+
+  private Service(Process process) {
+    this.process = process;
+    input = process.outputWriter(UTF_8);
+    output = process.inputReader(UTF_8);
+    // Test runners capture System.err, but not an inherited descriptor.
+    log = new Thread(() -> process.errorReader(UTF_8).lines().forEach(System.err::println));
+    log.setDaemon(true);
+    log.start();
+  }
+
+  /** Starts a main class with the Java and the class path of this process. */
+  public static Service start(Class<?> main, String... arguments) {
+    String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+    var command = Stream.of(java, "-cp", System.getProperty("java.class.path"), main.getName());
+    return start(Stream.concat(command, Stream.of(arguments)).toList());
+  }
+
+  /** Starts an application by its command line. */
+  public static Service start(List<String> application) {
+    String smrcloud = System.getenv().getOrDefault("SMRCLOUD", "smrcloud");
+    var command = new ArrayList<>(List.of(smrcloud, "try", "--json", "--"));
+    command.addAll(application);
+    try {
+      return new Service(new ProcessBuilder(command).start());
+    } catch (IOException cause) {
+      throw new UncheckedIOException("cannot start smrcloud: set PATH or SMRCLOUD", cause);
+    }
+  }
+
+  /** Returns a command's reply, also one with {@code error: }. A fault or a wait fails the test. */
+  public String call(String... words) {
+    Outcome outcome = submit(words);
+    if (outcome.reply() == null) {
+      String reason = outcome.waits() ? "waits: use submit" : "failed: " + outcome.fault();
+      throw new AssertionError("`" + String.join(" ", words) + "` " + reason);
+    }
+    return outcome.reply();
+  }
+
+  /** Gives a command that may fail or wait. */
+  public Outcome submit(String... words) {
+    return exchange("!words " + JsonMapper.shared().writeValueAsString(words));
+  }
+
+  /** Gives a command as bytes. */
+  public Outcome submitBytes(byte[] command) {
+    return exchange("!hex " + HexFormat.of().formatHex(command));
+  }
+
+  /** Lets agreed time pass, for timers and timeouts. */
+  public void pass(Duration time) {
+    exchange("!pass " + time.toMillis());
+  }
+
+  /** Later commands come from this client, 0 to 255. */
+  public void asClient(int client) {
+    exchange("!as " + client);
+  }
+
+  /** Takes a checkpoint, and restores it in new processes. */
+  public void restore() {
+    exchange("!restore");
+  }
+
+  /** The outcomes of waiting commands that have ended since the last call of this method. */
+  public List<Outcome> woken() {
+    List<Outcome> ended = List.copyOf(woken);
+    woken.clear();
+    return ended;
+  }
+
+  @Override
+  public void close() {
+    try {
+      input.close();
+      process.waitFor(EXIT_TIMEOUT_S, TimeUnit.SECONDS);
+      log.join(TimeUnit.SECONDS.toMillis(EXIT_TIMEOUT_S));
+    } catch (IOException cause) {
+      throw ended(cause);
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+    } finally {
+      process.destroyForcibly();
+    }
+  }
+
+  private Outcome exchange(String line) {
+    JsonNode report = JsonMapper.shared().readTree(ask(line));
+    report.path("woken").forEach(ended -> woken.add(outcome(ended)));
+    var differences = report.path("differences").valueStream().map(JsonNode::asString).toList();
+    if (!differences.isEmpty()) {
+      throw new AssertionError(
+          "the two processes differ at " + line + ":\n" + String.join("\n", differences));
+    }
+    return outcome(report);
+  }
+
+  private String ask(String line) {
+    try {
+      input.write(line + "\n");
+      input.flush();
+      String answer = output.readLine();
+      if (answer == null) {
+        throw new IOException("no answer to " + line);
+      }
+      return answer;
+    } catch (IOException cause) {
+      throw ended(cause);
+    }
+  }
+
+  private static UncheckedIOException ended(IOException cause) {
+    return new UncheckedIOException("`smrcloud try` has ended: see standard error", cause);
+  }
+
+  private static Outcome outcome(JsonNode node) {
+    return new Outcome(node.path("reply").stringValue(null), node.path("fault").stringValue(null));
+  }
+}

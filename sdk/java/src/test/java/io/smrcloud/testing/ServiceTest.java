@@ -1,0 +1,54 @@
+package io.smrcloud.testing;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.smrcloud.conformance.Stub;
+import java.time.Duration;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+@Timeout(300)
+class ServiceTest {
+  @Test
+  void testsControlTimeAndClientsAndSeeFaultsAndDifferences() {
+    try (var service = Service.start(Stub.class)) {
+      assertEquals("a b,\n,é", service.call("echo", "a b", "\n", "é"));
+      assertEquals("zyx", service.submitBytes("xyz".getBytes(UTF_8)).reply());
+
+      assertTrue(service.submit("take", "k", "1000").waits());
+      service.pass(Duration.ofSeconds(2));
+      assertEquals(List.of(new Outcome("late", null)), service.woken());
+      assertEquals(List.of(), service.woken());
+
+      String caller = service.call("context").split(" ")[2];
+      service.asClient(7);
+      assertNotEquals(caller, service.call("context").split(" ")[2]);
+
+      assertNotNull(service.submit("cheat", "k").fault());
+      var difference = assertThrows(AssertionError.class, () -> service.call("pid"));
+      assertTrue(difference.getMessage().contains("differ"), difference.getMessage());
+    }
+  }
+
+  @Test
+  void theClinicKeepsItsQueueThroughRestores() {
+    try (var clinic = Service.start(List.of(".build/clinic"))) {
+      assertEquals("error: no such slot", clinic.call("book", "mon", "Ann"));
+      assertEquals("ok", clinic.call("create", "mon", "Lee"));
+      assertEquals("mon Lee free\n", clinic.call("list"));
+      assertEquals("ok", clinic.call("book", "mon", "Ann"));
+      assertEquals("taken", clinic.call("book", "mon", "Bob"));
+      assertTrue(clinic.submit("queue", "mon", "Bob").waits());
+      clinic.restore();
+      assertEquals("error: not booked by this patient", clinic.call("cancel", "mon", "Bob"));
+      assertEquals("ok", clinic.call("cancel", "mon", "Ann"));
+      assertEquals(List.of(new Outcome("booked with Lee", null)), clinic.woken());
+    }
+  }
+}
