@@ -22,8 +22,8 @@ const (
 	firstPause         = 20 * time.Millisecond
 	longestPause       = time.Second
 	maxIdleConnections = 256
-	// idleTimeout is short, since a call fails as Unknown if the gateway closes its connection just then.
-	idleTimeout = 5 * time.Second
+	// idleTimeout is below the gateway's: a call on a connection that it closes just then ends as Unknown.
+	idleTimeout = time.Minute
 )
 
 // Client is safe for concurrent use. It follows no redirects and ignores proxy variables.
@@ -64,7 +64,7 @@ func (c *Client) Do(ctx context.Context, request Request) (*Reply, error) {
 		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
 		defer cancel()
 	}
-	if request.IdempotencyKey == "" {
+	if request.IdempotencyKey == "" && !request.WithoutKey {
 		request.IdempotencyKey = rand.Text()
 	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
@@ -116,7 +116,9 @@ func (c *Client) newPost(ctx context.Context, request Request) (*http.Request, e
 		return nil, err
 	}
 	post.Header.Set("Content-Type", "application/json")
-	post.Header.Set("Idempotency-Key", request.IdempotencyKey)
+	if request.IdempotencyKey != "" {
+		post.Header.Set("Idempotency-Key", request.IdempotencyKey)
+	}
 	// With GetBody and this header, net/http repeats a request after a lost connection. A restarted gateway
 	// has forgotten the key, and would run the command twice.
 	post.GetBody = nil

@@ -117,6 +117,22 @@ func TestBytesKeysAndProofsPassUnchanged(t *testing.T) {
 	}
 }
 
+func TestALongDeadlineIsCutToTheLimitOfTheGateway(t *testing.T) {
+	if got := (Request{}).body(24 * time.Hour).DeadlineMs; got != 3_600_000 {
+		t.Errorf("got %d ms", got)
+	}
+}
+
+func TestAReadMayGoWithoutAKey(t *testing.T) {
+	client, requests := gateway(t, ok)
+	if _, err := client.Do(t.Context(), Request{Words: []string{"list"}, WithoutKey: true}); err != nil {
+		t.Fatal(err)
+	}
+	if key := (<-requests).key; key != "" {
+		t.Errorf("got the key %q", key)
+	}
+}
+
 func TestAMalformedRequestIsNotSent(t *testing.T) {
 	client, _ := gateway(t)
 	for _, request := range []Request{

@@ -22,9 +22,10 @@ type Code string
 const (
 	Invalid     Code = "invalid"     // The request is malformed.
 	Forbidden   Code = "forbidden"   // The client may not give this command.
+	NotFound    Code = "not_found"   // The URL of the gateway has a wrong path.
 	TooLarge    Code = "too_large"   // The command exceeds the limit of the service.
 	KeyReused   Code = "key_reused"  // The idempotency key belongs to another command.
-	Busy        Code = "busy"        // The gateway had no room until the deadline.
+	Busy        Code = "busy"        // The gateway had no room, or did not reach the service.
 	Expired     Code = "expired"     // The call ended before the command ran.
 	Unreachable Code = "unreachable" // The client could not connect to the gateway.
 	Fault       Code = "fault"       // The application failed at the command. Its earlier writes stay.

@@ -8,8 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// verdictTime is kept back from the deadline, so that the gateway can tell whether a late command ran.
-const verdictTime = 2 * time.Second
+const (
+	// verdictTime is kept back from the deadline, so that the gateway can tell whether a late command ran.
+	verdictTime = 2 * time.Second
+	// maxDeadline is the longest that a gateway accepts.
+	maxDeadline = time.Hour
+)
 
 // Request is a command, given by exactly one of Words and Raw.
 type Request struct {
@@ -19,6 +23,8 @@ type Request struct {
 	Raw []byte
 	// IdempotencyKey names the command, which one gateway process runs at most once. The default is random.
 	IdempotencyKey string
+	// WithoutKey omits the default key. Reads need none, and a gateway has limited room for keys.
+	WithoutKey bool
 	// WithProof asks for [Reply.Proof].
 	WithProof bool
 }
@@ -46,6 +52,6 @@ func (r Request) validate() error {
 }
 
 func (r Request) body(left time.Duration) requestBody {
-	deadline := max(left-verdictTime, left/2, time.Millisecond)
+	deadline := min(max(left-verdictTime, left/2, time.Millisecond), maxDeadline)
 	return requestBody{Words: r.Words, Raw: r.Raw, DeadlineMs: deadline.Milliseconds(), Proof: r.WithProof}
 }
