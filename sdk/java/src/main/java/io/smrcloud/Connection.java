@@ -31,7 +31,7 @@ final class Connection implements ClientResponseObserver<FromApplication, FromHo
   private static final int WINDOW_BYTES = 16 << 20;
   private static final String UNIX = "unix:";
 
-  // NIO has Unix sockets on all platforms, and unpacks no native library.
+  // NIO has Unix sockets on all platforms; epoll has them only on Linux.
   private final EventLoopGroup loop =
       new MultiThreadIoEventLoopGroup(
           1, new DefaultThreadFactory("smrcloud-stream", true), NioIoHandler.newFactory());
