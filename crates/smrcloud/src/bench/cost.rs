@@ -1,7 +1,8 @@
-//! The cost of operations for the replicas: messages and bytes between them, and processor time.
+//! The cost of operations in messages and bytes between replicas, and processor time.
 
 use std::time::Duration;
 
+use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
 use smr_cloud::{Record, ServiceDir, health};
 use smr_node::NodeStatus;
@@ -96,6 +97,11 @@ impl Cost {
             self.messages, self.bytes, self.cpu_ms
         )
     }
+}
+
+/// Processor time of this process since its start.
+pub(crate) fn own_cpu() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::ops::Range;
 pub(crate) struct Layout {
     /// Number of fields, at least 1.
     pub(super) fields: u32,
-    /// Length of the longest field, at least 1.
+    /// Length of the longest field.
     pub(super) field_bytes_max: u32,
     /// Whether all fields have this length.
     pub(super) is_fixed: bool,

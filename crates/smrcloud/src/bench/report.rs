@@ -146,6 +146,8 @@ pub(crate) struct Report {
     latency_ms: Vec<Row>,
     /// `None` if the replicas could not be asked.
     cost: Option<Cost>,
+    /// Processor time of the load generator for one operation.
+    generator_cpu_ms: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -197,6 +199,7 @@ impl Report {
             short_scans: tally.short_scans,
             latency_ms,
             cost: None,
+            generator_cpu_ms: None,
         }
     }
 
@@ -205,6 +208,12 @@ impl Report {
         let cost =
             before.zip(after).and_then(|(before, after)| Cost::between(before, after, self.operations));
         Report { cost, ..self }
+    }
+
+    /// Adds the processor time that the load generator took during the run.
+    pub(crate) fn with_generator_cpu(self, cpu: Duration) -> Report {
+        let each = (self.operations > 0).then(|| cpu.as_secs_f64() * 1000.0 / float(self.operations));
+        Report { generator_cpu_ms: each, ..self }
     }
 
     /// Whether every command got a correct answer.

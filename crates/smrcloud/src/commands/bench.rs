@@ -16,7 +16,7 @@ use smr_wire::Descriptor;
 use smr_wire::client::SESSION_WINDOW_MAX;
 use tokio::time::timeout;
 
-use crate::bench::cost::Counted;
+use crate::bench::cost::{Counted, own_cpu};
 use crate::bench::generator::Generator;
 use crate::bench::load::{Load, Until, Worker};
 use crate::bench::report::{Report, Tally};
@@ -126,13 +126,13 @@ impl Bench {
         let deployed = services::service(&self.service).ok();
         // Before the measurement starts, because a replica that does not answer delays this.
         let before = counted(deployed.as_ref()).await;
-        let began = Instant::now();
+        let (began, cpu_before) = (Instant::now(), own_cpu());
         let tally = self.operate(&clients, &load, workload, output).await;
-        let took = began.elapsed();
+        let (took, cpu) = (began.elapsed(), own_cpu() - cpu_before);
         let after = counted(deployed.as_ref()).await;
         let name = self.workload.display().to_string();
         let report = Report::new(&tally, took, self.clients, &name, &workload.ignored);
-        Ok(report.with_cost(before.as_ref(), after.as_ref()))
+        Ok(report.with_cost(before.as_ref(), after.as_ref()).with_generator_cpu(cpu))
     }
 
     async fn load(&self, clients: &[Client], load: &Arc<Load>, workload: &Workload, output: Output) -> Tally {

@@ -191,3 +191,13 @@ fn an_update_changes_one_field_unless_all_are_to_be_written() {
     let varying = "fieldlengthdistribution=uniform\nminfieldlength=50";
     assert_eq!(changed(varying, |value| value.split(|byte| *byte == b' ').collect()), 1);
 }
+
+#[test]
+fn fields_may_be_empty() {
+    for lengths in ["constant", "uniform", "zipfian"] {
+        let mut empty = generator(&format!("fieldlength=0\nfieldlengthdistribution={lengths}"));
+        let value = empty.value();
+        let record = empty.read(value).unwrap();
+        assert!(empty.updated(record).trim_ascii().is_empty(), "{lengths}");
+    }
+}

@@ -20,7 +20,7 @@ pub(super) fn read(
     other_file: impl FnOnce(&str) -> Result<String, String>,
 ) -> Lengths {
     let bytes_max = u32::try_from(RECORD_BYTES_MAX).expect("a part of a command");
-    let longest = reader.length("fieldlength", 100, 1..=bytes_max);
+    let longest = reader.length("fieldlength", 100, 0..=bytes_max);
     let kinds = [
         ("constant", Kind::Constant),
         ("uniform", Kind::Uniform),
@@ -29,8 +29,12 @@ pub(super) fn read(
     ];
     match reader.choice("fieldlengthdistribution", &kinds) {
         Kind::Constant => Lengths::Uniform(longest..=longest),
-        Kind::Uniform => Lengths::Uniform(reader.length("minfieldlength", 1, 0..=longest)..=longest),
-        Kind::Zipfian => Lengths::zipfian(&(reader.length("minfieldlength", 1, 0..=longest)..=longest)),
+        Kind::Uniform => {
+            Lengths::Uniform(reader.length("minfieldlength", longest.min(1), 0..=longest)..=longest)
+        }
+        Kind::Zipfian => {
+            Lengths::zipfian(&(reader.length("minfieldlength", longest.min(1), 0..=longest)..=longest))
+        }
         Kind::Histogram => {
             let name = reader.text("fieldlengthhistogram").unwrap_or("hist.txt").to_owned();
             let weights = other_file(&name).and_then(|text| {
