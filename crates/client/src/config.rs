@@ -2,6 +2,9 @@
 
 use smr_wire::client::SESSION_WINDOW_MAX;
 
+/// Longest time from a call to its end, in ms.
+pub(crate) const DEADLINE_MS_MAX: u64 = 86_400_000;
+
 /// Limits and timeouts of one client of a service.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
@@ -85,7 +88,7 @@ impl Config {
         within("waiting_bytes_max", self.waiting_bytes_max.into(), self.request_bytes_max.into(), 1 << 31)?;
         within("retry_ms", self.retry_ms, 1, 3_600_000)?;
         within("retry_max_ms", self.retry_max_ms, self.retry_ms, 3_600_000)?;
-        within("deadline_ms", self.deadline_ms, 1, 86_400_000)?;
+        within("deadline_ms", self.deadline_ms, 1, DEADLINE_MS_MAX)?;
         within("hint_ms", self.hint_ms, 1, self.retry_max_ms)?;
         within("avoid_max_ms", self.avoid_max_ms, 1, 86_400_000)?;
         within("avoid_ms", self.avoid_ms, 1, self.avoid_max_ms)?;

@@ -19,6 +19,7 @@ mod link;
 mod tests;
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 pub use smr_transport::{frame, tls};
 
@@ -46,6 +47,8 @@ const PROOFS_REMEMBERED: usize = 4096;
 pub struct Client {
     mail: mpsc::Sender<Mail>,
     stats: watch::Receiver<Stats>,
+    /// The time limit of calls that name none.
+    limit: Duration,
 }
 
 impl Client {
@@ -84,7 +87,7 @@ impl Client {
         let (told, stats) = watch::channel(Stats::default());
         let engine = Engine::new(invocation, descriptor, &settings, proofs, told);
         tokio::spawn(engine.run(mailbox));
-        Ok(Client { mail, stats })
+        Ok(Client { mail, stats, limit: Duration::from_millis(settings.deadline_ms) })
     }
 
     /// Executes `command` at most once, and returns the answer that the service signed. Dropping the future
@@ -101,8 +104,18 @@ impl Client {
     /// # Errors
     /// As [`Client::call`].
     pub async fn call_proven(&self, command: Vec<u8>) -> Result<Proven, Failure> {
+        self.call_within(command, self.limit).await
+    }
+
+    /// As [`Client::call_proven`], with `limit` in place of [`Config::deadline_ms`]. It is cut to the range
+    /// from 1 ms to a day. Calls that wait for room in the window get it in the order of their deadlines.
+    ///
+    /// # Errors
+    /// As [`Client::call`].
+    pub async fn call_within(&self, command: Vec<u8>, limit: Duration) -> Result<Proven, Failure> {
+        let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let (done, result) = oneshot::channel();
-        if self.mail.send(Mail::Call { command, done }).await.is_err() {
+        if self.mail.send(Mail::Call { command, limit_ms, done }).await.is_err() {
             return Err(Failure::Closed);
         }
         result.await.unwrap_or(Err(Failure::Abandoned))
@@ -113,14 +126,25 @@ impl Client {
     /// # Errors
     /// As [`Client::call`]. If the outcome is still not known, [`Failure::Unknown`] again.
     pub async fn ask_again(&self, unknown: Unknown) -> Result<Certified, Failure> {
+        self.ask_again_within(unknown, self.limit).await.map(Certified::from)
+    }
+
+    /// As [`Client::ask_again`], with a `limit` and a proof as in [`Client::call_within`].
+    ///
+    /// # Errors
+    /// As [`Client::ask_again`].
+    pub async fn ask_again_within(&self, unknown: Unknown, limit: Duration) -> Result<Proven, Failure> {
+        let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let (done, result) = oneshot::channel();
-        if let Err(mpsc::error::SendError(mail)) = self.mail.send(Mail::Again { unknown, done }).await {
+        if let Err(mpsc::error::SendError(mail)) =
+            self.mail.send(Mail::Again { unknown, limit_ms, done }).await
+        {
             let Mail::Again { unknown, .. } = mail else {
                 return Err(Failure::Abandoned);
             };
             return Err(Failure::Unknown(Box::new(unknown)));
         }
-        result.await.unwrap_or(Err(Failure::Abandoned)).map(Certified::from)
+        result.await.unwrap_or(Err(Failure::Abandoned))
     }
 
     /// Refuses further calls, waits until the earlier ones end, and closes all connections.

@@ -38,7 +38,7 @@ use self::contacts::{Contacts, doubled};
 pub use self::event::{ContactId, Effect, Event, Report, Ticket};
 use self::exchange::Exchange;
 use crate::chance::Chance;
-use crate::config::{BadConfig, Config};
+use crate::config::{BadConfig, Config, DEADLINE_MS_MAX};
 use crate::outcome::{Failure, Trouble, Unknown};
 use crate::proof::ProofCheck;
 
@@ -56,7 +56,7 @@ pub struct Invocation {
     is_doubtful: bool,
     /// Number of sessions that the service dropped since the last answer.
     sessions_gone: u32,
-    /// Commands without a number, oldest first. Limited by `calls_waiting_max` and `waiting_bytes_max`.
+    /// Commands without a number, by deadline. Limited by `calls_waiting_max` and `waiting_bytes_max`.
     waiting: VecDeque<Waiting>,
     waiting_bytes: u64,
     /// Numbered commands without an outcome: at most the window, one opening, and `calls_waiting_max`
@@ -102,6 +102,8 @@ impl Session {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Caller {
     ticket: Ticket,
+    /// Time from the call to its deadline.
+    limit_ms: u64,
     deadline: Timestamp,
     /// The deadline for the service. It lies earlier, so that the caller learns in time of a command that
     /// expired.
@@ -198,8 +200,10 @@ impl Invocation {
         for event in events {
             match event {
                 Event::Start => self.open_session(),
-                Event::Call { ticket, command } => self.call(ticket, command),
-                Event::Again { ticket, unknown } => self.again(ticket, unknown),
+                Event::Call { ticket, command } => self.call(ticket, command, self.config.deadline_ms),
+                Event::Again { ticket, unknown } => self.again(ticket, unknown, self.config.deadline_ms),
+                Event::CallWithin { ticket, command, limit_ms } => self.call(ticket, command, limit_ms),
+                Event::AgainWithin { ticket, unknown, limit_ms } => self.again(ticket, unknown, limit_ms),
                 Event::Contacts(ids) => self.set_contacts(&ids),
                 Event::Moved(contact) => self.contacts.moved(contact),
                 Event::ReadsDeadlines(contact) => self.contacts.reads_deadlines(contact),
@@ -240,7 +244,7 @@ impl Invocation {
         self.waiting.is_empty() && self.deadlines.is_empty()
     }
 
-    fn call(&mut self, ticket: Ticket, command: Vec<u8>) {
+    fn call(&mut self, ticket: Ticket, command: Vec<u8>, limit_ms: u64) {
         let bytes_max = exchange::command_bytes_max(&self.config);
         let bytes = command.len() as u64;
         let failure = if command.len() > bytes_max {
@@ -251,21 +255,25 @@ impl Invocation {
             let waiting = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
             Failure::Overloaded { waiting, bytes: self.waiting_bytes }
         } else {
-            self.waiting_bytes += bytes;
-            let caller = self.caller(ticket);
-            self.waiting.push_back(Waiting { caller, command });
+            self.enqueue(self.caller(ticket, limit_ms), command);
             return;
         };
         self.effects.push(Effect::Done { ticket, result: Err(failure) });
     }
 
-    fn caller(&self, ticket: Ticket) -> Caller {
-        let limit_ms = self.config.deadline_ms;
-        let expires = self.clock.plus_ms(limit_ms - (limit_ms / REPLY_SHARE).min(REPLY_MS_MAX));
-        Caller { ticket, deadline: self.clock.plus_ms(limit_ms), expires }
+    fn enqueue(&mut self, caller: Caller, command: Vec<u8>) {
+        self.waiting_bytes += command.len() as u64;
+        let place = self.waiting.partition_point(|other| other.caller.deadline <= caller.deadline);
+        self.waiting.insert(place, Waiting { caller, command });
     }
 
-    fn again(&mut self, ticket: Ticket, unknown: Unknown) {
+    fn caller(&self, ticket: Ticket, limit_ms: u64) -> Caller {
+        let limit_ms = limit_ms.clamp(1, DEADLINE_MS_MAX);
+        let expires = self.clock.plus_ms(limit_ms - (limit_ms / REPLY_SHARE).min(REPLY_MS_MAX));
+        Caller { ticket, limit_ms, deadline: self.clock.plus_ms(limit_ms), expires }
+    }
+
+    fn again(&mut self, ticket: Ticket, unknown: Unknown, limit_ms: u64) {
         let about = CommandId { session: unknown.session, number: unknown.number };
         let sensible = about.session > SessionId(0) && about.number > RequestNumber(0);
         let fits = unknown.command.len() <= exchange::command_bytes_max(&self.config);
@@ -275,7 +283,7 @@ impl Invocation {
             self.effects.push(Effect::Done { ticket, result: Err(Failure::Unknown(Box::new(unknown))) });
             return;
         }
-        let caller = self.caller(ticket);
+        let caller = self.caller(ticket, limit_ms);
         let command = Command { number: about.number, bytes: unknown.command };
         let exchange = |opened| Exchange::of_commands(about.session, vec![caller.timed(command, opened)]);
         let exchange = match &mut self.session {

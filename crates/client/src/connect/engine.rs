@@ -32,8 +32,8 @@ type Done = oneshot::Sender<Result<Proven, Failure>>;
 
 /// Orders of a [`super::Client`].
 pub(super) enum Mail {
-    Call { command: Vec<u8>, done: Done },
-    Again { unknown: Unknown, done: Done },
+    Call { command: Vec<u8>, limit_ms: u64, done: Done },
+    Again { unknown: Unknown, limit_ms: u64, done: Done },
     Close { done: oneshot::Sender<()> },
 }
 
@@ -152,8 +152,12 @@ impl Engine {
         match mail {
             Mail::Close { done } => self.closers.push(done),
             refused if !self.closers.is_empty() => refuse(refused),
-            Mail::Call { command, done } => events.push(Event::Call { ticket: self.ticket(done), command }),
-            Mail::Again { unknown, done } => events.push(Event::Again { ticket: self.ticket(done), unknown }),
+            Mail::Call { command, limit_ms, done } => {
+                events.push(Event::CallWithin { ticket: self.ticket(done), command, limit_ms });
+            }
+            Mail::Again { unknown, limit_ms, done } => {
+                events.push(Event::AgainWithin { ticket: self.ticket(done), unknown, limit_ms });
+            }
         }
     }
 
@@ -264,7 +268,7 @@ impl Engine {
 fn refuse(mail: Mail) {
     let (done, failure) = match mail {
         Mail::Call { done, .. } => (done, Failure::Closed),
-        Mail::Again { unknown, done } => (done, Failure::Unknown(Box::new(unknown))),
+        Mail::Again { unknown, done, .. } => (done, Failure::Unknown(Box::new(unknown))),
         Mail::Close { .. } => return,
     };
     // An error means that the caller has dropped the future.

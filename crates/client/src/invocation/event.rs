@@ -34,6 +34,24 @@ pub enum Event {
         /// The content of [`Failure::Unknown`].
         unknown: Unknown,
     },
+    /// As [`Event::Call`], with a time limit of its own.
+    CallWithin {
+        /// Names the call in [`Effect::Done`].
+        ticket: Ticket,
+        /// The command as the application receives it.
+        command: Vec<u8>,
+        /// Replaces [`Config::deadline_ms`](crate::Config::deadline_ms), and is cut to its range.
+        limit_ms: u64,
+    },
+    /// As [`Event::Again`], with a time limit of its own.
+    AgainWithin {
+        /// Names the call in [`Effect::Done`].
+        ticket: Ticket,
+        /// The content of [`Failure::Unknown`].
+        unknown: Unknown,
+        /// As in [`Event::CallWithin`].
+        limit_ms: u64,
+    },
     /// Replaces the set of contacts.
     Contacts(Vec<ContactId>),
     /// This contact may be reached in another way than before.

@@ -6,7 +6,7 @@ use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, Session
 use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
 use super::exchange::Held;
-use super::{Asked, Invocation, Session, Waiting};
+use super::{Asked, Invocation, Session};
 use crate::outcome::{Certified, Failure, Lie, Trouble};
 
 impl Invocation {
@@ -60,9 +60,7 @@ impl Invocation {
         {
             // The command was not executed, so it gets a number in the next session.
             self.note_refusal(reply.about.session, Refusal::SessionGone);
-            self.waiting_bytes += command.bytes.len() as u64;
-            let place = self.waiting.partition_point(|other| other.caller.deadline <= caller.deadline);
-            self.waiting.insert(place, Waiting { caller, command: command.bytes });
+            self.enqueue(caller, command.bytes);
         } else {
             self.conclude(reply, asked);
         }
@@ -71,8 +69,8 @@ impl Invocation {
     /// Whether a command expired although most of its time is left. Then the agreed time has jumped since the
     /// session was opened, or the session is older than deadlines. Those of a new session are right again.
     fn expired_early(&self, outcome: &Outcome, asked: Asked) -> bool {
-        let left_ms = asked.caller.map_or(0, |caller| caller.deadline.since(self.clock));
-        is_expired(outcome) && left_ms > self.config.deadline_ms / 2
+        is_expired(outcome)
+            && asked.caller.is_some_and(|caller| caller.deadline.since(self.clock) > caller.limit_ms / 2)
     }
 
     /// Whether the contact may correct a wrong signature, since another replica may have spoiled it. It may

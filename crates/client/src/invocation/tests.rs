@@ -969,3 +969,12 @@ fn a_client_learns_for_certain_what_it_may_not_do() {
     assert_eq!(bench.done(), refused(NO_RIGHTS));
     assert!(!Failure::Forbidden { why: NO_RIGHTS }.may_have_executed());
 }
+
+#[test]
+fn a_call_with_a_short_limit_ends_in_time_behind_calls_with_longer_ones() {
+    let mut bench = Bench::open(Config { window: 1, ..Config::default() }, 1);
+    bench.step([call(1), call(2)]);
+    bench.step([Event::CallWithin { ticket: Ticket(3), command: Vec::new(), limit_ms: 100 }]);
+    bench.pass(101);
+    assert!(matches!(bench.done()[..], [(3, Err(Failure::Unreachable { .. }))]), "{:?}", bench.done());
+}
