@@ -1,7 +1,6 @@
 //! `smrcloud call`: sends one command, and verifies the answer.
 
 mod kv;
-mod proof;
 
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
@@ -18,12 +17,13 @@ use smr_app::builtin::{self, Builtin};
 use smr_app::usage;
 use smr_client::{Client, Failure, Proven, Trouble as Obstacle};
 use smr_crypto::threshold::ServiceKey;
+use smr_gateway::{Proof, command_of};
+use smr_plan::Application;
 use smr_wire::client::ProofKind;
 use smr_wire::{ClientId, Refusal, Slot};
 use tokio::time::{Instant, sleep};
 
 use self::kv::Told;
-use self::proof::Proof;
 use crate::callee::Callee;
 use crate::client_key::ClientKey;
 use crate::input;
@@ -34,10 +34,11 @@ use crate::services;
 pub(crate) struct Call {
     /// The service's name, or a file with its descriptor.
     service: String,
-    /// The command. Several arguments are joined with spaces. For the built-in `kv` and `bank`, an argument
-    /// with spaces stays one word: `put "two words" v` stores under the key `two words`. That needs a service
-    /// that was deployed from here, or a file of `smrcloud descriptor --full`; otherwise write '"two words"'.
-    /// Put `--` before words that begin with a dash and are no numbers.
+    /// The command. Several arguments are joined with spaces. For the built-in `kv` and `bank`, and for
+    /// applications in other languages, one of several arguments stays one word: `put "two words" v` stores
+    /// under the key `two words`. That needs a service that was deployed from here, or a file of `smrcloud
+    /// descriptor --full`; otherwise write '"two words"'. Put `--` before words that begin with a dash and
+    /// are no numbers.
     #[arg(required_unless_present = "stdin", allow_negative_numbers = true)]
     words: Vec<OsString>,
     /// Read the command from standard input, as any bytes. One newline at the end is removed. For the
@@ -229,6 +230,8 @@ impl Call {
             let bytes = input::up_to(bytes_max + 3, std::io::stdin());
             let bytes = bytes.map_err(|error| Trouble::new(format!("standard input: {error}")))?;
             without_line_end(bytes, callee.builtin())
+        } else if self.words.len() > 1 && callee.application.as_ref().is_some_and(Application::is_separate) {
+            command_of(&self.arguments(), &[])
         } else {
             usage::command(&self.arguments(), callee.builtin().map_or(&[], |builtin| builtin.usages))
         };

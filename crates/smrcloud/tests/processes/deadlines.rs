@@ -8,7 +8,7 @@ use crate::until;
 use rustix::process::Signal;
 
 /// A `bank` whose clients may send deadlines, with money on no account.
-async fn bank(kind: Kind) -> Deployed {
+pub(crate) async fn bank(kind: Kind) -> Deployed {
     let deployed = Deployed::described(kind);
     let text = std::fs::read_to_string(deployed.description()).expect("a description");
     std::fs::write(deployed.description(), text.replace("\"kv\"\n[wish]", "\"bank\"\n[wish]"))

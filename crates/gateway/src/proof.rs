@@ -8,7 +8,7 @@ use smr_wire::{ClientId, Outcome, ReplyProof, RequestNumber, ServiceId, SessionI
 
 /// The input of a verifier: the facts that the client knows by itself, and the reply with its Merkle path.
 #[derive(Serialize)]
-pub(super) struct Proof {
+pub struct Proof {
     service: ServiceId,
     service_key: ServiceKey,
     client: ClientId,
@@ -23,9 +23,12 @@ pub(super) struct Proof {
 }
 
 impl Proof {
+    /// The proof of a reply that `client` got.
+    ///
     /// # Panics
     /// If the descriptor of the service accepts [`ReplyProof::Channel`].
-    pub(super) fn new(service: ServiceId, service_key: ServiceKey, client: ClientId, reply: Proven) -> Proof {
+    #[must_use]
+    pub fn new(service: ServiceId, service_key: ServiceKey, client: ClientId, reply: Proven) -> Proof {
         let ReplyProof::Certified { slot, path, signature } = reply.proof else {
             panic!("the client accepts signed replies only: {:?}", reply.proof);
         };
@@ -34,11 +37,13 @@ impl Proof {
         Proof { service, service_key, client, session, number, outcome, slot, path, signature }
     }
 
-    pub(super) fn json(&self) -> String {
+    /// The document, as the content of a file.
+    #[must_use]
+    pub fn json(&self) -> String {
         serde_json::to_string_pretty(self).expect("a proof is plain data") + "\n"
     }
 }
 
 fn hexadecimal<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&super::hexadecimal(bytes))
+    serializer.serialize_str(&hex::encode(bytes))
 }

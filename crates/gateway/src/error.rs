@@ -1,0 +1,96 @@
+//! Reasons why a call has no answer, and their forms in HTTP and gRPC.
+
+use hyper::StatusCode;
+use smr_client::Failure;
+use smr_wire::Refusal;
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+
+/// A code for programs, and a sentence for people.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Error {
+    pub(crate) code: Code,
+    pub(crate) text: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Code {
+    Invalid,
+    Forbidden,
+    NotFound,
+    TooLarge,
+    KeyReused,
+    Fault,
+    Busy,
+    Expired,
+    Unknown,
+}
+
+impl Code {
+    pub(crate) fn because(self, text: impl Into<String>) -> Error {
+        Error { code: self, text: text.into() }
+    }
+
+    /// The name, and the status in both protocols.
+    pub(crate) fn forms(self) -> (&'static str, StatusCode, tonic::Code) {
+        use tonic::Code as Grpc;
+        match self {
+            Code::Invalid => ("invalid", StatusCode::BAD_REQUEST, Grpc::InvalidArgument),
+            Code::Forbidden => ("forbidden", StatusCode::FORBIDDEN, Grpc::PermissionDenied),
+            Code::NotFound => ("not_found", StatusCode::NOT_FOUND, Grpc::Unimplemented),
+            Code::TooLarge => ("too_large", StatusCode::PAYLOAD_TOO_LARGE, Grpc::OutOfRange),
+            Code::KeyReused => ("key_reused", StatusCode::UNPROCESSABLE_ENTITY, Grpc::FailedPrecondition),
+            Code::Fault => ("fault", StatusCode::INTERNAL_SERVER_ERROR, Grpc::Internal),
+            Code::Busy => ("busy", StatusCode::SERVICE_UNAVAILABLE, Grpc::Unavailable),
+            // gRPC libraries report their own timeouts as `DeadlineExceeded`, so it means "may have run".
+            Code::Expired => ("expired", StatusCode::GATEWAY_TIMEOUT, Grpc::Aborted),
+            Code::Unknown => ("unknown", StatusCode::GATEWAY_TIMEOUT, Grpc::DeadlineExceeded),
+        }
+    }
+}
+
+impl From<&Failure> for Error {
+    fn from(failure: &Failure) -> Error {
+        let code = match failure {
+            Failure::Refused(Refusal::SessionGone | Refusal::Stale) => {
+                return Code::Unknown.because(
+                    "the command may have run, and the service no longer has its outcome; a repeat will \
+                     not tell more, so ask the service what it holds",
+                );
+            }
+            Failure::Unknown(_) | Failure::Abandoned => Code::Unknown,
+            Failure::Fault(_) => Code::Fault,
+            Failure::Expired => Code::Expired,
+            Failure::Forbidden { .. } | Failure::Unwelcome { .. } => Code::Forbidden,
+            Failure::TooLarge { .. } | Failure::Refused(Refusal::TooLarge) => Code::TooLarge,
+            Failure::Refused(Refusal::Full)
+            | Failure::Unreachable { .. }
+            | Failure::Strangers { .. }
+            | Failure::Overloaded { .. }
+            | Failure::Closed => Code::Busy,
+        };
+        code.because(failure.to_string())
+    }
+}
+
+impl From<Error> for Status {
+    fn from(error: Error) -> Status {
+        let (name, _, code) = error.code.forms();
+        let mut status = Status::new(code, error.text);
+        status.metadata_mut().insert("smrcloud-code", MetadataValue::from_static(name));
+        status
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_after_which_the_command_may_have_run_is_unknown() {
+        for refusal in [Refusal::SessionGone, Refusal::Stale, Refusal::TooLarge, Refusal::Full] {
+            let failure = Failure::Refused(refusal);
+            assert_eq!(Error::from(&failure).code == Code::Unknown, failure.may_have_executed(), "{failure}");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Calls, whichever protocol brought them. Each attempt at a command is a task of its own, so its outcome is
+//! stored even if the caller hangs up.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use smr_app::usage::Usage;
+use smr_client::connect::BadClient;
+use smr_client::{Client, Failure, Proven};
+use smr_crypto::{Digest, IdentityKey};
+use smr_wire::client::ProofKind;
+use smr_wire::{ClientId, Descriptor};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::error::{Code, Error};
+use crate::keys::{Key, KeyLimits, Keys};
+use crate::proof::Proof;
+use crate::windows::{Place, SESSIONS, WINDOW, Windows};
+use crate::words::command_of;
+
+/// The deadline of a call that names none.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+
+pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(3600);
+
+/// One client of a service, which calls for all callers of [`serve`](crate::serve).
+pub struct Gateway {
+    pub(crate) config: Config,
+    pub(crate) client: ClientId,
+    sessions: Vec<Client>,
+    state: Mutex<State>,
+    began: Instant,
+}
+
+impl Gateway {
+    /// Connects in the background. `key` returns the same key for each session.
+    ///
+    /// # Errors
+    /// The descriptor is invalid.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub fn connect(config: Config, key: impl Fn() -> IdentityKey) -> Result<Gateway, BadClient> {
+        let settings = smr_client::Config { window: WINDOW, ..smr_client::Config::default() };
+        let connect = |_| Client::connect(config.descriptor.clone(), key(), settings.clone());
+        Ok(Gateway {
+            client: ClientId(key().public()),
+            sessions: (0..SESSIONS).map(connect).collect::<Result<_, _>>()?,
+            state: Mutex::new(State { keys: Keys::new(config.keys), windows: Windows::default() }),
+            began: Instant::now(),
+            config,
+        })
+    }
+
+    pub(crate) async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
+        let Descriptor { service, service_key, ref proofs, .. } = self.config.descriptor;
+        if call.wants_proof && proofs.contains(&ProofKind::Channel) {
+            return Err(Code::Invalid
+                .because("this service gives no proofs: with `against = \"crash\"` it signs no replies"));
+        }
+        let proven = match self.admit(self.bytes_of(call.command)?, call.key, call.deadline)? {
+            Admitted::Began(attempt) => attempt.answer().await?,
+            Admitted::Joined(attempt) => timeout(call.deadline, attempt.answer()).await.map_err(|_| {
+                Code::Unknown.because("an earlier call with this idempotency key still runs")
+            })??,
+        };
+        let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
+        Ok(Answer { refused: proven.outcome.starts_with(b"error: "), reply: proven.outcome, proof })
+    }
+
+    /// Whether a command with this key may have run.
+    pub(crate) fn knows(&self, key: Key) -> bool {
+        self.state().keys.contains(key)
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        let state = self.state();
+        Load { calls: state.windows.pending(), keys_bytes: state.keys.bytes() }
+    }
+
+    /// Gives each session back when its calls have ended.
+    pub(crate) async fn close(&self) {
+        let closing = self.sessions.iter().cloned().map(|session| async move { session.close().await });
+        closing.collect::<JoinSet<()>>().join_all().await;
+    }
+
+    fn bytes_of(&self, command: Command) -> Result<Vec<u8>, Error> {
+        let bytes = match command {
+            Command::Bytes(bytes) => bytes,
+            Command::Words(words) if words.is_empty() => {
+                return Err(Code::Invalid.because("`words` is empty"));
+            }
+            Command::Words(words) => command_of(&words, self.config.usages),
+        };
+        let (length, length_max) = (bytes.len(), self.config.command_bytes_max as usize);
+        if length > length_max {
+            let text = format!("the command has {length} bytes, and the service takes {length_max} at most");
+            return Err(Code::TooLarge.because(text));
+        }
+        Ok(bytes)
+    }
+
+    /// Finds or begins the attempt that answers a call. One lock covers both, so a key has one at a time.
+    fn admit(
+        self: &Arc<Self>,
+        command: Vec<u8>,
+        key: Option<Key>,
+        limit: Duration,
+    ) -> Result<Admitted, Error> {
+        let keyed = key.map(|key| (key, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
+        let mut state = self.state();
+        let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?;
+        let (session, work) = if let Some(earlier) = earlier {
+            match &*earlier.outcome.borrow() {
+                Some(Err(Failure::Unknown(unknown))) => (earlier.session, Work::Again((**unknown).clone())),
+                _ => return Ok(Admitted::Joined(earlier.clone())),
+            }
+        } else {
+            let full = || Code::Busy.because("commands in progress leave no room for this one; call later");
+            let place = state.windows.take(&command).ok_or_else(full)?;
+            (place.session, Work::First(place, command))
+        };
+        let (done, outcome) = watch::channel(None);
+        let attempt = Attempt { session, outcome };
+        if let Some((key, digest)) = keyed {
+            state.keys.begin(key, digest, attempt.clone());
+        }
+        let gateway = Arc::clone(self);
+        tokio::spawn(async move { gateway.conclude(key, gateway.ask(session, work, limit).await, &done) });
+        Ok(Admitted::Began(attempt))
+    }
+
+    async fn ask(&self, session: usize, work: Work, limit: Duration) -> Outcome {
+        match work {
+            Work::Again(unknown) => self.sessions[session].ask_again_within(unknown, limit).await,
+            Work::First(place, command) => {
+                let outcome = self.sessions[session].call_within(command, limit).await;
+                self.state().windows.release(place);
+                outcome
+            }
+        }
+    }
+
+    /// Publishes an outcome under the lock, so that a repeat sees the key and its attempt in one state.
+    fn conclude(&self, key: Option<Key>, outcome: Outcome, done: &watch::Sender<Option<Outcome>>) {
+        let mut state = self.state();
+        if let Some(key) = key {
+            match &outcome {
+                Err(failure) if !failure.may_have_executed() => state.keys.forget(key),
+                _ => state.keys.end(key, size_of_content(&outcome), self.began.elapsed()),
+            }
+        }
+        done.send_replace(Some(outcome));
+    }
+
+    /// The state, without the keys whose time is over.
+    fn state(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock().expect("nothing panics under this lock");
+        state.keys.expire(self.began.elapsed());
+        state
+    }
+}
+
+/// The service behind a gateway, and the gateway's settings.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The service.
+    pub descriptor: Descriptor,
+    /// The size of the largest command that the service takes.
+    pub command_bytes_max: u32,
+    /// The usages of its application, as far as they are known; see [`command_of`].
+    pub usages: &'static [Usage],
+    /// Limits of idempotency keys.
+    pub keys: KeyLimits,
+}
+
+#[derive(Debug)]
+pub(crate) struct Call {
+    pub(crate) command: Command,
+    pub(crate) key: Option<Key>,
+    pub(crate) deadline: Duration,
+    pub(crate) wants_proof: bool,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum Command {
+    Bytes(Vec<u8>),
+    Words(Vec<String>),
+}
+
+pub(crate) struct Answer {
+    pub(crate) reply: Vec<u8>,
+    pub(crate) refused: bool,
+    pub(crate) proof: Option<Proof>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Load {
+    calls: usize,
+    keys_bytes: usize,
+}
+
+struct State {
+    keys: Keys<Attempt>,
+    windows: Windows,
+}
+
+type Outcome = Result<Proven, Failure>;
+
+enum Admitted {
+    /// The attempt ends by the caller's deadline.
+    Began(Attempt),
+    /// The attempt has the deadline of an earlier caller, or has ended.
+    Joined(Attempt),
+}
+
+enum Work {
+    First(Place, Vec<u8>),
+    /// The command keeps its number, so it needs no place.
+    Again(smr_client::Unknown),
+}
+
+#[derive(Clone)]
+struct Attempt {
+    session: usize,
+    outcome: watch::Receiver<Option<Outcome>>,
+}
+
+impl Attempt {
+    async fn answer(mut self) -> Result<Proven, Error> {
+        let outcome = self.outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
+        outcome.unwrap_or(Err(Failure::Abandoned)).map_err(|failure| Error::from(&failure))
+    }
+}
+
+fn size_of_content(outcome: &Outcome) -> usize {
+    match outcome {
+        Ok(proven) => proven.outcome.len(),
+        Err(Failure::Unknown(unknown)) => unknown.command.len(),
+        Err(Failure::Fault(text)) => text.len(),
+        Err(_) => 0,
+    }
+}

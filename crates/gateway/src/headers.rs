@@ -1,0 +1,83 @@
+//! Reads and judges the headers that both protocols share.
+
+use std::net::IpAddr;
+
+use hyper::HeaderMap;
+use hyper::header::{CONTENT_TYPE, HOST, ORIGIN};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+
+use crate::error::{Code, Error};
+use crate::keys::Key;
+
+const KEY_BYTES_MAX: usize = 255;
+
+/// Refuses requests of web pages, which would have the rights of a gateway on the browser's machine.
+///
+/// A browser sends `Origin` with each POST. It does not with a GET to the page's own name, which the page's
+/// author can point to this machine (DNS rebinding). So a gateway that listens on loopback accepts no name
+/// but `localhost`.
+pub(crate) fn refuse_browsers(head: &Parts, listen: IpAddr) -> Result<(), Error> {
+    if head.headers.contains_key(ORIGIN) {
+        return Err(Code::Forbidden.because("web pages may not call the gateway: the request has an Origin"));
+    }
+    let host = || Authority::try_from(head.headers.get(HOST)?.as_bytes()).ok();
+    let is_fixed = head.uri.authority().cloned().or_else(host).is_some_and(|authority| {
+        let host = authority.host();
+        host.eq_ignore_ascii_case("localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    });
+    if listen.to_canonical().is_loopback() && !is_fixed {
+        return Err(Code::Forbidden.because("on loopback, the Host must be `localhost` or an IP address"));
+    }
+    Ok(())
+}
+
+/// Whether the content has this media type, with any parameters.
+pub(crate) fn has_type(headers: &HeaderMap, wanted: &str) -> bool {
+    let media = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    media.is_some_and(|media| media.trim().eq_ignore_ascii_case(wanted))
+}
+
+pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<Key>, Error> {
+    let mut values = headers.get_all("idempotency-key").iter();
+    match (values.next(), values.next()) {
+        (None, _) => Ok(None),
+        (Some(key), None) if (1..=KEY_BYTES_MAX).contains(&key.len()) => Ok(Some(Key::of(key.as_bytes()))),
+        _ => Err(Code::Invalid.because(format!("give one Idempotency-Key of 1 to {KEY_BYTES_MAX} bytes"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn head(headers: &[(&str, &str)]) -> Parts {
+        let request =
+            headers.iter().fold(hyper::Request::get("/"), |to, (name, value)| to.header(*name, *value));
+        request.body(()).unwrap().into_parts().0
+    }
+
+    #[test]
+    fn names_are_refused_on_loopback_and_origins_everywhere() {
+        let passes = |headers: &[(&str, &str)]| {
+            [[127, 0, 0, 1], [0; 4]]
+                .map(|listen: [u8; 4]| refuse_browsers(&head(headers), listen.into()).is_ok())
+        };
+        for host in ["localhost", "LOCALHOST:80", "127.0.0.1:8080", "[::1]:8080"] {
+            assert_eq!(passes(&[("host", host)]), [true, true], "{host}");
+            assert_eq!(passes(&[("host", host), ("origin", "null")]), [false, false], "{host}");
+        }
+        for host in ["page.example", "localhost.example", "127.0.0.1.example:80", ""] {
+            assert_eq!(passes(&[("host", host)]), [false, true], "{host}");
+        }
+    }
+
+    #[test]
+    fn an_empty_long_or_second_key_is_refused() {
+        let key = |bytes, times| {
+            idempotency_key(&head(&[("Idempotency-Key", &*"k".repeat(bytes))].repeat(times)).headers)
+        };
+        assert_eq!((key(1, 0), key(1, 1)), (Ok(None), Ok(Some(Key::of(b"k")))));
+        assert!(key(0, 1).is_err() && key(KEY_BYTES_MAX + 1, 1).is_err() && key(1, 2).is_err());
+    }
+}

@@ -1,0 +1,26 @@
+//! HTTP with JSON, and gRPC, in front of the client library. A gateway stands beside its callers, and
+//! verifies each reply for them.
+//!
+//! ```text
+//!   server -> routes -> json | grpc -> gateway -> smr_client::Client, one for each session
+//!                                         |- keys (pure): is this call a repeat?
+//!                                         `- windows (pure): which session has room for it?
+//! ```
+
+mod error;
+mod gateway;
+mod grpc;
+mod headers;
+mod json;
+mod keys;
+mod proof;
+mod routes;
+mod server;
+mod windows;
+mod words;
+
+pub use gateway::{Config, Gateway};
+pub use keys::KeyLimits;
+pub use proof::Proof;
+pub use server::serve;
+pub use words::command_of;

@@ -1,0 +1,105 @@
+//! Connections: HTTP/1.1 and HTTP/2 on one port, from their arrival to the end of the gateway.
+
+use std::convert::Infallible;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::gateway::{DEADLINE_MAX, Gateway};
+use crate::routes::{REQUESTS_MAX, Routes};
+
+/// Most open connections. Further ones wait in the queue of the listener.
+const CONNECTIONS_MAX: usize = 4096;
+
+const HEAD_BYTES_MAX: u32 = 16 << 10;
+
+/// Time without a new request after which a connection is closed, once its requests have ended.
+const IDLE: Duration = Duration::from_secs(120);
+
+/// Pause after a failed `accept`, which would fail again at once while no file can be opened.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Time that calls in progress get when the gateway stops.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// Time after that for the last responses, and to give the sessions back.
+const CLOSING: Duration = Duration::from_secs(2);
+
+/// Serves callers until `stop` is ready. Calls that do not end soon afterwards are answered as unknown.
+///
+/// # Errors
+/// The address of the listener cannot be read.
+pub async fn serve(
+    gateway: Gateway,
+    listener: TcpListener,
+    stop: impl Future<Output = ()>,
+) -> io::Result<()> {
+    let gateway = Arc::new(gateway);
+    let routes = Arc::new(Routes::new(Arc::clone(&gateway), listener.local_addr()?.ip()));
+    let stopping = watch::Sender::new(());
+    let mut connections = JoinSet::new();
+    let mut stop = pin!(stop);
+    loop {
+        tokio::select! {
+            () = &mut stop => break,
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => {
+                    connections.spawn(converse(stream, Arc::clone(&routes), stopping.subscribe()));
+                }
+                Err(_) => sleep(ACCEPT_PAUSE).await,
+            },
+        }
+    }
+    drop(listener);
+    stopping.send_replace(());
+    // Each connection holds a receiver until it ends.
+    if timeout(GRACE, stopping.closed()).await.is_err() {
+        routes.give_up();
+    }
+    // The service drops a session that is not given back.
+    let _late = timeout(CLOSING, async { tokio::join!(stopping.closed(), gateway.close()) }).await;
+    Ok(())
+}
+
+/// Serves one connection. Its errors concern only the caller, which sees them itself.
+async fn converse(stream: TcpStream, routes: Arc<Routes>, mut stopping: watch::Receiver<()>) {
+    let _ = stream.set_nodelay(true);
+    let requested = Notify::new();
+    let service = service_fn(|request| {
+        requested.notify_one();
+        let routes = Arc::clone(&routes);
+        async move { Ok::<_, Infallible>(routes.respond(request).await) }
+    });
+    let protocols = protocols();
+    let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));
+    let idle = async { while timeout(IDLE, requested.notified()).await.is_ok() {} };
+    tokio::select! {
+        _ = &mut connection => return,
+        _ = stopping.changed() => {}
+        () = idle => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    let _ = timeout(DEADLINE_MAX, connection).await;
+}
+
+fn protocols() -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(IDLE).max_buf_size(HEAD_BYTES_MAX as usize);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(IDLE)
+        .max_header_list_size(HEAD_BYTES_MAX)
+        .max_concurrent_streams(REQUESTS_MAX);
+    builder
+}

@@ -1,0 +1,122 @@
+//! Chooses the session for each command, so that commands that wait do not hold up the others.
+//!
+//! The window of a session cannot pass a command in progress. If quick commands used up the numbers behind a
+//! `pay` that waits, the `deposit` for which it waits could never be sent. So a session belongs to the verb
+//! of its oldest command in progress, and a new command goes to the first of these that has room:
+//!
+//! 1. a session of its verb;
+//! 2. an idle session, and then the one with most room, unless its verb has its share of sessions.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use smr_crypto::Digest;
+use smr_wire::client::SESSION_WINDOW_MAX;
+
+/// Half of the sessions that a service gives to one key. The rest is for the gateway that follows this one.
+pub(crate) const SESSIONS: usize = 8;
+
+/// The share of one verb.
+const VERB_SESSIONS_MAX: usize = SESSIONS / 2;
+
+pub(crate) const WINDOW: u16 = SESSION_WINDOW_MAX;
+
+/// The commands in progress in all sessions.
+#[derive(Default)]
+pub(crate) struct Windows([Window; SESSIONS]);
+
+impl Windows {
+    /// A place at which `command` can be sent at once.
+    pub(crate) fn take(&mut self, command: &[u8]) -> Option<Place> {
+        let verb = command.split(|byte| *byte == b' ').next().unwrap_or_default();
+        let verb = Digest::of("SMRCLOUD-GATEWAY-VERB", &[verb]);
+        let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
+        let may_spread = self.0.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
+        let windows = self.0.iter_mut().enumerate();
+        let (session, window) = windows
+            .filter(|(_, window)| window.room() > 0 && (may_spread || is_own(window)))
+            .min_by_key(|(_, window)| Reverse((is_own(window), window.room())))?;
+        Some(Place { session, position: window.push(verb) })
+    }
+
+    pub(crate) fn release(&mut self, place: Place) {
+        self.0[place.session].pending.remove(&place.position);
+    }
+
+    pub(crate) fn pending(&self) -> usize {
+        self.0.iter().map(|window| window.pending.len()).sum()
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Place {
+    pub(crate) session: usize,
+    position: u64,
+}
+
+#[derive(Default)]
+struct Window {
+    next: u64,
+    pending: BTreeMap<u64, Pending>,
+}
+
+struct Pending {
+    verb: Digest,
+    /// The oldest position in progress when this command came. The client may number concurrent commands in
+    /// any order, so the window counts from there.
+    floor: u64,
+}
+
+impl Window {
+    fn oldest(&self) -> Option<&Pending> {
+        self.pending.values().next()
+    }
+
+    fn room(&self) -> u64 {
+        u64::from(WINDOW) - self.oldest().map_or(0, |oldest| self.next - oldest.floor)
+    }
+
+    fn push(&mut self, verb: Digest) -> u64 {
+        let position = self.next;
+        let floor = self.pending.keys().next().copied().unwrap_or(position);
+        self.pending.insert(position, Pending { verb, floor });
+        self.next += 1;
+        position
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_that_wait_fill_their_share_and_others_go_on() {
+        let mut windows = Windows::default();
+        while windows.take(b"pay ann bob 5").is_some() {
+            for _ in 0..3 {
+                let place = windows.take(b"deposit carl 1").unwrap();
+                windows.release(place);
+            }
+        }
+        assert_eq!(windows.pending(), VERB_SESSIONS_MAX * usize::from(WINDOW));
+    }
+
+    #[test]
+    fn a_window_counts_from_the_lowest_number_that_a_waiting_command_may_have() {
+        let mut windows = Windows::default();
+        let [quick, waiting] = [b"pay 1", b"pay 2"].map(|command| windows.take(command).unwrap());
+        windows.release(quick);
+        for position in 2..2 * WINDOW {
+            let place = windows.take(b"pay 3").unwrap();
+            assert_eq!(place.session == waiting.session, position < WINDOW, "{position}");
+            windows.release(place);
+        }
+    }
+
+    #[test]
+    fn more_verbs_than_sessions_share_all_windows() {
+        let mut windows = Windows::default();
+        let taken = (0..u32::MAX).map_while(|verb| windows.take(verb.to_string().as_bytes())).count();
+        assert_eq!(taken, SESSIONS * usize::from(WINDOW));
+    }
+}

@@ -1,0 +1,37 @@
+//! Builds a command from words. The content of a word never adds or removes a word.
+
+use smr_app::text::write_word;
+use smr_app::usage::{Part, Usage};
+
+/// The command that an application reads as these `words`. Where its `usages` say that it takes the rest of
+/// the line as it is, quotes would become data, so there are none.
+#[must_use]
+pub fn command_of(words: &[impl AsRef<[u8]>], usages: &[Usage]) -> Vec<u8> {
+    let verb = words.first().map(AsRef::as_ref);
+    let usage = usages.iter().find(|usage| Some(usage.verb.as_bytes()) == verb);
+    let text = usage.and_then(|usage| usage.parts.iter().position(|part| *part == Part::Text));
+    let mut command = Vec::new();
+    for (index, word) in words.iter().enumerate() {
+        if text.is_some_and(|text| index > text) {
+            command.extend(word.as_ref());
+        } else {
+            write_word(&mut command, word.as_ref());
+        }
+        command.push(b' ');
+    }
+    command.pop();
+    command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_word_is_quoted_unless_the_application_reads_it_as_text() {
+        let usages = [Usage { verb: "put", parts: &[Part::Word, Part::Text] }];
+        assert_eq!(command_of(&["book", "mon 9", "", "\"x\""], &usages), br#"book "mon 9" "" "\"x\"""#);
+        assert_eq!(command_of(&["put", "a b", "c \"d"], &usages), br#"put "a b" c "d"#);
+        assert_eq!(command_of(&["put", "a b"], &usages), br#"put "a b""#);
+    }
+}

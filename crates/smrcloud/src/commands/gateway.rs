@@ -1,0 +1,110 @@
+//! `smrcloud gateway`: lets programs call a service over HTTP and gRPC.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde::Serialize;
+use smr_gateway::{Config, KeyLimits};
+use smr_wire::ClientId;
+use tokio::net::TcpListener;
+
+use crate::callee::Callee;
+use crate::client_key::ClientKey;
+use crate::output::{Output, Trouble};
+use crate::services;
+
+#[derive(Args)]
+pub(crate) struct Gateway {
+    /// The service's name, or a file of `smrcloud descriptor --full`.
+    service: String,
+    /// The IP address and port for callers. With port 0, the system chooses one.
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
+    listen: SocketAddr,
+    /// Call with the client key in this file, which `smrcloud key FILE` makes. Without a key, the gateway is
+    /// a new client after each start.
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Keep an idempotency key for this long after its call has ended.
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=604_800))]
+    keys_for: u64,
+    /// Room for idempotency keys and their replies. While it is full, calls with a new key are refused.
+    #[arg(long, value_name = "MIB", default_value_t = 512)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    keys_mib: u16,
+}
+
+/// The output of the command.
+#[derive(Serialize)]
+struct Ready {
+    name: String,
+    listen: SocketAddr,
+    client: ClientId,
+}
+
+impl Gateway {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        let config = self.config(Callee::find(&self.service)?);
+        let key = ClientKey::of(self.key.as_deref())?;
+        // Each connection is a file. If the limit stays low, further callers wait.
+        let files = getrlimit(Resource::Nofile);
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
+        let runtime = services::runtime()?;
+        let served = runtime.block_on(async {
+            let mut stop = pin!(services::stopped());
+            // Listens for signals before the gateway says that it is ready, so that none is missed.
+            let (gateway, listener) = tokio::select! {
+                biased;
+                () = &mut stop => return Ok(()),
+                started = self.start(config, &key, output) => started?,
+            };
+            smr_gateway::serve(gateway, listener, stop).await.map_err(Trouble::new)
+        });
+        // The name of a replica may still be looked up. That cannot be interrupted.
+        runtime.shutdown_background();
+        served.map(|()| ExitCode::SUCCESS)
+    }
+
+    fn config(&self, callee: Callee) -> Config {
+        Config {
+            usages: callee.builtin().map_or(&[], |builtin| builtin.usages),
+            descriptor: callee.descriptor,
+            command_bytes_max: callee.command_bytes_max,
+            keys: KeyLimits {
+                kept: Duration::from_secs(self.keys_for),
+                bytes_max: usize::from(self.keys_mib).saturating_mul(1 << 20),
+            },
+        }
+    }
+
+    async fn start(
+        &self,
+        config: Config,
+        key: &ClientKey,
+        output: Output,
+    ) -> Result<(smr_gateway::Gateway, TcpListener), Trouble> {
+        let listener = TcpListener::bind(self.listen).await.map_err(|error| {
+            Trouble::new(format!("cannot listen on {}: {error}", self.listen))
+                .help("--listen names another address")
+        })?;
+        let listen = listener.local_addr().map_err(Trouble::new)?;
+        if !listen.ip().to_canonical().is_loopback() {
+            output.warning(&format!(
+                "{listen} is not a loopback address: every program that reaches it calls with the \
+                 gateway's rights, and the network can read and change calls and answers"
+            ));
+        }
+        let ready =
+            Ready { name: config.descriptor.name.clone(), listen, client: ClientId(key.identity().public()) };
+        let gateway = smr_gateway::Gateway::connect(config, || key.identity()).map_err(Trouble::new)?;
+        output.event(&ready, |Ready { name, listen, .. }| {
+            format!("{name}: HTTP and gRPC at http://{listen}; Ctrl-C ends the gateway")
+        })?;
+        Ok((gateway, listener))
+    }
+}

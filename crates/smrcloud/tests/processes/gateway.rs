@@ -1,0 +1,263 @@
+//! `smrcloud gateway` in front of a real service, over HTTP and gRPC.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use prost::Message;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use smr_proto::v1::call_request::{Form, Words};
+use smr_proto::v1::{CallRequest, CallResponse, DescribeRequest, DescribeResponse};
+use smr_wire::client::{CommandId, SESSION_WINDOW_MAX};
+use smr_wire::{Outcome, Reply, ReplyProof};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+use crate::deadlines::bank;
+use crate::deployed::{Deployed, PAXOS, PBFT, is_stopped, signal};
+use crate::{DEADLINE, POLL, until};
+
+type Headers = &'static [(&'static str, &'static str)];
+
+const KEY: Headers = &[("idempotency-key", "one")];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_protocols_bring_answers_with_proofs_and_share_their_keys() {
+    let deployed = Deployed::up(PBFT);
+    let (_process, gateway) = start(&deployed);
+    let put = gateway.call(&[], json!({"words": ["put", "a b", "c d"]})).await;
+    assert_eq!(put, (200, json!({"reply": "ok", "reply_base64": "b2s=", "refused": false})));
+    assert_eq!(gateway.call(&[], json!({"command": "nonsense"})).await.1["refused"], true);
+    // The command is `put k \xff`.
+    gateway.call(&[], json!({"command_base64": "cHV0IGsg/w=="})).await;
+    let (_, bytes) = gateway.call(&[], json!({"command": "get k"})).await;
+    assert_eq!(bytes, json!({"reply": null, "reply_base64": "/w==", "refused": false}));
+
+    let (_, got) = gateway.call(KEY, json!({"command": "get \"a b\"", "proof": true})).await;
+    assert!(proves(&deployed, &got["proof"], b"c d").unwrap(), "{got}");
+    let form = Some(Form::Words(Words { words: vec!["get".into(), "a b".into()] }));
+    let again: CallResponse = gateway.grpc("Call", KEY, CallRequest { form, proof: true }).await.unwrap();
+    assert_eq!(again.reply, b"c d");
+    assert_eq!(again.proof_json.parse::<Value>().unwrap(), got["proof"]);
+
+    assert_eq!(gateway.get("/v1/descriptor").await.1["client"], got["proof"]["client"]);
+    let told: DescribeResponse = gateway.grpc("Describe", &[], DescribeRequest {}).await.unwrap();
+    assert_eq!(told.service_key, deployed.descriptor().service_key.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_requests_execute_nothing() {
+    let deployed = Deployed::up(PAXOS);
+    let (_process, gateway) = start(&deployed);
+    assert_eq!(gateway.ask(&[("origin", "null")], "put k v").await, "403 forbidden");
+    assert_eq!(gateway.ask(&[("host", "page.example")], "put k v").await, "403 forbidden");
+    assert_eq!(gateway.ask(&[("content-type", "text/plain")], "put k v").await, "400 invalid");
+    assert_eq!(gateway.ask(&[], &format!("put k {}", "v".repeat(256 << 10))).await, "413 too_large");
+    let padded = r#"{"command":"put k v"}"#.chars().chain(std::iter::repeat(' ')).take((2 << 20) + 1);
+    assert_eq!(gateway.http(Request::post("/v1/call"), &[], padded.collect()).await.0, 413);
+    assert_eq!(brief(gateway.call(&[], json!({"command": "put k v", "proof": true})).await), "400 invalid");
+    assert_eq!(brief(gateway.get("/v1/call").await), "404 not_found");
+    let empty = gateway.grpc::<CallResponse>("Call", &[], CallRequest::default()).await;
+    assert_eq!(empty.unwrap_err(), "3 invalid");
+    assert_eq!(gateway.ask(KEY, "get k").await, "(none)");
+    assert_eq!(gateway.ask(KEY, "put k v").await, "422 key_reused");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_command_holds_up_no_other_and_runs_once_though_its_caller_hangs_up() {
+    let deployed = bank(PAXOS).await;
+    let (_process, gateway) = start(&deployed);
+    let first = tokio::spawn(gateway.ask(KEY, "pay ann bob 5"));
+    gateway.has_a_call().await;
+    first.abort();
+    let repeats: JoinSet<_> = (0..3).map(|_| gateway.ask(KEY, "pay ann bob 5")).collect();
+    let hasty = gateway.call(KEY, json!({"command": "pay ann bob 5", "deadline_ms": 1})).await;
+    assert_eq!(brief(hasty), "504 unknown");
+    // More than a window of commands with the same verb.
+    for _ in 0..=SESSION_WINDOW_MAX / 32 {
+        let others: JoinSet<_> = (0..32).map(|_| gateway.ask(&[], "pay carl bob 1")).collect();
+        assert_eq!(others.join_all().await, ["(none)"; 32]);
+    }
+    assert_eq!(gateway.ask(&[], "deposit ann 100").await, "100");
+    assert_eq!(repeats.join_all().await, ["ok"; 3]);
+    assert_eq!(gateway.ask(&[], "balance ann").await, "95");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_expired_frees_its_key() {
+    let deployed = bank(PAXOS).await;
+    let (_process, gateway) = start(&deployed);
+    assert_eq!(gateway.ask(&[], "balance ann").await, "0");
+    let pay = CallRequest { form: Some(Form::Command(b"pay ann bob 5".to_vec())), proof: false };
+    let headers = &[("idempotency-key", "one"), ("grpc-timeout", "2S")];
+    let expire = async {
+        // On a slow machine, the certificate of the expiry comes too late for the first call.
+        loop {
+            let failure = gateway.grpc::<CallResponse>("Call", headers, pay.clone()).await.unwrap_err();
+            if failure != "4 unknown" {
+                break failure;
+            }
+        }
+    };
+    let before_the_default = Duration::from_secs(25);
+    assert_eq!(tokio::time::timeout(before_the_default, expire).await.unwrap(), "10 expired");
+    assert_eq!(gateway.ask(&[], "deposit ann 20").await, "20");
+    assert_eq!(gateway.ask(KEY, "pay ann bob 5").await, "ok");
+    assert_eq!(gateway.ask(&[], "balance ann").await, "15");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeat_after_an_unknown_outcome_keeps_the_number_of_the_command() {
+    let deployed = bank(PBFT).await;
+    let (_process, gateway) = start(&deployed);
+    assert_eq!(gateway.ask(&[], "balance ann").await, "0");
+    let replicas: Vec<u32> = (0..deployed.kind.replicas).map(|replica| deployed.pid(replica)).collect();
+    replicas.iter().for_each(|pid| signal(*pid, Signal::STOP));
+    until("all replicas stand", || replicas.iter().all(|pid| is_stopped(*pid))).await;
+    let deposit = json!({"command": "deposit ann 5", "deadline_ms": 300});
+    let unanswered = [gateway.call(KEY, deposit.clone()).await, gateway.call(KEY, deposit).await];
+    replicas.iter().for_each(|pid| signal(*pid, Signal::CONT));
+    for (_, told) in unanswered {
+        assert!(told["code"] == "unknown" && told.to_string().contains("command 2 of session"), "{told}");
+    }
+    // The service may order a copy whose deadline has passed first.
+    let (repeat, balance) = (gateway.ask(KEY, "deposit ann 5").await, gateway.ask(&[], "balance ann").await);
+    assert!(matches!((&*repeat, &*balance), ("5", "5") | ("504 expired", "0")), "{repeat}, {balance}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gateway_that_is_stopped_answers_its_callers_and_ends() {
+    let deployed = bank(PAXOS).await;
+    let (mut process, gateway) = start(&deployed);
+    let pay = tokio::spawn(gateway.ask(&[], "pay ann bob 5"));
+    gateway.has_a_call().await;
+    signal(process.0.id(), Signal::TERM);
+    assert_eq!(pay.await.unwrap(), "504 unknown");
+    assert!(process.0.wait().unwrap().success());
+}
+
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn start(deployed: &Deployed) -> (Process, Gateway) {
+    let mut command = deployed.command(&["gateway", "kv", "--listen", "127.0.0.1:0", "--json"]);
+    let mut process = Process(command.stdout(Stdio::piped()).spawn().expect("it starts"));
+    let mut line = String::new();
+    BufReader::new(process.0.stdout.take().expect("piped")).read_line(&mut line).expect("a line");
+    let mut ready: Value = line.parse().expect("JSON");
+    (process, Gateway(serde_json::from_value(ready["listen"].take()).expect("an address")))
+}
+
+/// Makes each request on a connection of its own.
+#[derive(Clone, Copy)]
+struct Gateway(std::net::SocketAddr);
+
+impl Gateway {
+    async fn ask(self, headers: Headers, command: &str) -> String {
+        brief(self.call(headers, json!({"command": command, "deadline_ms": DEADLINE.as_millis()})).await)
+    }
+
+    async fn call(self, headers: Headers, body: Value) -> (u16, Value) {
+        self.http(Request::post("/v1/call"), headers, body.to_string()).await
+    }
+
+    async fn get(self, path: &str) -> (u16, Value) {
+        self.http(Request::get(path), &[], String::new()).await
+    }
+
+    async fn has_a_call(self) {
+        let seen = async {
+            while self.get("/v1/health").await.1["calls"] != 1 {
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        tokio::time::timeout(DEADLINE, seen).await.expect("a call arrives");
+    }
+
+    async fn http(self, head: hyper::http::request::Builder, headers: Headers, body: String) -> (u16, Value) {
+        let (mut sender, connection) = http1::handshake(self.connect().await).await.expect("HTTP/1.1");
+        tokio::spawn(connection);
+        let head = head.header("host", "localhost").header("content-type", "application/json; charset=utf-8");
+        let response = sender.send_request(request(head, headers, body)).await.expect("a response");
+        let status = response.status().as_u16();
+        (status, serde_json::from_slice(&response.collect().await.expect("a body").to_bytes()).expect("JSON"))
+    }
+
+    /// The response, or the number of the status with the gateway's code.
+    async fn grpc<T: Message + Default>(
+        self,
+        method: &str,
+        headers: Headers,
+        message: impl Message,
+    ) -> Result<T, String> {
+        let (mut sender, connection) =
+            http2::handshake(TokioExecutor::new(), self.connect().await).await.expect("HTTP/2");
+        tokio::spawn(connection);
+        let length = u32::try_from(message.encoded_len()).expect("it is short").to_be_bytes();
+        let frame = hyper::body::Bytes::from([&[0][..], &length, &message.encode_to_vec()].concat());
+        let head = Request::post(format!("http://{}/smrcloud.v1.Gateway/{method}", self.0));
+        let request = request(
+            head.header("content-type", "application/grpc"),
+            headers,
+            http_body_util::Full::new(frame),
+        );
+        let (head, body) = sender.send_request(request).await.expect("a response").into_parts();
+        if head.headers.contains_key("grpc-status") {
+            return Err(["grpc-status", "smrcloud-code"]
+                .map(|name| head.headers[name].to_str().expect("text"))
+                .join(" "));
+        }
+        let body = body.collect().await.expect("a body");
+        assert_eq!(body.trailers().expect("trailers")["grpc-status"], "0");
+        Ok(T::decode(&body.to_bytes()[5..]).expect("a message"))
+    }
+
+    async fn connect(self) -> TokioIo<TcpStream> {
+        TokioIo::new(TcpStream::connect(self.0).await.expect("it listens"))
+    }
+}
+
+/// A request in which `headers` replace those of `head`.
+fn request<B>(head: hyper::http::request::Builder, headers: Headers, body: B) -> Request<B> {
+    let mut request = head.body(body).expect("a request");
+    for (name, value) in headers {
+        request.headers_mut().insert(*name, value.parse().expect("a header"));
+    }
+    request
+}
+
+/// The reply, or the status with the code.
+fn brief((status, body): (u16, Value)) -> String {
+    let failure = || format!("{status} {}", body["code"].as_str().expect("a code"));
+    body["reply"].as_str().map_or_else(failure, str::to_owned)
+}
+
+fn proves(deployed: &Deployed, proof: &Value, answer: &[u8]) -> serde_json::Result<bool> {
+    use serde::Deserialize as Read;
+    let reply = Reply {
+        about: CommandId {
+            session: Read::deserialize(&proof["session"])?,
+            number: Read::deserialize(&proof["number"])?,
+        },
+        outcome: Outcome::Answer(answer.to_vec()),
+        proof: ReplyProof::Certified {
+            slot: Read::deserialize(&proof["slot"])?,
+            path: Read::deserialize(proof)?,
+            signature: Read::deserialize(&proof["signature"])?,
+        },
+    };
+    let descriptor = deployed.descriptor();
+    let signed = reply.statement(&descriptor.service, &Read::deserialize(&proof["client"])?);
+    Ok(signed.is_some_and(|(statement, signature)| descriptor.service_key.verify(&statement, &signature)))
+}

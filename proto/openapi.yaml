@@ -1,0 +1,137 @@
+openapi: 3.1.0
+info:
+  title: SMRCloud gateway
+  version: "1"
+  description: >-
+    The HTTP interface of `smrcloud gateway`; docs/gateway.md has the rules. Clients must tolerate further
+    fields and codes in responses.
+  license: { name: MIT OR Apache-2.0, identifier: MIT OR Apache-2.0 }
+servers:
+  - url: http://127.0.0.1:8080
+security: []
+paths:
+  /v1/call:
+    post:
+      operationId: call
+      summary: Execute a command at most once, and return the verified answer.
+      parameters:
+        - name: Idempotency-Key
+          in: header
+          description: Calls with the same key share one execution, while this gateway process keeps the key.
+          schema: { type: string, minLength: 1, maxLength: 255 }
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/Call" }
+            example: { words: [book, mon 9, Ann] }
+      responses:
+        "200":
+          description: The application has answered.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Answer" }
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/descriptor:
+    get:
+      operationId: describe
+      summary: Name the service behind the gateway.
+      responses:
+        "200":
+          description: The descriptor with which the gateway was started.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Descriptor" }
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/health:
+    get:
+      operationId: health
+      summary: Tell whether the gateway runs, without asking the service.
+      responses:
+        "200":
+          description: The gateway takes requests.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Health" }
+        default: { $ref: "#/components/responses/Failure" }
+components:
+  responses:
+    Failure:
+      description: |
+        | status | code | the command |
+        | --- | --- | --- |
+        | 400 | invalid | did not run |
+        | 403 | forbidden | did not run |
+        | 404 | not_found | did not run |
+        | 413 | too_large | did not run |
+        | 422 | key_reused | did not run; the key belongs to another command |
+        | 500 | fault | made the application fail |
+        | 503 | busy | did not run; may be sent again |
+        | 504 | expired | did not run; may be sent again |
+        | 504 | unknown | may have run; repeat it with the same Idempotency-Key |
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Failure" }
+  schemas:
+    Call:
+      type: object
+      additionalProperties: false
+      oneOf:
+        - required: [command]
+        - required: [words]
+        - required: [command_base64]
+      properties:
+        command: { type: string, description: The application gets this text unchanged. }
+        words: { type: array, minItems: 1, items: { type: string }, description: Quoted as necessary. }
+        command_base64: { type: string, contentEncoding: base64 }
+        deadline_ms: { type: integer, minimum: 1, maximum: 3600000, default: 30000 }
+        proof: { type: boolean, default: false, description: Asks for the proof of the answer. }
+    Answer:
+      type: object
+      required: [reply, reply_base64, refused]
+      properties:
+        reply: { type: [string, "null"], description: Null if the reply is not UTF-8. }
+        reply_base64: { type: string, contentEncoding: base64 }
+        refused: { type: boolean, description: "Whether the reply begins with `error: `." }
+        proof: { $ref: "#/components/schemas/Proof" }
+    Proof:
+      type: object
+      description: The document that examples/verify_reply.py defines.
+      required:
+        [service, service_key, client, session, number, outcome, slot, index, count, siblings, signature]
+      properties:
+        service: { $ref: "#/components/schemas/Hex" }
+        service_key: { $ref: "#/components/schemas/Hex" }
+        client: { $ref: "#/components/schemas/Hex" }
+        session: { type: integer, format: uint64 }
+        number: { type: integer, format: uint64 }
+        outcome: { $ref: "#/components/schemas/Hex" }
+        slot: { type: integer, format: uint64 }
+        index: { type: integer, format: uint32 }
+        count: { type: integer, format: uint32 }
+        siblings: { type: array, items: { $ref: "#/components/schemas/Hex" } }
+        signature: { $ref: "#/components/schemas/Hex" }
+    Descriptor:
+      type: object
+      required: [name, service, service_key, endpoints, proofs, client, command_bytes_max]
+      properties:
+        name: { type: string }
+        service: { $ref: "#/components/schemas/Hex" }
+        service_key: { $ref: "#/components/schemas/Hex" }
+        endpoints: { type: array, items: { type: string } }
+        proofs: { type: array, items: { type: string, examples: [certified, channel] } }
+        client: { $ref: "#/components/schemas/Hex", description: The public key of the gateway. }
+        command_bytes_max: { type: integer }
+    Health:
+      type: object
+      required: [calls, keys_bytes]
+      properties:
+        calls: { type: integer, description: "Commands in progress, without repeats." }
+        keys_bytes: { type: integer, description: The room that idempotency keys take. }
+    Failure:
+      type: object
+      required: [code, error]
+      properties:
+        code: { type: string }
+        error: { type: string, description: A sentence for people. }
+    Hex: { type: string, pattern: "^([0-9a-f]{2})*$" }
