@@ -10,6 +10,7 @@ mod change_words;
 mod deployment_words;
 mod descriptor;
 mod down;
+mod gateway;
 mod image;
 mod init;
 mod key;
@@ -86,6 +87,11 @@ verbs! {
     /// command. A stored value may begin so, too. Only `get` of the built-in kv distinguishes it. For other
     /// reads of arbitrary values, use --json or --out and check the answer yourself.
     Call: call;
+    /// Let programs in any language call a service, over HTTP with JSON and over gRPC.
+    ///
+    /// The gateway verifies each answer, and its callers trust it. It has no encryption and no access
+    /// control of its own, so run it on the machine of its callers.
+    Gateway: gateway;
     /// Make a client key if the file does not exist, and print its public key.
     ///
     /// `call --key FILE` uses this key. The section [access] of a service description lists public keys.
