@@ -2,7 +2,9 @@
 
 mod bench;
 mod hunt;
+mod instructions;
 mod limits;
+mod process;
 mod specs;
 
 use std::path::PathBuf;
@@ -10,21 +12,25 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: cargo xtask specs|hunt|bench [--json] [--only WORD] [--list]
-       cargo xtask bench --peer PROGRAM
-       cargo xtask limits
+       cargo xtask bench [--peer PEER]... [--program PATH] [--seconds N] [--rounds N] [--records N]
+       cargo xtask instructions|limits
 
   specs           checks the specifications in specs/ with TLC, and runs of the simulator against them
   hunt            switches on each known bug in bugs/, which the simulator or a test must find
-  bench           measures each protocol on this machine, and writes the table
-                  in docs/performance.md
-  --peer PROGRAM  also runs PROGRAM CLIENTS SECONDS after each round, and prints
-                  ratios. It loads another system, and prints JSON with
-                  operations_per_second, p50_ms, p99_ms, and cpu_ms, the
-                  processor time of its servers for one operation
-  --json          writes what was found to the standard output as JSON
-  --only WORD     only the cases, bugs or services whose names contain WORD
-  --list          only names them
+  bench           measures services on this machine, and writes the sections of docs/performance.md
+  instructions    compares the instructions of hot paths with the recorded counts; RECORD=1 records them
   limits          writes docs/limits.md from the settings in the code
+
+  --json          writes what was found to the standard output as JSON
+  --only WORD     only the cases, bugs, sections or services whose names contain WORD
+  --list          only names them
+  --peer PEER     loads another system after each round, and prints ratios. PEER is etcd, zookeeper, or a
+                  program that takes CLIENTS SECONDS and prints JSON with operations_per_second, p50_ms,
+                  p99_ms, and cpu_ms, the processor time of its servers for one operation
+  --program PATH  measures this smrcloud, and builds none
+  --seconds N     the length of a round, 1 to 3600 (default 2)
+  --rounds N      the rounds of which the median is taken (default 3)
+  --records N     the records of the largest state (default 1000000)
 
 exit codes: 0 all is as expected; 1 something is not; 2 it cannot be checked here, and why; 64 misunderstood";
 
@@ -38,8 +44,7 @@ pub(crate) struct Wanted {
     pub(crate) what: What,
     /// Selects the cases or bugs whose names contain this text.
     pub(crate) only: String,
-    /// The program of another system that does the same work.
-    pub(crate) peer: Option<String>,
+    pub(crate) bench: bench::Options,
 }
 
 /// The form of the output.
@@ -60,10 +65,12 @@ pub(crate) enum What {
 
 fn main() -> ExitCode {
     let mut words = std::env::args().skip(1);
-    let chore = match words.next().as_deref() {
+    let name = words.next();
+    let chore = match name.as_deref() {
         Some("specs") => specs::run,
         Some("hunt") => hunt::run,
         Some("bench") => bench::run,
+        Some("instructions") if words.next().is_none() => return instructions::run(),
         Some("limits") if words.next().is_none() => return limits::run(),
         _ => return misuse(),
     };
@@ -73,7 +80,11 @@ fn main() -> ExitCode {
             "--json" => wanted.form = Form::Json,
             "--list" => wanted.what = What::Names,
             "--only" if let Some(only) = words.next() => wanted.only = only,
-            "--peer" if let Some(peer) = words.next() => wanted.peer = Some(peer),
+            option if name.as_deref() == Some("bench") => {
+                if words.next().and_then(|value| wanted.bench.set(option, &value)).is_none() {
+                    return misuse();
+                }
+            }
             _ => return misuse(),
         }
     }

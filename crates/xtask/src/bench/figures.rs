@@ -1,0 +1,85 @@
+//! The result of a round, and medians and ratios of rounds.
+
+use serde::{Deserialize, Serialize};
+
+use super::table::number;
+
+/// The result of a round. A peer's program prints it as JSON.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Figures {
+    pub(super) operations_per_second: f64,
+    pub(super) p50_ms: f64,
+    pub(super) p99_ms: f64,
+    pub(super) max_ms: Option<f64>,
+    /// Processor time of all replicas for one operation.
+    pub(super) cpu_ms: f64,
+    pub(super) generator_cpu_ms: Option<f64>,
+    pub(super) messages: Option<f64>,
+    pub(super) bytes: Option<f64>,
+    /// The most resident memory that any one replica has had since its start.
+    pub(super) peak_mib: Option<f64>,
+}
+
+impl Figures {
+    /// The heads of [`Figures::cells`].
+    pub(super) const HEADS: [&str; 6] =
+        ["writes/s", "p50, ms", "p99, ms", "replicas, ms", "generator, ms", "memory, MiB"];
+
+    /// The figures that every system has.
+    pub(super) fn cells(&self) -> Vec<String> {
+        let always = [self.operations_per_second, self.p50_ms, self.p99_ms, self.cpu_ms].map(Some);
+        always.into_iter().chain([self.generator_cpu_ms, self.peak_mib]).map(number).collect()
+    }
+
+    pub(super) fn median(rounds: &[Figures]) -> Figures {
+        Figures::join(rounds, median)
+    }
+
+    pub(super) fn ratio_to(self, theirs: Figures) -> Figures {
+        Figures::join(&[self, theirs], |pair| pair[0] / pair[1])
+    }
+
+    /// Joins the values of each figure. A figure is absent if any round lacks it.
+    fn join(rounds: &[Figures], join: fn(Vec<f64>) -> f64) -> Figures {
+        let always = |figure: fn(&Figures) -> f64| join(rounds.iter().map(figure).collect());
+        let optional =
+            |figure: fn(&Figures) -> Option<f64>| rounds.iter().map(figure).collect::<Option<_>>().map(join);
+        Figures {
+            operations_per_second: always(|of| of.operations_per_second),
+            p50_ms: always(|of| of.p50_ms),
+            p99_ms: always(|of| of.p99_ms),
+            max_ms: optional(|of| of.max_ms),
+            cpu_ms: always(|of| of.cpu_ms),
+            generator_cpu_ms: optional(|of| of.generator_cpu_ms),
+            messages: optional(|of| of.messages),
+            bytes: optional(|of| of.bytes),
+            peak_mib: optional(|of| of.peak_mib),
+        }
+    }
+}
+
+pub(super) fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[(values.len() - 1) / 2].midpoint(values[values.len() / 2])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_figure_has_its_own_median() {
+        let round = |p50_ms, cpu_ms| Figures { p50_ms, cpu_ms, ..Figures::default() };
+        let rounds = [round(1.0, 5.0), round(9.0, 7.0), round(2.0, 8.0)];
+        assert_eq!(Figures::median(&rounds), round(2.0, 7.0));
+        assert_eq!(Figures::median(&rounds[..2]), round(5.0, 6.0));
+    }
+
+    #[test]
+    fn a_peer_needs_to_print_only_four_figures() {
+        let printed = r#"{"operations_per_second":10,"p50_ms":1,"p99_ms":2,"cpu_ms":3}"#;
+        let theirs: Figures = serde_json::from_str(printed).unwrap();
+        let ours = Figures { operations_per_second: 25.0, peak_mib: Some(9.0), ..theirs };
+        assert_eq!(ours.ratio_to(theirs).cells(), ["2.50", "1.00", "1.00", "1.00", "", ""]);
+    }
+}

@@ -1,0 +1,160 @@
+//! Three servers of a known system on loopback, and their load program from `crates/xtask/peers`.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use serde::Deserialize;
+
+use crate::bench::figures::Figures;
+use crate::bench::machine::{cpu_ms, peak_mib};
+use crate::bench::service::{Load, Records};
+use crate::process::{Scratch, Trouble, output, read};
+
+/// Makes the key and the certificate that all members present and trust.
+const OPENSSL: &str = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
+                       -addext subjectAltName=IP:127.0.0.1,DNS:localhost \
+                       -keyout key.pem -out certificate.pem";
+
+pub(in crate::bench) struct Cluster {
+    /// The name and version of the system.
+    pub(super) release: String,
+    generator: Running,
+    servers: Vec<Running>,
+    folder: Scratch,
+}
+
+impl Cluster {
+    pub(super) fn start(system: &System) -> Result<Cluster, Trouble> {
+        let release = system.release()?;
+        let folder = Scratch::new(system.name)?;
+        output(Command::new("openssl").args(OPENSSL.split_whitespace()).current_dir(&folder.0))?;
+        let mut generator = (system.generator)(&folder.0)?;
+        let members = Member::three()?;
+        let start = |member| {
+            let mut server = (system.server)(&folder.0, member, &members)?;
+            Running::start(server.stdout(Stdio::null()), &folder.0)
+        };
+        let servers = members.iter().map(start).collect::<Result<_, Trouble>>()?;
+        let sizes = [Load::FULL.connections_max, Records::USUAL.count, Records::USUAL.bytes];
+        generator.args(sizes.map(|size| size.to_string()));
+        generator.args(members.iter().map(|member| format!("127.0.0.1:{}", member.client_port)));
+        let generator = Running::start(generator.stdout(Stdio::piped()), &folder.0)?;
+        Ok(Cluster { release, generator, servers, folder })
+    }
+
+    pub(super) fn round(&mut self, load: Load, seconds: u32) -> Result<Figures, Trouble> {
+        let (servers_ms, generator_ms) = (self.servers_ms()?, cpu_ms(self.generator.0.id())?);
+        // Two servers would answer too, but with less work.
+        let round = self.ask(load, seconds).filter(|_| self.servers.iter_mut().all(Running::is_alive));
+        let Round { operations, seconds, p50_ms, p99_ms } = round.ok_or_else(|| self.failure())?;
+        Ok(Figures {
+            operations_per_second: operations / seconds,
+            p50_ms,
+            p99_ms,
+            cpu_ms: (self.servers_ms()? - servers_ms) / operations,
+            generator_cpu_ms: Some((cpu_ms(self.generator.0.id())? - generator_ms) / operations),
+            peak_mib: peak_mib(self.servers.iter().map(|server| server.0.id())),
+            ..Figures::default()
+        })
+    }
+
+    fn ask(&mut self, load: Load, seconds: u32) -> Option<Round> {
+        let Child { stdin, stdout, .. } = &mut self.generator.0;
+        writeln!(stdin.as_mut()?, "{} {seconds}", load.clients).ok()?;
+        serde_json::from_str(&BufReader::new(stdout.as_mut()?).lines().next()?.ok()?).ok()
+    }
+
+    fn servers_ms(&self) -> Result<f64, Trouble> {
+        self.servers.iter().map(|server| cpu_ms(server.0.id())).sum()
+    }
+
+    fn failure(&self) -> Trouble {
+        let log = read(self.folder.0.join("log")).unwrap_or_else(|trouble| trouble.to_string());
+        let said = format!("a server or the load program ended. Their log:\n{log}");
+        Trouble::Failed { command: self.release.clone(), said }
+    }
+}
+
+/// The commands of a known system. They run in a folder with `key.pem` and `certificate.pem`.
+pub(in crate::bench) struct System {
+    pub(in crate::bench) name: &'static str,
+    /// The Debian package with the server.
+    pub(super) package: &'static str,
+    /// Unmeasured rounds under each load.
+    pub(super) warm_rounds: u32,
+    /// Builds the load program.
+    pub(super) generator: fn(&Path) -> Result<Command, Trouble>,
+    /// Configures one of the members.
+    pub(super) server: fn(&Path, &Member, &[Member]) -> Result<Command, Trouble>,
+}
+
+impl System {
+    fn release(&self) -> Result<String, Trouble> {
+        let version =
+            output(Command::new("dpkg-query").args(["-Wf", "${source:Upstream-Version}", self.package]));
+        let version = version.ok().filter(|version| !version.is_empty()).ok_or_else(|| Trouble::Lacks {
+            place: "this machine".to_owned(),
+            expected: format!("{}; `apt-get install {}` installs it", self.name, self.package),
+        })?;
+        Ok(format!("{} {version}", self.name))
+    }
+}
+
+pub(super) struct Member {
+    pub(super) id: usize,
+    pub(super) client_port: u16,
+    pub(super) member_port: u16,
+    pub(super) election_port: u16,
+}
+
+impl Member {
+    /// Members with free ports, below the range from which the kernel serves outgoing connections.
+    fn three() -> Result<Vec<Member>, Trouble> {
+        let mut free = (20_000..32_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+        let member = |id| {
+            Some(Member {
+                id,
+                client_port: free.next()?,
+                member_port: free.next()?,
+                election_port: free.next()?,
+            })
+        };
+        let lacks = || Trouble::Lacks { place: "127.0.0.1".to_owned(), expected: "free ports".to_owned() };
+        (1..=3).map(member).collect::<Option<_>>().ok_or_else(lacks)
+    }
+}
+
+/// A line of a load program.
+#[derive(Deserialize)]
+struct Round {
+    operations: f64,
+    seconds: f64,
+    p50_ms: f64,
+    p99_ms: f64,
+}
+
+/// A process that ends with this value.
+struct Running(Child);
+
+impl Running {
+    fn start(command: &mut Command, folder: &Path) -> Result<Running, Trouble> {
+        let path = folder.join("log");
+        let log = File::options().create(true).append(true).open(&path);
+        command.stderr(log.map_err(|error| Trouble::File(path, error))?);
+        let child = command.current_dir(folder).stdin(Stdio::piped()).spawn();
+        child.map(Running).map_err(|error| Trouble::start(command, error))
+    }
+
+    fn is_alive(&mut self) -> bool {
+        matches!(self.0.try_wait(), Ok(None))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}

@@ -1,0 +1,23 @@
+//! The sections of the page that need no other system. A new one takes a line here, and marks in the page.
+
+pub(super) mod load;
+mod state;
+
+use super::Options;
+use super::table::Table;
+use crate::process::Trouble;
+
+pub(super) struct Section {
+    pub(super) name: &'static str,
+    pub(super) measure: fn(&Options) -> Result<Table, Trouble>,
+}
+
+pub(super) const SECTIONS: &[Section] = &[
+    Section { name: "protocols", measure: load::protocols },
+    Section { name: "payloads", measure: load::payloads },
+    Section { name: "scheduler", measure: load::scheduler },
+    Section { name: "start-up", measure: state::start_up },
+    Section { name: "checkpoints", measure: state::checkpoints },
+    Section { name: "transfer", measure: state::transfer },
+    Section { name: "growth", measure: state::growth },
+];

@@ -1,0 +1,113 @@
+//! The parameters of a measurement: the service, its records and its clients.
+
+use std::fmt;
+
+/// A `kv` service that tolerates one fault.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Case {
+    pub(crate) protocol: &'static str,
+    /// The lines of `[wish]` that the protocol needs.
+    wish: &'static str,
+    pub(crate) durability: Durability,
+}
+
+const CRASH: &str = "wish.against = 'crash'";
+const BYZANTINE: &str = "wish.against = 'byzantine'";
+const HYBRID: &str = "wish.against = 'byzantine'\nwish.trusted_hardware = 'software'";
+
+const PROTOCOLS: [(&str, &str); 5] =
+    [("paxos", CRASH), ("mencius", CRASH), ("pbft", BYZANTINE), ("minbft", HYBRID), ("ebawa", HYBRID)];
+
+impl Case {
+    pub(crate) const PAXOS_DISK: Case = Case { protocol: "paxos", wish: CRASH, durability: Durability::Disk };
+    pub(crate) const PBFT_MEMORY: Case =
+        Case { protocol: "pbft", wish: BYZANTINE, durability: Durability::Memory };
+
+    pub(crate) fn all() -> impl Iterator<Item = Case> {
+        PROTOCOLS.into_iter().flat_map(|(protocol, wish)| {
+            [Durability::Disk, Durability::Memory].map(|durability| Case { protocol, wish, durability })
+        })
+    }
+
+    pub(crate) fn name(self) -> String {
+        format!("{}-{}", self.protocol, self.durability.name())
+    }
+
+    /// The description without a name. Its keys are dotted, so that more lines can follow.
+    pub(super) fn description(self) -> String {
+        let (Case { protocol, wish, .. }, durability) = (self, self.durability.name());
+        format!(
+            "application.builtin = 'kv'\nprotocol.name = '{protocol}'\n\
+             wish.faults = 1\nwish.durability = '{durability}'\n{wish}\n"
+        )
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Durability {
+    Disk,
+    Memory,
+}
+
+impl Durability {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Durability::Disk => "disk",
+            Durability::Memory => "memory",
+        }
+    }
+}
+
+/// Records that are written at random, and never read.
+#[derive(Clone, Copy)]
+pub(crate) struct Records {
+    pub(crate) count: u32,
+    pub(crate) bytes: u32,
+}
+
+impl Records {
+    pub(crate) const USUAL: Records = Records { count: 1000, bytes: 100 };
+
+    pub(crate) fn megabytes(self) -> f64 {
+        f64::from(self.count) * f64::from(self.bytes) / 1e6
+    }
+
+    pub(super) fn workload(self) -> String {
+        let Records { count, bytes } = self;
+        format!(
+            "recordcount={count}\nfieldcount=1\nfieldlength={bytes}\nwriteallfields=true\n\
+             operationcount=1\nreadproportion=0\nupdateproportion=1\nrequestdistribution=uniform\n"
+        )
+    }
+}
+
+/// Writes in a closed loop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Load {
+    /// Writes that are outstanding at any time.
+    pub(crate) clients: u32,
+    pub(crate) connections_max: u32,
+}
+
+impl Load {
+    pub(crate) const LONE: Load = Load::of(1);
+    pub(crate) const BUSY: Load = Load::of(64);
+    pub(crate) const FULL: Load = Load::of(256);
+    pub(crate) const PIPELINED: Load = Load { clients: 200, connections_max: 4 };
+
+    /// Clients that share connections, as the users of a busy program do.
+    pub(crate) const fn of(clients: u32) -> Load {
+        Load { clients, connections_max: 16 }
+    }
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Load::PIPELINED => {
+                write!(f, "{} x {}", self.connections_max, self.clients / self.connections_max)
+            }
+            _ => write!(f, "{}", self.clients),
+        }
+    }
+}
