@@ -98,6 +98,11 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     (bare.places, bare.spread) = (Vec::new(), Vec::new());
     let mut settings = BTreeMap::from([("the places of its replicas".to_owned(), spread(blueprint))]);
     flatten("", &serde_json::to_value(bare).expect("plain data"), &mut settings);
+    if blueprint.application.is_separate() {
+        // Any command or image may be the next release.
+        settings.retain(|name, _| !name.starts_with("application."));
+        settings.insert("application.command or image".to_owned(), "given".to_owned());
+    }
     settings
 }
 
@@ -116,6 +121,18 @@ fn flatten(name: &str, value: &Value, settings: &mut BTreeMap<String, String>) {
 mod tests {
     use super::*;
     use crate::service::tests::blueprint;
+
+    #[test]
+    fn a_command_may_become_an_image_but_no_builtin_application() {
+        let of = |application| {
+            let mut blueprint = blueprint("kv", 1);
+            blueprint.application = application;
+            blueprint
+        };
+        let command = of(Application::Command(smr_plan::Commands::default()));
+        assert_eq!(differences(&command, &of(Application::Image("a".to_owned()))), [""; 0]);
+        assert_eq!(differences(&command, &blueprint("kv", 1)).len(), 2);
+    }
 
     #[test]
     fn another_description_is_recognised_by_its_settings() {

@@ -112,7 +112,8 @@ impl Runs {
 /// Advice to have `machine` tested, because these replicas compute other results than the rest. If others run
 /// another build, their own may have a mistake.
 pub(crate) fn suspects(blueprint: &Blueprint, replicas: &[ReplicaId], machine: &str) -> String {
-    let build = |replica: &ReplicaId| blueprint.programs.iter().cycle().nth(replica.index());
+    let builds = blueprint.builds();
+    let build = |replica: &ReplicaId| builds.iter().cycle().nth(replica.index());
     let own: BTreeSet<&String> = replicas.iter().filter_map(build).collect();
     let own: Vec<String> = own.into_iter().map(|build| format!("`{build}`")).collect();
     match own.as_slice() {

@@ -28,13 +28,14 @@ use smr_wire::{Descriptor, ReplicaId};
 use tokio::time::Instant;
 
 use crate::blueprint::{differences, is_on_disk, needed};
+use crate::described::is_another;
 use crate::error::{DeployError, NotTold};
 use crate::local::is_news;
 use crate::look::{ASK_PATIENCE, health, look, places, running, watch_of};
 use crate::machine::Position;
 use crate::options::DeployOptions;
 use crate::problem::Watch;
-use crate::programs::{Programs, is_another};
+use crate::programs::Programs;
 use crate::progress::Progress;
 use crate::provider::{Handle, Lifetime, Provider, Remains, stop_all};
 use crate::record::Record;
@@ -235,7 +236,7 @@ async fn stopped(
     let goes_on = is_on_disk(&record.blueprint) && record.descriptor.is_some();
     let differences = differences(&record.blueprint, blueprint);
     let is_same = goes_on && differences.is_empty();
-    let is_due = alive < record.replicas.len() || is_another(service, blueprint, options);
+    let is_due = alive < record.replicas.len() || is_another(service, blueprint, options).await;
     // A service in memory takes new clients, settings and supervisors, but no other change.
     let lacks_supervisor =
         options.is_supervised && alive >= needed(&record.blueprint) && watch_of(&record) == Watch::Left;

@@ -283,6 +283,7 @@ fn is_cured_by_restart(blueprint: &Blueprint, cause: Cause) -> bool {
         | Cause::DiskFailed
         | Cause::StateFlawed
         | Cause::CoreLost
+        | Cause::NoApplication
         | Cause::System
         | Cause::Panicked
         // The next start uses the copy that the replica needs.

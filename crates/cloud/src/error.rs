@@ -14,6 +14,7 @@ use smr_replica::programs::BUILDS_MAX;
 use smr_replica::settings::BadSetting;
 use smr_wire::ReplicaId;
 
+use crate::pack::PackError;
 use crate::provider::ProviderError;
 use crate::refusal::Refusal;
 use crate::service::ServiceError;
@@ -117,8 +118,12 @@ pub enum DeployError {
          `smr_node::main(name, make)`; build it first"
     )]
     NotAnApplication { program: PathBuf, why: String },
+    #[error(transparent)]
+    Pack(#[from] PackError),
+    #[error("{application}: {why}\n{advice}")]
+    NotStarted { application: String, why: String, advice: &'static str },
     /// One of several programs that are not builds of one.
-    #[error("{program} {why}: list builds of one program in `programs`")]
+    #[error("{program} {why}: list builds of one program in `programs` or `commands`")]
     NotABuild { program: PathBuf, why: String },
     #[error(
         "some builds stay, and with the others the old and the new ones are {count}, but the log names at most {BUILDS_MAX} at a time: \

@@ -141,7 +141,9 @@ fn why(error: &OperatorError, blueprint: &Blueprint) -> String {
         _ if !is_on_disk(blueprint) => {
             "A service in memory keeps its program until `smrcloud down`, which deletes its state"
         }
-        Application::Builtin(_) => "`smrcloud up` has it run this release",
+        Application::Builtin(_) | Application::Command(_) | Application::Image(_) => {
+            "`smrcloud up` has it run this release"
+        }
         Application::Program(_) => {
             "Build its program with this release, then `smrcloud up` has the service run it"
         }

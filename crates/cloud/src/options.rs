@@ -15,6 +15,8 @@ pub struct DeployOptions {
     pub binary: PathBuf,
     /// The directory of the description. A relative path of an application begins there.
     pub base: PathBuf,
+    /// [Packs](crate::pack) that were made before. They stand for the described command or image.
+    pub packs: Vec<PathBuf>,
     pub host: IpAddr,
     pub lifetime: Lifetime,
     /// Whether an existing service keeps the program that it runs. The blueprint may be an old one then.
@@ -51,6 +53,7 @@ impl DeployOptions {
         DeployOptions {
             binary,
             base,
+            packs: Vec::new(),
             host: Ipv4Addr::LOCALHOST.into(),
             lifetime: Lifetime::Detached,
             keeps_program: false,

@@ -169,6 +169,10 @@ impl Problem {
             }
             Problem::Ended { replica, last } => match last.as_ref()?.cause {
                 Cause::DiskFull => format!("The disk of replica {replica} is full. Make room, and it continues."),
+                Cause::NoApplication => format!(
+                    "The application of replica {replica} does not start. `smrcloud logs {name} {replica}` \
+                     shows its output."
+                ),
                 Cause::DiskFailed
                 | Cause::StateFlawed
                 | Cause::System

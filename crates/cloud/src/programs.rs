@@ -11,22 +11,16 @@
 //! ```
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
 
 use smr_crypto::Digest;
 use smr_node::files::{FileError, Secrecy, check_writers, private_dir, read, write_atomically};
 use smr_node::program::{digest, note, note_file};
-use smr_plan::{Application, Blueprint};
-use tokio::process::Command;
-use tokio::time::timeout;
 
 use crate::builds::{Builds, Program, Runs};
 use crate::error::DeployError;
-use crate::options::DeployOptions;
 use crate::service::ServiceDir;
 
 /// The directory of the copies, in that of the service.
@@ -154,88 +148,6 @@ fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
     let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o700).open(to)?;
     let copied = io::copy(&mut File::open(from)?, &mut copy).and_then(|_| copy.sync_all());
     copied.inspect_err(|_| drop(fs::remove_file(to)))
-}
-
-/// The files that a description names: a program, or several builds of it.
-pub(crate) fn described(blueprint: &Blueprint, options: &DeployOptions) -> Vec<PathBuf> {
-    let file = |index| match blueprint.program_of(index) {
-        Application::Builtin(_) => options.binary.clone(),
-        Application::Program(path) => options.base.join(path),
-    };
-    (0..blueprint.programs.len().max(1)).map(file).collect()
-}
-
-/// The name of the application that all these builds run.
-pub(crate) async fn application_of(
-    application: &Application,
-    builds: &[PathBuf],
-) -> Result<String, DeployError> {
-    let mut names = Vec::new();
-    for build in builds {
-        let name = application_name(application, build).await?;
-        let why = if names.first().is_some_and(|first| *first != name) {
-            format!("runs the application `{name}`, and {} runs `{}`", builds[0].display(), names[0])
-        } else if builds.len() > 1 && is_script(build)? {
-            // Few replicas run each build, so a digest counts only if the administrator knows it.
-            "is a script, and replicas know each other's builds by the files that they run".to_owned()
-        } else {
-            names.push(name);
-            continue;
-        };
-        return Err(DeployError::NotABuild { program: build.clone(), why });
-    }
-    Ok(names.swap_remove(0))
-}
-
-fn is_script(program: &Path) -> Result<bool, FileError> {
-    let mut start = Vec::new();
-    let read = File::open(program).and_then(|file| file.take(2).read_to_end(&mut start));
-    read.map_err(|error| FileError::io(program, error))?;
-    Ok(start == b"#!")
-}
-
-const NAME_PATIENCE: Duration = Duration::from_secs(10);
-
-const NAME_CHARS_MAX: usize = 64;
-
-/// The name of the application that a program runs. A program that is not built-in prints it.
-pub(crate) async fn application_name(
-    application: &Application,
-    program: &Path,
-) -> Result<String, DeployError> {
-    if let Application::Builtin(name) = application {
-        return Ok(name.clone());
-    }
-    let mut command = Command::new(program);
-    command.arg("name").stdin(Stdio::null()).kill_on_drop(true);
-    let called = format!("called as `{} name`, it", program.display());
-    let why = match timeout(NAME_PATIENCE, command.output()).await {
-        Ok(Ok(output)) if output.status.success() => {
-            let name = String::from_utf8(output.stdout).unwrap_or_default().trim().to_owned();
-            if (1..=NAME_CHARS_MAX).contains(&name.chars().count()) && !name.contains(char::is_control) {
-                return Ok(name);
-            }
-            "what it prints when called with `name` is no name".to_owned()
-        }
-        Ok(Ok(output)) => format!("{called} ends with {}", output.status),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => "there is no such file".to_owned(),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("{called} goes on for more than {NAME_PATIENCE:?}"),
-    };
-    Err(DeployError::NotAnApplication { program: program.to_owned(), why })
-}
-
-/// Whether the description names other programs than those that the service runs.
-pub(crate) fn is_another(service: &ServiceDir, blueprint: &Blueprint, options: &DeployOptions) -> bool {
-    if options.keeps_program {
-        return false;
-    }
-    let runs = Programs::of(service).runs().ok().flatten();
-    let described: Result<Vec<Digest>, FileError> =
-        described(blueprint, options).iter().map(|file| digest(file)).collect();
-    let is_other =
-        |(runs, described): (Runs, Vec<Digest>)| !runs.program.all().map(|build| build.digest).eq(described);
-    runs.zip(described.ok()).is_some_and(is_other)
 }
 
 #[cfg(test)]

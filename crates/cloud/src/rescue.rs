@@ -331,16 +331,20 @@ impl Examined {
             fs::rename(service.path(), &before).map_err(|error| FileError::io(&before, error))?;
         }
         let mut blueprint = record.blueprint.clone();
+        let mut options = DeployOptions { initial: Some(initial), ..options.clone() };
         // The description may be gone, and its paths were relative to it.
-        if let Application::Program(_) = blueprint.application {
+        if !matches!(blueprint.application, Application::Builtin(_)) {
             let old = Programs::at(before(aside).join(crate::programs::DIR));
             let runs = old.runs()?.ok_or_else(|| DeployError::NoProgram { name: report.name.clone() })?;
             let builds = runs.program.all().map(|build| old.file(build)).collect::<Result<Vec<_>, _>>()?;
-            let builds: Vec<String> = builds.iter().map(|path| path.display().to_string()).collect();
-            blueprint.application = Application::Program(builds[0].clone());
-            blueprint.programs = if builds.len() > 1 { builds } else { Vec::new() };
+            if blueprint.application.is_separate() {
+                options.packs = builds;
+            } else {
+                let builds: Vec<String> = builds.iter().map(|path| path.display().to_string()).collect();
+                blueprint.application = Application::Program(builds[0].clone());
+                blueprint.programs = if builds.len() > 1 { builds } else { Vec::new() };
+            }
         }
-        let options = DeployOptions { initial: Some(initial), ..options.clone() };
         let deployed = deploy(home, &blueprint, &options, provider, on_progress, interrupted).await?;
         remove_file(&unfinished(aside))?;
         if administrator.public() != genesis.administrator {

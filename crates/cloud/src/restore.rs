@@ -18,9 +18,11 @@ use crate::backup::after;
 use crate::backup::keys::KeyError;
 use crate::blueprint::needed;
 use crate::builds::{Builds, Runs};
+use crate::described::Described;
 use crate::look::{ASK_PATIENCE, ask_all, running};
 use crate::options::DeployOptions;
-use crate::programs::{Programs, described};
+use crate::pack::PackError;
+use crate::programs::Programs;
 use crate::provider::Provider;
 use crate::provider::process::no_process;
 use crate::record::{Record, ReplicaRecord};
@@ -62,7 +64,8 @@ pub async fn restore(
     let _lock = service.lock()?;
     check_name(home, &blueprint.name)?;
     refuse_a_second(home, backup, provider).await?;
-    let created = match create(&service, backup, blueprint, options, passphrase) {
+    let described = Described::of(&service, blueprint, options).await?;
+    let created = match create(&service, backup, blueprint, &described, passphrase) {
         Ok(()) => refuse_running(&service, backup).await,
         failed => failed,
     };
@@ -97,7 +100,7 @@ fn create(
     service: &ServiceDir,
     backup: &Backup,
     blueprint: &Blueprint,
-    options: &DeployOptions,
+    described: &Described,
     passphrase: &str,
 ) -> Result<(), Unrestored> {
     let keys = backup.keys.as_ref().ok_or(Unrestored::NoKeys)?.open(passphrase)?;
@@ -107,10 +110,7 @@ fn create(
     service.keep(&Record { descriptor: None, ..record.clone() })?;
     files::write_atomically(&service.path().join("admin.key"), &keys.administrator, Secrecy::Secret)?;
     let programs = Programs::of(service);
-    let builds = described(blueprint, options)
-        .iter()
-        .map(|build| programs.add(build))
-        .collect::<Result<Vec<_>, _>>()?;
+    let builds = described.files.iter().map(|build| programs.add(build)).collect::<Result<Vec<_>, _>>()?;
     let mut builds = builds.into_iter();
     let first = builds.next().expect("a description names a program");
     programs.run(&Runs::only(Builds::new(first, builds.collect())))?;
@@ -184,6 +184,8 @@ pub enum Unrestored {
     Replica { replica: ReplicaId, why: RestoreError },
     #[error(transparent)]
     Key(#[from] KeyError),
+    #[error(transparent)]
+    Pack(#[from] PackError),
     #[error(transparent)]
     Service(#[from] ServiceError),
     #[error(transparent)]

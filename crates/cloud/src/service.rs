@@ -119,6 +119,16 @@ impl ServiceDir {
         self.home.join("locks")
     }
 
+    /// The directory of all services.
+    pub(crate) fn home(&self) -> &Path {
+        &self.home
+    }
+
+    /// Where the application is packed and tried, before the service keeps a copy.
+    pub(crate) fn packing(&self) -> PathBuf {
+        self.home.join("packing").join(self.name.as_str())
+    }
+
     pub(crate) fn exists(&self) -> bool {
         self.path().exists()
     }

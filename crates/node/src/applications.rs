@@ -25,8 +25,16 @@ impl Applications {
     /// An application of the program's own. `make` returns it in the state in which a service begins.
     #[must_use]
     pub fn of<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'static) -> Applications {
-        let start: Start = Arc::new(move |config, sink| Ok(Box::new(Host::new(make(), config, sink)?)));
-        Applications(vec![(name.to_owned(), start)])
+        Applications::hosted(name, move |config, sink| Ok(Box::new(Host::new(make(), config, sink)?)))
+    }
+
+    /// An application with hosts of its own. Each one begins in the state in which a service begins.
+    #[must_use]
+    pub fn hosted(
+        name: &str,
+        start: impl Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync + 'static,
+    ) -> Applications {
+        Applications(vec![(name.to_owned(), Arc::new(start))])
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {

@@ -17,7 +17,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io::Write;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -67,6 +67,15 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
 /// Runs a replica with the arguments after the word `replica`. It logs to standard error, writes an exit
 /// report into its directory, and returns the exit code.
 pub fn replica(arguments: impl IntoIterator<Item = OsString>, applications: &Applications) -> ExitCode {
+    replica_with(arguments, |_| Ok(applications.clone()))
+}
+
+/// As [`replica`], for an application that has to be started first. `start` gets the directory of the
+/// replica, once this process holds its lock.
+pub fn replica_with(
+    arguments: impl IntoIterator<Item = OsString>,
+    start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
+) -> ExitCode {
     let options = match parse(arguments) {
         Ok(options) => options,
         Err(error) => {
@@ -95,7 +104,7 @@ pub fn replica(arguments: impl IntoIterator<Item = OsString>, applications: &App
         }
         Ok(lock) => {
             let _ = exit_report::make_room(&dir);
-            (lock, run_in_runtime(options, applications))
+            (lock, start(&dir).and_then(|applications| run_in_runtime(options, &applications)))
         }
         Err(error) => (None, Err(error.into())),
     };

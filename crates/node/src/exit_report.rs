@@ -56,6 +56,8 @@ pub enum Cause {
     StateFlawed,
     /// The trusted core ended or did not start.
     CoreLost,
+    /// The process of the application did not start.
+    NoApplication,
     /// The operating system refused a resource, such as an address, a file, a thread or random numbers.
     System,
     /// The replica cannot continue with its program, settings or files.
@@ -89,6 +91,7 @@ impl fmt::Display for Cause {
             Cause::LogLost => "its log is gone",
             Cause::StateFlawed => "its state in memory was wrong",
             Cause::CoreLost => "its trusted core is gone",
+            Cause::NoApplication => "its application does not start",
             Cause::System => "the operating system refused it a resource",
             Cause::Unfit => "it cannot run as it is",
             Cause::OtherProgram { .. } => "the service executes another program",
@@ -170,6 +173,7 @@ fn cause(error: &NodeError) -> Cause {
         NodeError::Ended(Ended::OtherProgram(other)) => Cause::OtherProgram { needs: other.needs },
         NodeError::Ended(Ended::Flawed(_)) => Cause::StateFlawed,
         NodeError::Ended(Ended::StoreDeleted(_) | Ended::SetBack(_)) => Cause::LogLost,
+        NodeError::Application(_) => Cause::NoApplication,
         NodeError::Disk(error) => of_disk(error),
         NodeError::Start(StartError::Disk(CannotGoOn::Unfit(_))) => Cause::LogDamaged,
         NodeError::Core(_) | NodeError::Ended(Ended::WithCore(_)) | NodeError::Start(StartError::Core(_)) => {

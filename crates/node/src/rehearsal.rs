@@ -26,7 +26,7 @@ use smr_wire::Slot;
 use crate::applications::Applications;
 use crate::clock::clock;
 use crate::dumps;
-use crate::serve::{GENESIS_FILE, read_genesis};
+use crate::serve::{GENESIS_FILE, NodeError, read_genesis};
 use crate::store::opening::DiskError;
 use crate::store::reading::read_newest_state;
 
@@ -46,6 +46,15 @@ const LOOK: Duration = Duration::from_millis(5);
 /// Runs the command with the arguments after [`VERB`]. It returns 0 if the program can continue, and
 /// otherwise writes the reason to standard error.
 pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applications) -> ExitCode {
+    run_with(arguments, |_| Ok(applications.clone()))
+}
+
+/// As [`run`], for an application that has to be started first. `start` gets the directory of the replica, if
+/// that has a state.
+pub fn run_with(
+    arguments: impl IntoIterator<Item = OsString>,
+    start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
+) -> ExitCode {
     let mut arguments = arguments.into_iter();
     let (Some(dir), None) = (arguments.next(), arguments.next()) else {
         return ended(USAGE, "name the directory of a replica, and nothing else");
@@ -57,7 +66,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applica
         ended(FAILED, &panic.to_string());
         exit(FAILED.into());
     }));
-    match rehearse(Path::new(&dir), applications) {
+    match rehearse(Path::new(&dir), start) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::NoState(why)) => ended(NO_STATE, &why),
         Err(Failure::Program(why)) => ended(FAILED, &why),
@@ -76,7 +85,7 @@ enum Failure {
     Program(String),
 }
 
-fn rehearse(dir: &Path, applications: &Applications) -> Result<(), Failure> {
+fn rehearse(dir: &Path, start: impl FnOnce(&Path) -> Result<Applications, NodeError>) -> Result<(), Failure> {
     let no_state = |error: &dyn ToString| Failure::NoState(error.to_string());
     let program = |error: &dyn ToString| Failure::Program(error.to_string());
     let genesis = read_genesis(&dir.join(GENESIS_FILE)).map_err(|error| no_state(&error))?;
@@ -87,6 +96,7 @@ fn rehearse(dir: &Path, applications: &Applications) -> Result<(), Failure> {
         Err(error) => return Err(no_state(&error)),
     };
     let (system, chunks) = state.read(&genesis).map_err(|error| program(&error))?;
+    let applications = start(dir).map_err(|error| program(&error))?;
     let (tell, events) = channel();
     let tell = Arc::new(move |event| drop(tell.send(event)));
     let config = genesis.host_config_for(&system.configurations.current().scheduling);

@@ -467,6 +467,9 @@ pub enum NodeError {
     OtherMember { replica: ReplicaId, address: String },
     #[error(transparent)]
     Start(#[from] StartError),
+    /// Why the process of the application did not start.
+    #[error("{0}")]
+    Application(String),
     /// Certificates of the members' trusted cores.
     #[error(transparent)]
     Boots(#[from] BadBoots),

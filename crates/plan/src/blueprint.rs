@@ -89,6 +89,17 @@ impl Blueprint {
         build.map_or_else(|| self.application.clone(), |path| Application::Program(path.clone()))
     }
 
+    /// The paths or command lines of the builds, which replicas run in turn. Empty if there is only one.
+    #[must_use]
+    pub fn builds(&self) -> Vec<String> {
+        match &self.application {
+            Application::Command(commands) if commands.builds.len() > 1 => {
+                commands.builds.iter().map(|words| words.join(" ")).collect()
+            }
+            _ => self.programs.clone(),
+        }
+    }
+
     /// The place of a replica. None: this machine, without limits.
     #[must_use]
     pub fn place_of(&self, replica_index: usize) -> Option<&Place> {
@@ -199,6 +210,10 @@ impl Blueprint {
         within("steps", self.scheduler.steps.into(), 1, u32::MAX.into())?;
         if !smr_uds::preset::NAMES.contains(&self.scheduler.preset.as_str()) {
             return Err(BadBlueprint::Scheduler { preset: self.scheduler.preset.clone() });
+        }
+        if let Application::Command(commands) = &self.application {
+            let fewest = commands.builds.iter().map(Vec::len).min().unwrap_or(0);
+            within("words of a command", fewest as u64, 1, u64::MAX)?;
         }
         self.check_places()?;
         self.limits.check()

@@ -4,7 +4,8 @@
 //! name = "kv"
 //! [application]
 //! builtin = "kv"             # or: program = "path to a binary that links the framework",
-//!                            # or: programs = ["several builds", "of it"]
+//!                            # or: programs = ["several builds", "of it"],
+//!                            # or: command = ["python3", "clinic.py"], or: image = "clinic:1.4"
 //! [wish]
 //! faults = 1                 # machines that may fail at the same time
 //! against = "byzantine"      # what they may do; or "crash"
@@ -32,6 +33,7 @@
 
 mod application;
 mod clients;
+mod command;
 mod places;
 mod reader;
 mod scheduler;
@@ -50,6 +52,7 @@ use crate::words::{alternatives, nearest, quoted};
 use reader::{Found, Reader, Section};
 
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
+pub use command::{Commands, Transport};
 pub use scheduler::Scheduler;
 
 /// A service description without errors. Only [`Description::parse`] creates it.
@@ -225,6 +228,17 @@ pub enum Application {
     /// Path of a binary that links the framework. A relative path counts from the directory of the
     /// description.
     Program(String),
+    Command(Commands),
+    /// Name of a container image that starts an application in any language.
+    Image(String),
+}
+
+impl Application {
+    /// Whether it runs in a process of its own, beside each replica.
+    #[must_use]
+    pub fn is_separate(&self) -> bool {
+        matches!(self, Application::Command(_) | Application::Image(_))
+    }
 }
 
 /// What a faulty machine may do. Endpoint certificates spell these three in the same way.

@@ -24,8 +24,8 @@ pub mod words;
 
 pub use blueprint::{Blueprint, Choice};
 pub use description::{
-    Application, ClientName, Clients, Description, DescriptionError, Durability, FaultModel, NamedClient,
-    ServiceName, TrustedHardware,
+    Application, ClientName, Clients, Commands, Description, DescriptionError, Durability, FaultModel,
+    NamedClient, ServiceName, Transport, TrustedHardware,
 };
 pub use place::{Place, PlaceKind, PlaceName, ZoneName};
 pub use planner::{Facts, ProtocolFact, Refusal, plan};

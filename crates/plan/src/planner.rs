@@ -1,6 +1,7 @@
 //! Chooses protocol and parameters for a service description, with a reason for each choice. The result
 //! depends only on the description and the given facts.
 
+mod application;
 mod placement;
 
 use std::collections::BTreeMap;
@@ -10,8 +11,8 @@ use smr_replica::{Config, Right, Settings};
 
 use crate::blueprint::{Blueprint, Choice, Limits, Provider};
 use crate::description::{
-    Application, CheckpointStrategy, ClientName, Clients, Description, Durability, FaultModel, NamedClient,
-    Scheduler, TrustedHardware,
+    CheckpointStrategy, ClientName, Clients, Description, Durability, FaultModel, NamedClient, Scheduler,
+    TrustedHardware,
 };
 use crate::problem::Problem;
 use crate::words::{alternatives, nearest, quoted, values};
@@ -23,6 +24,7 @@ use crate::words::{alternatives, nearest, quoted, values};
 pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refusal> {
     let protocol = choose(description, &facts.protocols)?;
     uses_hardware(description, protocol, &facts.protocols)?;
+    application::check_places(description)?;
     let replicas = protocol.replicas(description.faults);
     let spread = placement::spread(description, replicas)?;
     let mut blueprint = Blueprint {
@@ -258,7 +260,7 @@ fn quorum(model: FaultModel, replicas: u16, faults: u16) -> u16 {
 }
 
 fn choices(blueprint: &Blueprint, protocol: &ProtocolFact, description: &Description) -> Vec<Choice> {
-    let mut choices = vec![application(blueprint), ordering(blueprint, protocol, description)];
+    let mut choices = vec![application::application(blueprint), ordering(blueprint, protocol, description)];
     if blueprint.faults > 0 {
         choices.extend([replicas(blueprint, protocol), agreement(blueprint, protocol)]);
         choices.extend(blueprint.trusted_hardware.map(trusted_core));
@@ -278,25 +280,6 @@ fn choices(blueprint: &Blueprint, protocol: &ProtocolFact, description: &Descrip
 
 fn choice(what: &str, value: impl Into<String>, because: impl Into<String>) -> Choice {
     Choice { what: what.to_owned(), value: value.into(), because: because.into() }
-}
-
-fn application(blueprint: &Blueprint) -> Choice {
-    match &blueprint.application {
-        Application::Builtin(name) => choice(
-            "application",
-            format!("builtin {name:?}"),
-            "you name it; it comes along, nothing to build",
-        ),
-        Application::Program(_) if !blueprint.programs.is_empty() => {
-            let because =
-                "you name them; replicas run them in turn, so that a mistake in one build costs few replicas";
-            choice("application", format!("{} programs", blueprint.programs.len()), because)
-        }
-        Application::Program(path) => {
-            let value = format!("program {}", quoted(path));
-            choice("application", value, "you name it; every replica runs a copy of it")
-        }
-    }
 }
 
 fn ordering(blueprint: &Blueprint, protocol: &ProtocolFact, description: &Description) -> Choice {
@@ -567,7 +550,7 @@ fn warnings(
 /// A warning if the mistake of one build can become the answer of the service. Up to f replicas are outvoted.
 fn too_few_builds(blueprint: &Blueprint) -> Option<String> {
     let (faults, replicas) = (usize::from(blueprint.faults), usize::from(blueprint.replicas));
-    let (builds, needed) = (blueprint.programs.len(), replicas.div_ceil(faults));
+    let (builds, needed) = (blueprint.builds().len(), replicas.div_ceil(faults));
     if builds == 0 {
         None
     } else if blueprint.against == FaultModel::Crash {

@@ -6,6 +6,7 @@ mod client_key;
 mod commands;
 mod input;
 mod output;
+mod packed;
 mod passphrase;
 mod services;
 
@@ -28,6 +29,9 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = packed::main() {
+        return code;
+    }
     let Arguments { json, verb } = match Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(help) => return show(&help),

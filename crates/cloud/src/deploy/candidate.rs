@@ -2,6 +2,7 @@
 //! copy of the state, and the log names them beside builds that stay.
 
 use std::path::{self, Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{Access, access};
 use smr_node::files::FileError;
@@ -9,23 +10,26 @@ use smr_plan::{Application, Blueprint};
 
 use super::deployment::Deployment;
 use crate::builds::{Builds, Program, Runs};
+use crate::described::{Described, application_name};
 use crate::error::DeployError;
-use crate::programs::{application_name, application_of, described};
 use crate::progress::Progress;
 use crate::rehearsal::{Rehearsal, rehearse};
 use crate::releases::{both, release};
 
+/// How long the process of an application may take to start.
+const START_PATIENCE: Duration = Duration::from_secs(60);
+
 impl Deployment<'_> {
     /// Stores copies of the described builds, which must contain the same application.
     pub(super) async fn described(&mut self, asked: &Blueprint) -> Result<Builds, DeployError> {
-        let builds = described(asked, self.options);
-        let name = application_of(&asked.application, &builds).await?;
+        let builds = Described::of(self.service, asked, self.options).await?;
+        let name = builds.name().await?;
         match self.service.genesis().map(|genesis| genesis.application.clone()) {
             Some(here) if here != name => Err(DeployError::Another {
                 name: self.service.name().clone(),
                 differences: vec![format!("application is {here}, not {name}")],
             }),
-            _ => self.keep(&asked.application, &builds, &name).await,
+            _ => self.keep(&asked.application, &builds.files, &name).await,
         }
     }
 
@@ -53,6 +57,10 @@ impl Deployment<'_> {
         name: &str,
     ) -> Result<Program, DeployError> {
         let kept = self.programs.add(original)?;
+        // A pack needs no files beside it, and its original is temporary.
+        if application.is_separate() {
+            return Ok(kept);
+        }
         let copy = self.programs.path(kept.digest);
         let runs = access(&copy, Access::EXEC_OK).is_ok();
         if runs && application_name(application, &copy).await.is_ok_and(|copied| copied == name) {
@@ -71,9 +79,11 @@ impl Deployment<'_> {
     ) -> Result<Rehearsal, DeployError> {
         self.tell(Progress::Rehearsing);
         let mut rehearsed = Rehearsal::Passed;
+        let start =
+            if self.record.blueprint.application.is_separate() { START_PATIENCE } else { Duration::ZERO };
         for build in described.new_since(&kept.program) {
             let program = self.programs.file(build)?;
-            let tried = rehearse(self.provider, &self.record, &program, self.options.rehearsal).await;
+            let tried = rehearse(self.provider, &self.record, &program, start + self.options.rehearsal).await;
             rehearsed = tried.map_err(|error| self.of_build(error, described, build))?;
         }
         Ok(rehearsed)
@@ -81,7 +91,7 @@ impl Deployment<'_> {
 
     /// Names the file of a build that failed, if there are several.
     fn of_build(&self, error: DeployError, all: &Builds, build: &Program) -> DeployError {
-        let file = all.all().zip(&self.record.blueprint.programs).find(|(other, _)| *other == build);
+        let file = all.all().zip(self.record.blueprint.builds()).find(|(other, _)| *other == build);
         match (error, file) {
             (DeployError::Rehearsal { why }, Some((_, file))) => {
                 DeployError::Rehearsal { why: format!("{file}: {why}") }

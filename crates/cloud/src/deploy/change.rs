@@ -19,13 +19,13 @@ use smr_wire::{Descriptor, ReplicaId, Slot};
 use super::deployment::Deployment;
 use crate::blueprint::is_on_disk;
 use crate::builds::{Before, Builds, Runs};
+use crate::described::is_another;
 use crate::error::{DeployError, NotTold};
 use crate::finish::{finish, finished_needed};
 use crate::local::{change, local, tell};
 use crate::look::{exit_report, out_of_reach, places, running};
 use crate::machine::Request;
 use crate::options::Losses;
-use crate::programs::is_another;
 use crate::progress::Progress;
 use crate::provider::stop_all;
 use crate::rehearsal::Rehearsal;
@@ -97,7 +97,7 @@ impl Deployment<'_> {
             // A replica that ended for another program would lose what it knows.
             Some(descriptor) if !is_on_disk(&self.record.blueprint) => {
                 let why = "its state is in memory only, and would be lost with the replicas that run";
-                self.unchanged = is_another(self.service, asked, self.options).then(|| why.to_owned());
+                self.unchanged = is_another(self.service, asked, self.options).await.then(|| why.to_owned());
                 descriptor.clone()
             }
             _ => self.go_on_as(asked).await?,
@@ -131,6 +131,8 @@ impl Deployment<'_> {
             // The service continues even if the new program is not built yet, or does not fit on the disk.
             Err(
                 error @ (DeployError::File(_)
+                | DeployError::Pack(_)
+                | DeployError::NotStarted { .. }
                 | DeployError::NotAnApplication { .. }
                 | DeployError::NotABuild { .. }),
             ) if kept.is_some() => return self.stay(&error).await,

@@ -19,12 +19,12 @@ use super::deployment::{Deployment, phases, ready};
 use crate::blueprint::{counts_on_tpms, is_on_disk, proofs};
 use crate::builds::Runs;
 use crate::certificates::is_certified;
+use crate::described::Described;
 use crate::diagnosis::statuses;
 use crate::error::DeployError;
 use crate::local::local;
 use crate::look::{ASK_PATIENCE, ask_all, running};
 use crate::machine::{Beginning, Request};
-use crate::programs::{application_of, described};
 use crate::progress::Progress;
 use crate::replica_health::ReplicaHealth;
 
@@ -34,8 +34,8 @@ impl Deployment<'_> {
         let protocol = blueprint.protocol.parse::<ProtocolName>();
         let protocol =
             protocol.map_err(|_| DeployError::UnknownProtocol { protocol: blueprint.protocol.clone() })?;
-        let builds = described(&blueprint, self.options);
-        let application = application_of(&blueprint.application, &builds).await?;
+        let builds = Described::of(self.service, &blueprint, self.options).await?;
+        let application = builds.name().await?;
         if counts_on_tpms(&self.record.blueprint) {
             reach(&self.options.tpm).await?;
         }
@@ -43,7 +43,7 @@ impl Deployment<'_> {
         let administrator = self.service.administrator()?.public();
         self.service.keep(&self.record)?;
         self.tell(Progress::Prepared { dir: self.service.path() });
-        let program = self.keep(&blueprint.application, &builds, &application).await?;
+        let program = self.keep(&blueprint.application, &builds.files, &application).await?;
         self.programs.run(&Runs::only(program))?;
         for replica in 0..blueprint.replicas.into() {
             self.start(replica).await?;

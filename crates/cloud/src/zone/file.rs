@@ -114,8 +114,8 @@ pub async fn grant(
 /// The blueprint without clients, settings, places, and paths of this machine.
 fn bare(blueprint: &Blueprint) -> Blueprint {
     let mut bare = blueprint.clone();
-    if let Application::Program(path) = &mut bare.application {
-        path.clear();
+    if !matches!(bare.application, Application::Builtin(_)) {
+        bare.application = Application::Program(String::new());
     }
     (bare.clients, bare.settings) = (None, None);
     bare.programs.clear();

@@ -3,20 +3,26 @@
 use smr_replica::programs::BUILDS_MAX;
 
 use super::reader::{Found, Reader, Section};
-use super::{Application, PROGRAM_BYTES_MAX, names};
+use super::{Application, PROGRAM_BYTES_MAX, command, names};
 use crate::words::{nearest, quoted};
 
 /// The application, and all builds of its program if there are several.
 pub(super) fn application(reader: &mut Reader<'_>, builtins: &[&str]) -> Option<(Application, Vec<String>)> {
     let section = reader.section(Section::Application)?;
-    let keys = ["builtin", "program", "programs"];
+    let keys = ["builtin", "program", "programs", "command", "commands", "image"];
     let stated = keys.into_iter().filter_map(|key| Some((reader.stated(Section::Application, key)?, key)));
-    match &stated.collect::<Vec<_>>()[..] {
+    let stated: Vec<_> = stated.collect();
+    if let [(_, key @ ("builtin" | "program" | "programs" | "image"))] = stated[..] {
+        refuse_options(reader, key);
+    }
+    match &stated[..] {
         [] => {
+            // Their errors are reported at once, too.
+            command::options(reader);
             if !reader.excused(Section::Application, &keys) {
                 let help = format!(
                     "add builtin = {:?} for the example that comes along, or program = \"path to your \
-                     binary\"",
+                     binary\", or command = [\"python3\", \"app.py\"]",
                     builtins.first().unwrap_or(&"name")
                 );
                 reader.problem(section, "[application] names no application", help);
@@ -31,6 +37,9 @@ pub(super) fn application(reader: &mut Reader<'_>, builtins: &[&str]) -> Option<
             let found = reader.text(Section::Application, "program")?;
             Some((Application::Program(program(reader, &found)?), Vec::new()))
         }
+        [(_, "command")] => Some((Application::Command(command::command(reader)?), Vec::new())),
+        [(_, "commands")] => Some((Application::Command(command::commands(reader)?), Vec::new())),
+        [(_, "image")] => Some((Application::Image(command::image(reader)?), Vec::new())),
         [_] => programs(reader),
         [(first_at, first), (second_at, second), ..] => {
             let later = if first_at.start > second_at.start { first_at } else { second_at };
@@ -38,6 +47,15 @@ pub(super) fn application(reader: &mut Reader<'_>, builtins: &[&str]) -> Option<
                 format!("both `{first}` and `{second}` are given, but one application runs in a service");
             reader.problem(later.clone(), message, "leave one of them out");
             None
+        }
+    }
+}
+
+fn refuse_options(reader: &mut Reader<'_>, key: &str) {
+    for option in command::OPTIONS {
+        if let Some(at) = reader.stated(Section::Application, option) {
+            let message = format!("`{option}` has no meaning beside `{key}`");
+            reader.problem(at, message, "leave it out: it belongs to `command` and `commands`");
         }
     }
 }

@@ -63,7 +63,9 @@ impl Section {
             Section::Root => {
                 &["name", "application", "wish", "scheduler", "protocol", "access", "settings", "place"]
             }
-            Section::Application => &["builtin", "program", "programs"],
+            Section::Application => {
+                &["builtin", "program", "programs", "command", "commands", "files", "transport", "image"]
+            }
             Section::Wish => &["faults", "against", "durability", "checkpoints", "trusted_hardware"],
             Section::Scheduler => &["preset", "primaries", "steps", "order"],
             Section::Protocol => &["name"],
@@ -237,10 +239,38 @@ impl<'a> Reader<'a> {
     /// The texts in the list under `key`. Reports an error if there is no list, or if it contains another
     /// type.
     pub(super) fn texts(&mut self, section: Section, key: &'static str) -> Option<Vec<Found<&'a str>>> {
-        let wanted = "a list of texts in double quotes";
         let (value, span) = self.value(section, key)?;
-        let DeValue::Array(values) = value else {
+        self.texts_in(section, key, "a list of texts in double quotes", Found { value, span })
+    }
+
+    /// As [`Reader::texts`], for a list of such lists.
+    pub(super) fn lists(
+        &mut self,
+        section: Section,
+        key: &'static str,
+    ) -> Option<Vec<Found<Vec<Found<&'a str>>>>> {
+        let wanted = "a list of lists of texts";
+        let (value, span) = self.value(section, key)?;
+        let DeValue::Array(lists) = value else {
             self.wrong_type(section, key, wanted, value, span);
+            return None;
+        };
+        let lists = lists.iter().map(|list| {
+            let found = Found { value: list.get_ref(), span: list.span() };
+            Some(Found { value: self.texts_in(section, key, wanted, found)?, span: list.span() })
+        });
+        lists.collect()
+    }
+
+    fn texts_in(
+        &mut self,
+        section: Section,
+        key: &str,
+        wanted: &str,
+        list: Found<&'a DeValue<'a>>,
+    ) -> Option<Vec<Found<&'a str>>> {
+        let DeValue::Array(values) = list.value else {
+            self.wrong_type(section, key, wanted, list.value, list.span);
             return None;
         };
         let mut texts = Vec::new();
@@ -389,6 +419,11 @@ fn example(section: Section, key: &str) -> &'static str {
         "builtin" => "builtin = \"kv\"",
         "program" => "program = \"target/release/my-service\"",
         "programs" => "programs = [\"build-a/my-service\", \"build-b/my-service\"]",
+        "command" => "command = [\"python3\", \"clinic.py\"]",
+        "commands" => "commands = [[\"python3\", \"clinic.py\"], [\"./clinic\"]]",
+        "files" => "files = [\"lib\", \"node_modules\"]",
+        "transport" => "transport = \"tcp\"",
+        "image" => "image = \"clinic:1.4\"",
         "faults" => "faults = 1",
         "against" => "against = \"byzantine\"",
         "preset" => "preset = \"mat\"",

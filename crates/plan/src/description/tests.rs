@@ -72,7 +72,7 @@ error: [application] names no application
 2 | [application]
   |  ^^^^^^^^^^^
   = help: add builtin = \"kv\" for the example that comes along, or program =
-          \"path to your binary\"
+          \"path to your binary\", or command = [\"python3\", \"app.py\"]
 
 error: the section [wish] is missing
  --> kv.toml:2:14

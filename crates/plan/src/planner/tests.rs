@@ -1,4 +1,5 @@
 use super::*;
+use crate::Application;
 
 fn fact(name: &str, model: FaultModel, per_fault: u16, faults_max: u16) -> ProtocolFact {
     ProtocolFact {
@@ -313,4 +314,28 @@ fn a_protocol_that_is_named_is_taken_or_it_is_said_why_not() {
         );
     }
     assert!(wrong("byzantine", 1, software, "ebwaa").contains("did you mean \"ebawa\"?"));
+}
+
+fn plan_of(application: &str, places: &str) -> Result<Blueprint, Refusal> {
+    let text = format!(
+        "name = 'a'\n[application]\n{application}\n[wish]\nfaults = 1\nagainst = 'byzantine'\n{places}"
+    );
+    plan(&Description::parse(&text, "a.toml", &[]).expect("it is right"), &facts())
+}
+
+#[test]
+fn several_commands_count_as_builds() {
+    let two = plan_of("commands = [['node', 'a.js'], ['./a']]", "").unwrap();
+    assert_eq!(two.builds(), ["node a.js", "./a"]);
+    assert!(two.warnings.iter().any(|warning| warning.contains("List 4 builds")), "{:?}", two.warnings);
+    assert_eq!(plan_of("command = ['./a']", "").unwrap().builds(), [""; 0]);
+}
+
+#[test]
+fn a_docker_place_takes_only_a_command_that_brings_its_executable() {
+    let place = "[[place]]\nname = 'b'\ndocker = 'unix:///engine'";
+    let refusal = |application| plan_of(application, place).unwrap_err().to_string();
+    assert!(refusal("commands = [['./a'], ['node', 'a.js']]").contains("which has no \"node\""));
+    assert!(refusal("image = 'a'").contains("may not start another one"));
+    assert_eq!(plan_of("command = ['./a']", place).err(), None);
 }

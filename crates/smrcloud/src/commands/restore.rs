@@ -45,13 +45,15 @@ impl Restore {
         };
         check_name(&home, &name).map_err(Trouble::new)?;
         let mut blueprint = blueprint(&backup, &name);
-        if let (Application::Program(path), Some(program)) = (&mut blueprint.application, self.program) {
-            *path = std::path::absolute(program).map_err(Trouble::new)?.display().to_string();
+        let program = self.program.map(std::path::absolute).transpose().map_err(Trouble::new)?;
+        if let (Application::Program(path), Some(program)) = (&mut blueprint.application, &program) {
+            *path = program.display().to_string();
             blueprint.programs.clear();
         }
         let base = std::env::current_dir().map_err(Trouble::new)?;
         let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, base);
-        let options = DeployOptions { is_supervised: true, ..options };
+        let packs = Vec::from_iter(program.filter(|_| blueprint.application.is_separate()));
+        let options = DeployOptions { is_supervised: true, packs, ..options };
         let keeps_key = backup.has_keys() && !self.new_key;
         let options = if keeps_key {
             let passphrase = Passphrase::Known.read(self.passphrase_file.as_deref())?;

@@ -1,5 +1,6 @@
 //! `smrcloud service`: has systemd start a service with the machine.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -64,6 +65,9 @@ fn install(service: &str, print: bool, output: Output) -> Result<ExitCode, Troub
         .help("say durability = \"disk\" in the description of a new service"));
     }
     let mut unit = unit(&services::name(service)?)?;
+    if record.blueprint.application.is_separate() {
+        unit.text = with_environment(&unit.text, std::env::var_os)?;
+    }
     if print {
         output.result(&unit, |unit| unit.text.trim_end().to_owned())?;
         return Ok(ExitCode::SUCCESS);
@@ -153,6 +157,20 @@ fn text(service: &ServiceName, program: &Path, home: &Path) -> Result<String, Tr
     ))
 }
 
+/// Adds the variables by which an application finds its tools and its engine. systemd has other values.
+fn with_environment(
+    unit: &str,
+    variable: impl Fn(&'static str) -> Option<OsString>,
+) -> Result<String, Trouble> {
+    let mut lines = "[Service]\n".to_owned();
+    for name in ["PATH", "DOCKER_HOST"] {
+        if let Some(value) = variable(name) {
+            lines += &format!("Environment=\"{name}={}\"\n", quoted(Path::new(&value))?);
+        }
+    }
+    Ok(unit.replacen("[Service]\n", &lines, 1))
+}
+
 /// A path within double quotes, as systemd.syntax(7) wants it.
 fn quoted(path: &Path) -> Result<String, Trouble> {
     let text = path.to_str().filter(|text| !text.contains(char::is_control));
@@ -163,6 +181,12 @@ fn quoted(path: &Path) -> Result<String, Trouble> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_unit_gets_the_search_path_of_its_installer() {
+        let unit = with_environment("[Service]\nA=1\n", |name| (name == "PATH").then(|| "/5%:/bin".into()));
+        assert_eq!(unit.expect("text"), "[Service]\nEnvironment=\"PATH=/5%%:/bin\"\nA=1\n");
+    }
 
     #[test]
     fn paths_reach_systemd_as_they_are() {

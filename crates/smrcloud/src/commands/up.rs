@@ -193,7 +193,7 @@ fn next_steps(deployed: &Deployed, blueprint: &Blueprint, detached: bool) -> Str
     let endpoints = fitted(&format!("endpoints    {}", deployed.descriptor.endpoints.join("  ")));
     let commands = match &blueprint.application {
         Application::Builtin(builtin) => builtin::find(builtin).map_or(&[][..], |found| found.first_steps),
-        Application::Program(_) => &["COMMAND"],
+        Application::Program(_) | Application::Command(_) | Application::Image(_) => &["COMMAND"],
     };
     let mut tries: String =
         commands.iter().map(|command| format!("  {smrcloud} call {name} {command}\n")).collect();

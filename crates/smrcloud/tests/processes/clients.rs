@@ -18,7 +18,7 @@ const PATIENCE_MS: u64 = 150_000;
 
 /// Pause of a client between two commands. Without it, the clients would take most of the processor time, and
 /// what a test waits for would come late.
-const PAUSE: Duration = Duration::from_millis(30);
+pub(crate) const PAUSE: Duration = Duration::from_millis(30);
 
 pub(crate) struct Clients {
     shared: Arc<Shared>,

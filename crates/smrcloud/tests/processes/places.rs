@@ -129,7 +129,7 @@ impl Writer {
     }
 }
 
-fn docker(engine: &Dockerd, arguments: &[&str]) -> String {
+pub(crate) fn docker(engine: &Dockerd, arguments: &[&str]) -> String {
     let mut command = Command::new("docker");
     let output = command.args(["--host", &engine.address()]).args(arguments).output().expect("it runs");
     text(&output.stdout).trim().to_owned()

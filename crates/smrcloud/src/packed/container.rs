@@ -1,0 +1,86 @@
+//! The container of an application. Killing `docker` does not end a container. So a guard process both
+//! creates and removes it, and none is left, at whatever moment the replica ends.
+//!
+//! ```text
+//!   replica --starts--> PACK launch --becomes--> docker start --attach
+//!      |                    | starts
+//!      +------pipe-----> PACK guard: docker create, and docker rm when the pipe closes
+//! ```
+
+use std::fs::{self, Permissions};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+
+use super::THIS;
+
+/// The verb of the guard.
+pub(super) const GUARD: &str = "guard";
+
+/// The socket of the replica within the container.
+const SOCKET: &str = "/run/smrcloud.socket";
+
+const OPTIONS: [&str; 11] = [
+    "--rm",
+    "--pull=never",
+    "--label=com.smrcloud.application",
+    "--network=none",
+    "--read-only",
+    // Java loads native libraries from there.
+    "--tmpfs=/tmp:exec,mode=1777",
+    "--cap-drop=ALL",
+    "--security-opt=no-new-privileges",
+    // The log of the replica has the output.
+    "--log-driver=none",
+    "--env=PYTHONUNBUFFERED=1",
+    // The value comes from the environment, because other users can read a command line.
+    "--env=SMRCLOUD_TOKEN",
+];
+
+/// Starts the guard. Returns the command that runs its container and passes on the output.
+pub(super) fn prepare(image: &str) -> io::Result<Command> {
+    let mut guard = Command::new(THIS);
+    guard.args([GUARD, image]);
+    // The guard has to survive when the replica kills this process group.
+    let printed = guard.process_group(0).stdout(Stdio::piped()).spawn()?.stdout.expect("it is piped");
+    let id = BufReader::new(printed).lines().next().transpose()?;
+    let id = id.ok_or_else(|| io::Error::other("no container was created"))?;
+    let mut command = Command::new("docker");
+    command.args(["start", "--attach", &id]);
+    Ok(command)
+}
+
+/// Creates a container of `image`, prints its id, and removes it at the end of standard input.
+pub(super) fn guard(image: &str) -> io::Result<()> {
+    let id = create(image)?;
+    if writeln!(io::stdout(), "{id}").is_ok() {
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    }
+    // The engine has already removed a container whose application ended.
+    let _ = docker(&["rm", "--force", "--volumes", &id]);
+    Ok(())
+}
+
+fn create(image: &str) -> io::Result<String> {
+    let host = std::env::var("SMRCLOUD_HOST").map_err(io::Error::other)?;
+    let socket = host.trim_start_matches("unix:");
+    // The image may name any user. The directory of the socket keeps the users of this machine out.
+    fs::set_permissions(socket, Permissions::from_mode(0o666))?;
+    let mount = format!("--mount=type=bind,source={socket},target={SOCKET}");
+    let host = format!("--env=SMRCLOUD_HOST=unix:{SOCKET}");
+    docker(&[&["create", &mount, &host], &OPTIONS[..], &[image]].concat())
+}
+
+/// What `docker` prints.
+fn docker(arguments: &[&str]) -> io::Result<String> {
+    // The directory of the application may have been removed by now.
+    let output = Command::new("docker").args(arguments).current_dir("/").output();
+    let output = output.map_err(|error| io::Error::other(format!("cannot run docker: {error}")))?;
+    let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.status.success() {
+        Ok(text(&output.stdout))
+    } else {
+        Err(io::Error::other(text(&output.stderr)))
+    }
+}

@@ -1,0 +1,76 @@
+//! An application as an image, and an executable in a Docker place. Each test starts an engine of its own.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use super::sdk::GO;
+use super::service::{Service, text};
+use crate::deployed::PAXOS;
+use crate::hosts::{Dockerd, Network};
+use crate::places::docker;
+use crate::until;
+
+/// Has the `docker` of this service's commands speak with `engine`.
+fn use_engine(service: &Service, engine: &Dockerd) {
+    let (path, address) = (std::env::var("PATH").expect("a path"), engine.address());
+    fs::create_dir(service.path("bin")).expect("a directory");
+    service
+        .write("bin/docker", &format!("#!/bin/sh\nPATH='{path}'\nexec docker --host '{address}' \"$@\"\n"));
+    fs::set_permissions(service.path("bin/docker"), Permissions::from_mode(0o700)).expect("a mode");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_is_pinned_and_no_container_outlives_its_replica() {
+    let Some(network) = Network::new() else { return };
+    let Some(stub) = GO.built("stub") else { return };
+    let host = network.host("engine");
+    let engine = host.engine(&[]);
+    let service = Service::described(PAXOS, "image = 'stub:1'");
+    use_engine(&service, &engine);
+    let said = text(&service.try_up());
+    assert!(said.contains("cannot use the image stub:1"), "{said}");
+
+    let images = smr_docker::Engine::connect(&engine.address()).await.expect("it answers");
+    let image = images.image(&smr_docker::Recipe::new(&stub).expect("a program")).await.expect("an image");
+    docker(&engine, &["tag", &image.0, "stub:1"]);
+    service.succeeds("up kv.toml --detach");
+    assert_eq!(service.call("count 1").await, "1");
+    docker(&engine, &["rmi", "stub:1"]);
+
+    let containers = || docker(&engine, &["ps", "--all", "--quiet"]);
+    until("each replica has a container", || containers().lines().count() == 3).await;
+    let old = containers();
+    // A stopped application does not notice the end of its stream.
+    for container in old.lines() {
+        assert_eq!(docker(&engine, &["kill", "--signal=STOP", container]), container);
+    }
+    (0..3).for_each(|replica| service.kill(replica));
+    until("the old containers are gone", || containers().lines().all(|id| !old.contains(id))).await;
+    assert_eq!(service.call("count 1").await, "2");
+    service.succeeds("down kv");
+    until("no container is left", || containers().is_empty()).await;
+}
+
+#[test]
+fn an_executable_runs_and_is_released_in_a_docker_place() {
+    let Some(network) = Network::new() else { return };
+    let Some(stub) = GO.built("stub") else { return };
+    let (user, host) = (network.host("user"), network.host("engine"));
+    let engine = host.engine(&[]);
+    let service = Service::described(PAXOS, "command = ['./stub']\nfiles = ['version']");
+    let (docker, address) = (engine.address(), host.ipv4);
+    service.describe_also(&format!("[[place]]\nname = 'a'\ndocker = '{docker}'\naddress = '{address}'\n"));
+    fs::copy(stub, service.path("stub")).expect("a copy");
+    // Only the user's host reaches the replicas, so their home is not the one that `service` takes down.
+    let run = |line: &str| {
+        let mut command = user.command(env!("CARGO_BIN_EXE_smrcloud"));
+        command.env("SMRCLOUD_HOME", service.path("home")).args(line.split(' '));
+        text(&command.output().expect("the program runs"))
+    };
+    for version in ["1", "2"] {
+        service.write("version", version);
+        let said = run(&format!("up {} --detach --no-supervisor", service.description()));
+        assert!(said.contains("is ready") && !said.contains("still runs the old"), "{said}");
+        assert_eq!(run("call kv count 1").trim(), version);
+    }
+}

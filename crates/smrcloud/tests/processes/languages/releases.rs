@@ -1,0 +1,114 @@
+//! A script is released, restored and rescued like any program.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use super::sdk::{PYTHON, clinic_with};
+use super::service::{Service, text};
+use crate::deployed::PAXOS;
+use crate::until;
+
+/// The clinic with a virtual environment beside it, and a slot that is booked.
+async fn clinic() -> Option<Service> {
+    let environment = PYTHON.built("venv")?;
+    let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'clinic.py']");
+    symlink(environment, service.path(".venv")).expect("a link");
+    service.write("clinic.py", &clinic_with("app.run()", "print('doors open'); app.run()"));
+    service.up_again();
+    assert_eq!(service.call("create mon Lee").await, "ok");
+    assert_eq!(service.call("book mon Ann").await, "ok");
+    Some(service)
+}
+
+#[test]
+fn an_application_that_does_not_start_is_refused_with_its_output() {
+    let service = Service::described(PAXOS, "command = ['sh', 'start.sh']");
+    service.write("start.sh", ". ./library.sh");
+    service.write("library.sh", "");
+    let up = service.try_up();
+    let said = text(&up);
+    assert!(!up.status.success() && said.contains("library.sh") && said.contains("files = ["), "{said}");
+    assert!(!service.path("services/kv").exists() && !service.path("packing/kv").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
+    let Some(service) = clinic().await else { return };
+    assert!(service.succeeds("logs kv --lines 1000").contains("doors open"));
+    let first = service.pid(0);
+    service.succeeds("up kv.toml --detach");
+    assert_eq!(service.pid(0), first, "the same files are no release");
+
+    let edited = clinic_with("\"taken\"", "words.TAKEN");
+    service.write("words.py", "TAKEN = 'occupied'");
+    service.write("clinic.py", &format!("import words\n{edited}"));
+    let said = service.succeeds("up kv.toml --detach");
+    assert!(
+        said.contains("still runs the old program") && said.contains("No module named 'words'"),
+        "{said}"
+    );
+    assert_eq!((service.pid(0), service.call("book mon Bob").await.as_str()), (first, "taken"));
+
+    service.redescribe("[wish]", "files = ['words.py']\n[wish]");
+    service.succeeds("up kv.toml --detach");
+    assert_eq!(service.call("book mon Bob").await, "occupied");
+
+    service.write("clinic.py", &clinic_with("table(\"slots\")", "table(\"others\")"));
+    let said = service.succeeds("up kv.toml --detach");
+    assert!(said.contains("cannot read the state"), "{said}");
+    service.succeeds("down kv");
+    service.succeeds("up kv --detach");
+    assert_eq!(service.call("book mon Bob").await, "occupied");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_that_fails_at_a_waiting_command_is_not_released() {
+    let Some(service) = clinic().await else { return };
+    let meanwhile = async {
+        assert_eq!(service.call("book mon Cy").await, "taken");
+        service.write("clinic.py", &clinic_with("entry.wait_while(", "entry.misspelt("));
+        let said = text(&service.try_up());
+        assert!(said.contains("still runs the old program") && said.contains("misspelt"), "{said}");
+        assert_eq!(service.call("cancel mon Ann").await, "ok");
+    };
+    assert_eq!(tokio::join!(service.call("queue mon Bob"), meanwhile).0, "booked with Lee");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_service_is_restored_from_its_script_and_rescued_without_it() {
+    let Some(service) = clinic().await else { return };
+    service.succeeds("backup kv kv.backup");
+    service.succeeds("down kv --erase");
+    service.succeeds("restore kv.backup");
+    service.succeeds("down kv");
+    service.up_again();
+    assert_eq!(service.call("create tue Lee").await, "ok");
+    service.agrees().await;
+
+    fs::remove_file(service.path("clinic.py")).expect("it is there");
+    (0..3).for_each(|replica| service.kill(replica));
+    until("all have ended", || (0..3).all(|replica| service.applications(replica).is_empty())).await;
+    for lost in [1, 2] {
+        fs::remove_dir_all(service.path(&format!("services/kv/replicas/{lost}"))).expect("it is there");
+    }
+    service.succeeds("rescue kv --yes --new-key");
+    assert_eq!(service.call("list").await, "mon Lee Ann\ntue Lee free\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_reports_that_its_application_is_gone_and_returns_with_it() {
+    let Some(stub) = PYTHON.built("stub") else { return };
+    let service = Service::described(PAXOS, "command = ['stub']");
+    fs::create_dir(service.path("bin")).expect("a directory");
+    symlink(&stub, service.path("bin/stub")).expect("a link");
+    service.succeeds("up kv.toml --detach");
+    fs::remove_file(service.path("bin/stub")).expect("it is there");
+    service.kill(2);
+    until("the replica says why", || {
+        let ended = &service.status()["replicas"][2]["ended"];
+        ended["cause"] == "no_application" && ended["words"].to_string().contains("cannot run stub")
+    })
+    .await;
+    symlink(&stub, service.path("bin/stub")).expect("a link");
+    service.agrees().await;
+}
