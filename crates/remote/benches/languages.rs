@@ -34,7 +34,7 @@ const TOGETHER: u32 = 64;
 const LOCKS: u32 = 1000;
 const ROUND: Duration = Duration::from_millis(700);
 /// Rounds before these let compilers at run time settle.
-const ROUNDS: std::ops::Range<usize> = 3..8;
+const ROUNDS: std::ops::Range<usize> = 6..11;
 
 fn main() {
     let mut languages: Vec<String> = std::env::args().skip(1).filter(|word| word != "--bench").collect();

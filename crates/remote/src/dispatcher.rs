@@ -23,11 +23,11 @@ use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
-use smr_proto::v1::{self, FromHost, Nothing, Operation, Step};
+use smr_proto::v1::{self, FromHost, Nothing, Step};
 
 use crate::declaration::Keeper;
 use crate::limits::{ALONE_MAX, CRASHES_MAX, PATIENCE, SILENCE_MAX, TURNS_MAX};
-use journal::{Journal, Record, request};
+use journal::{Journal, Record, Then};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct RunId(pub(crate) u64);
@@ -43,6 +43,8 @@ pub(crate) struct Dispatcher {
     /// Turns that a process did not answer.
     suspects: BTreeMap<RunId, Pending>,
     given_up: Vec<Pending>,
+    /// Runs that the current process is to unwind. That may end it too, so no later process does it again.
+    aborted: Vec<RunId>,
     /// Runs that asked a new process for something else than the old one.
     diverged: BTreeSet<RunId>,
     /// A snapshot or restore that is wanted.
@@ -72,6 +74,8 @@ pub(crate) enum Unfit {
     Unasked,
     #[error("it cannot restore its last snapshot: {0}")]
     Restore(String),
+    #[error("a command did something else when it was repeated, so its memory may be wrong")]
+    Diverged,
 }
 
 impl Dispatcher {
@@ -83,6 +87,7 @@ impl Dispatcher {
             sent: BTreeMap::new(),
             suspects: BTreeMap::new(),
             given_up: Vec::new(),
+            aborted: Vec::new(),
             diverged: BTreeSet::new(),
             question: None,
             alone: None,
@@ -102,13 +107,21 @@ impl Dispatcher {
 
     /// Ends a run that waits for a result.
     pub(crate) fn abort(&mut self, run: RunId) {
-        if !self.diverged.remove(&run) {
-            self.journal.abort(run);
+        self.diverged.remove(&run);
+        if self.journal.has_told(run) {
+            self.aborted.push(run);
+        }
+        // A command may wait only if it has changed nothing.
+        if self.keeper == Keeper::Host || self.journal.waits(run) {
+            self.journal.forget(run);
         }
     }
 
     /// Asks for a snapshot or a restore, while no run is open. An [`Answer::Memory`] follows.
     pub(crate) fn ask(&mut self, question: Memory) {
+        if matches!(question, Memory::Restore(_)) {
+            self.journal = Journal::default();
+        }
         self.question = Some(question);
     }
 
@@ -125,6 +138,8 @@ impl Dispatcher {
             } else if let Some((run, mut pending)) = self.suspects.pop_first() {
                 message.turns.push(self.send(run, &mut pending));
                 self.alone = Some(Alone::Suspect(run, pending));
+            } else if let Some(run) = self.aborted.pop() {
+                message.turns.push(turn_of(run, Turn::Abort(Nothing {})));
             } else if self.sent.len() < TURNS_MAX
                 && let Some((run, mut pending)) = self.ready.pop_first()
             {
@@ -144,7 +159,8 @@ impl Dispatcher {
         let run = RunId(step.run);
         self.silence = Duration::ZERO;
         match self.alone.take_if(|alone| alone.run() == Some(run)) {
-            Some(Alone::Repeated(_, before)) if before.as_ref() == request(&step) => {}
+            Some(Alone::Repeated(_, before)) if before == Then::of(&step) => {}
+            Some(Alone::Repeated(..)) if self.keeper == Keeper::Process => return Err(Unfit::Diverged),
             Some(Alone::Repeated(..)) => self.on_divergence(run),
             Some(Alone::Suspect(_, pending)) => self.accept(pending.turn, step),
             _ => {
@@ -198,6 +214,7 @@ impl Dispatcher {
         }
         self.suspects.append(&mut self.sent);
         self.silence = Duration::ZERO;
+        self.aborted.clear();
         self.journal.rewind();
     }
 
@@ -226,15 +243,9 @@ impl Dispatcher {
                 message.memory = Some(Memory::Restore(bytes));
                 self.alone = Some(Alone::Restore);
             }
-            Record::Turn { run, turn, request } => {
+            Record::Turn { run, turn, then } => {
                 message.turns.push(turn_of(run, turn));
-                self.alone = Some(Alone::Repeated(run, request));
-            }
-            Record::Abort(run) => {
-                message.turns.push(turn_of(run, Turn::Abort(Nothing {})));
-                if self.keeper == Keeper::Host {
-                    self.journal.forget(run);
-                }
+                self.alone = Some(Alone::Repeated(run, then));
             }
         }
     }
@@ -244,7 +255,7 @@ impl Dispatcher {
         if step.end.is_some() && self.keeper == Keeper::Host {
             self.journal.forget(run);
         } else {
-            self.journal.add(Record::Turn { run, turn, request: request(&step).cloned() });
+            self.journal.add(Record::Turn { run, turn, then: Then::of(&step) });
         }
         self.answers.push(Answer::Step(step));
     }
@@ -259,7 +270,6 @@ impl Dispatcher {
     }
 
     fn begin_with(&mut self, snapshot: Vec<u8>) {
-        self.diverged.clear();
         self.journal = Journal::default();
         self.journal.add(Record::Restore(snapshot));
     }
@@ -281,8 +291,8 @@ struct Pending {
 enum Alone {
     /// The snapshot of the journal.
     Restore,
-    /// A turn of the journal, with the request that answered it before.
-    Repeated(RunId, Option<Operation>),
+    /// A turn of the journal.
+    Repeated(RunId, Then),
     Suspect(RunId, Pending),
     Question(Memory),
 }

@@ -23,7 +23,7 @@ const FRACTIONS_BELOW: f64 = 9_223_372_036_854_775_808.0;
 impl Formatter for Numbers {
     fn write_f64<W: io::Write + ?Sized>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
         if value.abs() >= FRACTIONS_BELOW {
-            return Err(io::Error::other("a number needs more than 64 bits; store it as text"));
+            return Err(io::Error::other("a number is too large to stay exact; store it as text"));
         }
         // The sum turns -0 into 0, as JavaScript writes it.
         write!(writer, "{}", value + 0.0)

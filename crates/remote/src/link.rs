@@ -59,8 +59,11 @@ impl Link {
         self.send(Input::Ask(question, answer));
         // A process may have to start first.
         let patience = 2 * PATIENCE;
-        let none = |_| Outcome::Failure(format!("no process has answered within {patience:?}"));
-        answered.recv_timeout(patience).unwrap_or_else(none)
+        answered.recv_timeout(patience).unwrap_or_else(|_| {
+            // A late answer would be taken for that to the next question.
+            self.close(Duration::ZERO);
+            Outcome::Failure(format!("no process has answered within {patience:?}; start the replica again"))
+        })
     }
 
     /// See [`crate::dispatcher::Dispatcher::computing`].

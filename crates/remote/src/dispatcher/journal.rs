@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use smr_proto::v1::operation::Operation::Wait;
+use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Operation, Step};
 
@@ -14,18 +16,29 @@ use super::RunId;
 pub(super) enum Record {
     /// The last snapshot of the process's own memory.
     Restore(Vec<u8>),
-    /// A turn, and the [`request`] with which the run answered.
     Turn {
         run: RunId,
         turn: Turn,
-        request: Option<Operation>,
+        then: Then,
     },
-    Abort(RunId),
 }
 
-/// The operation for whose result a run waits after `step`. `None` if the run has ended.
-pub(super) fn request(step: &Step) -> Option<&Operation> {
-    step.operations.last().filter(|_| step.end.is_none())
+/// How a run answered a turn. It must do so again in a new process.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) enum Then {
+    Asks(Operation),
+    Replies,
+    Fails,
+}
+
+impl Then {
+    pub(super) fn of(step: &Step) -> Then {
+        match (&step.end, step.operations.last()) {
+            (None, Some(operation)) => Then::Asks(operation.clone()),
+            (Some(End::Reply(_)), _) => Then::Replies,
+            _ => Then::Fails,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -42,16 +55,23 @@ impl Journal {
     /// Adds what the current process knows.
     pub(super) fn add(&mut self, record: Record) {
         self.last += 1;
-        if let Record::Turn { run, .. } | Record::Abort(run) = &record {
+        if let Record::Turn { run, .. } = &record {
             self.of_run.entry(*run).or_default().push(self.last);
         }
         self.records.insert(self.last, record);
     }
 
-    /// Adds an abort, which the current process has yet to get.
-    pub(super) fn abort(&mut self, run: RunId) {
-        self.add(Record::Abort(run));
-        self.untold.push_back(self.last);
+    /// Whether the current process has started the run.
+    pub(super) fn has_told(&self, run: RunId) -> bool {
+        let first = self.of_run.get(&run).and_then(|numbers| numbers.first());
+        first.is_some_and(|first| self.untold.front().is_none_or(|untold| first < untold))
+    }
+
+    /// Whether the run has last asked to wait on a condition.
+    pub(super) fn waits(&self, run: RunId) -> bool {
+        let last = self.of_run.get(&run).and_then(|numbers| self.records.get(numbers.last()?));
+        let Some(Record::Turn { then: Then::Asks(asked), .. }) = last else { return false };
+        matches!(asked.operation, Some(Wait(_)))
     }
 
     pub(super) fn forget(&mut self, run: RunId) {

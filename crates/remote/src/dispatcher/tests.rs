@@ -1,4 +1,5 @@
 use smr_crypto::Digest;
+use smr_proto::v1::{Operation, operation};
 use smr_wire::Slot;
 
 use super::*;
@@ -143,4 +144,30 @@ fn a_process_has_a_limited_number_of_turns_and_may_answer_only_those() {
     assert_eq!(it.on_memory(Outcome::Restored(Nothing {})), Err(Unfit::Unasked));
     it.exchange("", [ends(1)]);
     it.exchange(&format!("start {last}"), []);
+}
+
+#[test]
+fn own_memory_is_not_used_if_a_repeated_command_fails_where_it_had_replied() {
+    let mut it = started(Keeper::Process, 1);
+    it.exchange("start 1", [ends(1)]);
+    it.on_end();
+    it.exchange("start 1", []);
+    assert_eq!(it.on_step(Step { end: Some(End::Failure(String::new())), ..ends(1) }), Err(Unfit::Diverged));
+    it.on_end();
+    it.exchange("start 1", [ends(1)]);
+}
+
+#[test]
+fn a_new_process_unwinds_no_run_again_and_repeats_none_that_waited() {
+    let mut it = started(Keeper::Process, 2);
+    let mut waits = asks(1, 0);
+    waits.operations[0].operation = Some(operation::Operation::Wait(v1::Wait::default()));
+    it.exchange("start 1, start 2", [waits, asks(2, 0)]);
+    (1..=2).for_each(|run| it.abort(RunId(run)));
+    it.start(3);
+    it.exchange("abort 2, abort 1, start 3", []);
+    it.on_end();
+    it.exchange("start 2", [asks(2, 0)]);
+    it.exchange("start 3", [ends(3)]);
+    it.exchange("", []);
 }

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use smr_app::text::write_word;
+use smr_gateway::command_of;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Line {
@@ -69,13 +69,7 @@ fn number<T: FromStr<Err: std::fmt::Display>>(text: &str, usual: Option<T>) -> R
 }
 
 fn words(list: &str) -> Option<Vec<u8>> {
-    let mut command = Vec::new();
-    for word in serde_json::from_str::<Vec<String>>(list).ok()? {
-        write_word(&mut command, word.as_bytes());
-        command.push(b' ');
-    }
-    command.pop();
-    Some(command)
+    Some(command_of(&serde_json::from_str::<Vec<String>>(list).ok()?, &[]))
 }
 
 fn bytes(digits: &str) -> Option<Vec<u8>> {
