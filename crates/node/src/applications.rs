@@ -30,10 +30,10 @@ impl Applications {
 
     /// An application with hosts of its own. Each one begins in the state in which a service begins.
     #[must_use]
-    pub fn hosted(
-        name: &str,
-        start: impl Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync + 'static,
-    ) -> Applications {
+    pub fn hosted<F>(name: &str, start: F) -> Applications
+    where
+        F: Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync + 'static,
+    {
         Applications(vec![(name.to_owned(), Arc::new(start))])
     }
 
