@@ -17,12 +17,14 @@ mod disk;
 mod endings;
 mod frozen;
 mod full_disk;
+mod gateway;
 mod homes;
 #[path = "../hosts/mod.rs"]
 mod hosts;
 mod images;
 mod keys;
 mod kill;
+mod languages;
 mod members;
 mod memory;
 mod mishaps;
