@@ -548,14 +548,17 @@ impl Replica {
         match self.voice.next(self.local.me, &self.system, &self.secrets, share, waited) {
             None => {}
             Some(Wants::Deal(attempt)) => self.effects.push(Effect::Deal(Box::new(attempt))),
-            Some(Wants::Say(command)) => {
-                self.offer_system(&command);
-                self.said = Some(command);
-                let said = self.system.last_ceremony().progress();
-                self.report(Observation::Ceremony(said));
-                self.arm(Timer::Ceremony, self.config.ceremony_ms);
-            }
+            Some(Wants::Say(command)) => self.say(command),
         }
+    }
+
+    /// Offers a command of key generation. The timer repeats the offer, because a full pool drops it.
+    fn say(&mut self, command: SystemCommand) {
+        self.offer_system(&command);
+        self.said = Some(command);
+        let progress = self.system.last_ceremony().progress();
+        self.report(Observation::Ceremony(progress));
+        self.arm(Timer::Ceremony, self.config.ceremony_ms);
     }
 
     /// Whether key generation or a resharing goes on.
@@ -566,13 +569,7 @@ impl Replica {
     /// Has the dealing of the trusted core ordered. Other replicas ignore it if its attempt is over.
     fn on_dealt(&mut self, answer: Result<Box<AttestedDealing>, Refusal>) {
         match answer {
-            Ok(dealing) => {
-                let command = SystemCommand::Attested(dealing);
-                self.offer_system(&command);
-                self.said = Some(command);
-                let said = self.system.last_ceremony().progress();
-                self.report(Observation::Ceremony(said));
-            }
+            Ok(dealing) => self.say(SystemCommand::Attested(dealing)),
             Err(why) => {
                 let refused = EngineObservation::CoreRefused(why);
                 self.report(Observation::Consensus(refused));

@@ -103,3 +103,9 @@ fn the_same_seed_makes_the_same_run_byte_for_byte() {
     let (_, one) = campaign.run_until(7, u64::MAX, Trace::on());
     assert_ne!(one.lines(), other.lines());
 }
+
+/// Reports on the wrong replies fill the pool when the resharing begins.
+#[test]
+fn a_dealing_of_a_trusted_core_is_offered_again_after_a_full_pool_dropped_it() {
+    run(&Campaign::new(ProtocolName::Minbft, 1, Some(Misdeed::LieInReplies)), 0x108..=0x108);
+}
