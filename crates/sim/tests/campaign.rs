@@ -109,3 +109,8 @@ fn the_same_seed_makes_the_same_run_byte_for_byte() {
 fn a_dealing_of_a_trusted_core_is_offered_again_after_a_full_pool_dropped_it() {
     run(&Campaign::new(ProtocolName::Minbft, 1, Some(Misdeed::LieInReplies)), 0x108..=0x108);
 }
+
+#[test]
+fn a_replica_that_was_down_during_a_change_to_trusted_cores_is_readmitted() {
+    run(&Campaign::new(ProtocolName::Pbft, 1, Some(Misdeed::LieInReplies)).on_disk(), 0xf2..=0xf2);
+}

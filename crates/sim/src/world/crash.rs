@@ -151,6 +151,7 @@ impl World {
         self.incarnations.insert(incarnations.core);
         if has_core {
             self.give_core(machine);
+            self.notice_lost_core(machine);
         }
         self.plan(self.now_us, SimEvent::Event { machine, event: Event::Start });
     }

@@ -221,6 +221,9 @@ impl World {
             let key = self.machines[machine].replica.group_key().map(|(_, key)| key.service_key);
             self.known.get_or_init(|| key.expect("a replica that reports its key has one"));
         }
+        if matches!(observation, Observation::Configuration(_)) {
+            self.notice_lost_core(machine);
+        }
         self.fail(self.treats_well(machine, observation));
         if self.is_correct(machine) {
             self.watch_views(machine, observation);

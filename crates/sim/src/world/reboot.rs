@@ -72,6 +72,17 @@ impl World {
         self.plan(self.now_us + OPERATOR_US, SimEvent::Operator { machine });
     }
 
+    /// Has a replica readmitted that enters a configuration which names an earlier trusted core of it. That
+    /// core was lost in a crash under a protocol without cores, so the restart began no new incarnation.
+    pub(super) fn notice_lost_core(&mut self, machine: usize) {
+        let of = &self.machines[machine];
+        let is_check =
+            |event: &SimEvent| matches!(event, SimEvent::Operator { machine: at } if *at == machine);
+        if of.model() == FaultModel::Hybrid && !of.replica.votes() && !self.queue.values().any(is_check) {
+            self.plan(self.now_us + OPERATOR_US, SimEvent::Operator { machine });
+        }
+    }
+
     /// Readmits a replica, and checks later whether that was enough.
     pub(super) fn operate(&mut self, machine: usize) {
         self.readmit(machine);
