@@ -23,7 +23,7 @@ use smr_consensus::quorum::{Ballot, Phase, QuorumCertificate};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_consensus::view_change_votes::ViewChangeVote;
-use smr_consensus::{Batch, Entry, LocalReplica, Message as Ordering};
+use smr_consensus::{Batch, Entry, Group, LocalReplica, Message as Ordering};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, Verifier, dkg, merkle};
 use smr_replica::message::PeerMessage;
@@ -233,6 +233,12 @@ impl Adversary {
             mutation,
             borrows: false,
         }
+    }
+
+    /// Signs for this group from now on. Its members would refuse a lie that is signed for an earlier one.
+    pub(crate) fn enter(&mut self, group: &Arc<Group>) {
+        self.local.group = group.clone();
+        self.mutation.local.group = group.clone();
     }
 
     pub fn late_us(&self, message: &Message) -> u64 {

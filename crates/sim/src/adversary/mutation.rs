@@ -39,7 +39,7 @@ const REMEMBERED_MAX: usize = 64;
 /// The state of [`super::Misdeed::Mutate`].
 #[derive(Clone, Debug)]
 pub struct Mutation {
-    local: LocalReplica,
+    pub(super) local: LocalReplica,
     /// Seeds the changes. Equal messages at the same time get equal changes, so that all receivers see one
     /// false statement.
     secret: u64,

@@ -73,6 +73,9 @@ impl World {
             }
             Effect::Regroup(known) => {
                 self.machines[machine].says_in = known.voters.configuration;
+                if let Some(adversary) = &mut self.machines[machine].adversary {
+                    adversary.enter(&known.voters);
+                }
                 let real = !self.is_correct(machine)
                     || known
                         .voters
