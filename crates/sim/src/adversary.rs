@@ -241,6 +241,11 @@ impl Adversary {
         self.mutation.local.group = group.clone();
     }
 
+    /// Sets the end of its flood, if its misdeed is one.
+    pub(crate) fn flood_until(&mut self, end: Timestamp) {
+        self.tired_from = end;
+    }
+
     pub fn late_us(&self, message: &Message) -> u64 {
         let proposes = match message {
             Message::Consensus(Ordering::Pbft(message)) => matches!(message, pbft::Message::Proposal { .. }),

@@ -27,10 +27,10 @@ const CHAOS_US: u64 = 4_000_000;
 
 /// Simulated time after the last fault within which all commands must be answered. It covers several of the
 /// longest view changes.
-const ANSWER_US: u64 = 120_000_000;
+pub(crate) const ANSWER_US: u64 = 120_000_000;
 
 /// Simulated time after that within which all correct replicas must reach the same state.
-const CONVERGE_US: u64 = 30_000_000;
+pub(crate) const CONVERGE_US: u64 = 30_000_000;
 
 /// Interval of the check for equal states.
 const LOOK_US: u64 = 200_000;

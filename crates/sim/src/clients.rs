@@ -172,6 +172,11 @@ impl Clients {
         self.clients.iter().map(ended).sum()
     }
 
+    /// Sets the number of commands that each client has yet to send.
+    pub(crate) fn set_left(&mut self, commands: usize) {
+        self.clients.iter_mut().for_each(|client| client.left = commands);
+    }
+
     pub fn are_done(&self) -> bool {
         self.clients.iter().all(|client| client.left == 0 && client.in_flight.is_empty())
     }

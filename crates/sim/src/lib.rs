@@ -5,6 +5,7 @@
 //! choices, so it repeats a failed run.
 //!
 //! - [`campaign`]: many runs, each determined by its seed;
+//! - [`changes`]: runs through every kind of change, with faults in each;
 //! - [`run`]: the checks of a single run;
 //! - [`world`]: the simulated system of replicas, clients, network and clock;
 //! - [`network`], [`regions`]: faults and latencies of the network;
@@ -18,6 +19,7 @@
 pub mod adversary;
 pub mod campaign;
 pub mod careless;
+pub mod changes;
 pub mod check;
 pub mod clients;
 pub mod disk;

@@ -25,6 +25,9 @@ pub enum Violation {
         /// The previously executed slot.
         after: Slot,
     },
+    /// Two programs execute the commands of a slot, so their answers could differ.
+    #[error("one program: replica {replica} executes slot {slot}, which another program has executed")]
+    TwoPrograms { replica: usize, slot: Slot },
     /// A command is executed twice.
     #[error("at most once: slot {slot} executes {command:?} again")]
     Twice { slot: Slot, command: String },

@@ -9,6 +9,7 @@ mod effects;
 pub mod event;
 pub mod faults;
 pub mod members;
+mod programs;
 mod reboot;
 pub mod rest;
 mod restart;
@@ -47,6 +48,7 @@ use crate::setting::START;
 use crate::trace::Trace;
 use event::{Party, SimEvent};
 use members::Spare;
+use programs::Programs;
 use stage::Stage;
 
 pub use crate::setting::{Setting, cramped_config, hasty_config};
@@ -74,6 +76,7 @@ pub struct World {
     /// The group that the administrator wants, until the service has it.
     wanted: Option<Membership>,
     spares: Vec<Spare>,
+    programs: Programs,
     /// The restart certificates, by the configuration that they end.
     restart_certificates: BTreeMap<ConfigurationNumber, RestartCertificate>,
     verifier: Arc<Verifier>,
@@ -169,6 +172,7 @@ impl World {
             incarnations: incarnations.into_iter().flat_map(|of| [of.core, of.store]).collect(),
             wanted: None,
             spares: Vec::new(),
+            programs: Programs::default(),
             restart_certificates: BTreeMap::new(),
             verifier,
             observer: Observer::default(),
@@ -244,6 +248,14 @@ impl World {
     pub fn admit(&mut self, machine: usize, rights: Rights) {
         let event = Event::Rights(NewRights::sign(&self.administrator, self.group.service, rights));
         self.plan(self.now_us, SimEvent::Event { machine, event });
+    }
+
+    /// Has each client send so many commands from now on.
+    pub(crate) fn load(&mut self, commands: usize) {
+        self.clients.set_left(commands);
+        for client in 0..self.setting.clients {
+            self.plan(self.now_us, SimEvent::Client { client });
+        }
     }
 
     pub fn service(&self) -> ServiceId {

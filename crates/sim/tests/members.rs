@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use smr_consensus::ProtocolName;
 use smr_sim::Campaign;
+use smr_sim::changes::Changes;
 use smr_sim::check::linear;
 use smr_sim::network::Weather;
 use smr_sim::rng::Rng;
@@ -162,5 +163,15 @@ fn another_protocol_of_the_same_model_takes_over_under_load() {
         (ProtocolName::Minbft, ProtocolName::Ebawa),
     ] {
         changes(before, true, Days::Good, 3, &groups(after));
+    }
+}
+
+#[test]
+fn a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
+    for (changes, seeds) in [(Changes::in_memory(), 1..=2), (Changes::on_disk(), 3..=5)] {
+        for seed in seeds {
+            let summary = changes.run(seed, Trace::off()).0.unwrap_or_else(|failure| panic!("{failure}"));
+            assert_eq!(summary.unknown, 0, "seed {seed}");
+        }
     }
 }

@@ -129,7 +129,7 @@ impl World {
         let (genesis, verifier) = (self.genesis.clone(), self.verifier.clone());
         let replica = Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, found);
         let replica = match replica {
-            Ok(replica) => replica,
+            Ok(replica) => replica.running(self.programs.running(machine)),
             // Damage to a fetched state leaves a gap before the later records.
             Err(why) if rots => {
                 self.note(|_| Note::says(Party::Replica(machine), format!("begins anew: {why}")));

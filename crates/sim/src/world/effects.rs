@@ -91,6 +91,8 @@ impl World {
                     let executes = self.observer.executes(machine, &work);
                     self.fail(executes);
                     self.fail(self.executes_in_time(&work));
+                    let by_one_program = self.programs.executes(machine, &work);
+                    self.fail(by_one_program);
                 }
                 let computing = careless::computing(&work);
                 if !computing.is_empty() {
@@ -232,7 +234,7 @@ impl World {
             self.watch_views(machine, observation);
         }
         if let Observation::Halted(why) = observation
-            && (self.notices(machine, why) || self.has_left(machine, why))
+            && (self.notices(machine, why) || self.has_left(machine, why) || self.programs.explain(why))
         {
             return;
         }

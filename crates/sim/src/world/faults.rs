@@ -95,6 +95,34 @@ impl World {
         now_us + chaos_us
     }
 
+    /// Schedules random faults of the present members and their links, which all end within `span_us`. Faulty
+    /// replicas flood for as long.
+    pub(crate) fn schedule_passing_faults(&mut self, span_us: u64) {
+        let (now_us, end_us) = (self.now_us, self.now_us + span_us);
+        let end = self.clock().plus_ms(span_us / 1000);
+        self.machines.iter_mut().flat_map(|of| &mut of.adversary).for_each(|of| of.flood_until(end));
+        let (victims, failing) = (self.survivors(), self.with_failing_memory());
+        for _ in 0..self.rng.within(1, 3) {
+            let (victim, at_us) = (*self.rng.pick(&victims), self.rng.within(now_us, end_us - 1));
+            let for_us = self.rng.within(1, end_us - at_us);
+            let fault = match self.rng.within(0, if self.setting.durable { 3 } else { 1 }) {
+                0 => {
+                    self.schedule(at_us + for_us, Fault::Mend);
+                    Fault::Cut([self.host(Party::Replica(victim))].into())
+                }
+                1 => Fault::Pause(victim, for_us),
+                _ => Fault::Crash(victim, for_us),
+            };
+            self.schedule(at_us, fault);
+        }
+        for machine in failing {
+            let (at_us, draw) = (self.rng.within(now_us, end_us), self.rng.draw());
+            self.schedule(at_us, Fault::Flip(machine, draw));
+        }
+        self.schedule(now_us + 1, Fault::Weather(self.setting.weather.clone()));
+        self.schedule(end_us, Fault::Heal);
+    }
+
     /// Gives machines other local settings at random moments until `until_us`, each for itself. Then all
     /// return to those of the service. Half of the runs go without, and all draws are separate from others.
     pub fn schedule_settings(&mut self, seed: u64, until_us: u64) {

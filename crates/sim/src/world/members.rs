@@ -125,7 +125,7 @@ impl World {
     }
 
     /// The correct replica that has entered the latest configuration.
-    fn foremost(&self) -> usize {
+    pub(crate) fn foremost(&self) -> usize {
         // One that is about to join has no state yet.
         let progress = |machine: &usize| {
             let Machine { replica, known, .. } = &self.machines[*machine];
@@ -274,6 +274,7 @@ impl World {
         let (genesis, verifier) = (self.genesis.clone(), self.verifier.clone());
         let replica = Replica::resume(genesis, me, secrets.clone(), member.incarnation, verifier, found);
         let replica = replica.expect("there is nothing on its disk");
+        let replica = replica.running(self.programs.running(self.machines.len()));
         let local = LocalReplica::new(group.clone(), me, secrets.identity.clone(), self.verifier.clone());
         let seed = self.rng.draw();
         let mut machine = Machine::new(local, secrets, replica, &self.genesis, None, seed);

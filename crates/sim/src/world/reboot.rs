@@ -59,6 +59,7 @@ impl World {
             Err(CannotGoOn::Left(_)) => return,
             replica => replica.expect("a disk that does what it should keeps all that matters"),
         };
+        let replica = replica.running(self.programs.running(machine));
         self.observer.returns(machine, replica.status().decided);
         let mut anew = Machine::new(local, secrets, replica, &self.genesis, None, seed);
         let window_slots = self.genesis.config.consensus.window_slots;

@@ -106,6 +106,7 @@ impl Rest {
             incarnations: rest.incarnations.clone(),
             wanted: None,
             spares: Vec::new(),
+            programs: rest.programs.clone(),
             restart_certificates: rest.restart_certificates.clone(),
             verifier: rest.verifier.clone(),
             observer: rest.observer.clone(),
