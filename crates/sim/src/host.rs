@@ -8,7 +8,9 @@ use smr_app::{AnyHost, Computing, EventSink, HostEvent, Strategy, builtin};
 use smr_consensus::LocalReplica;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_crypto::PublicKey;
-use smr_replica::{Genesis, Incarnations, KnownReplicas, Replica, Scheduling, Secrets, Timer};
+use smr_replica::{
+    Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica, Scheduling, Secrets, Timer,
+};
 use smr_uds::Seeded;
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
@@ -36,6 +38,8 @@ pub(crate) struct Machine {
     pub(crate) channel: PublicKey,
     /// The replicas that it talks to.
     pub(crate) known: Arc<KnownReplicas>,
+    /// The last order for other members that it knew. Like the keys, it survives the loss of the store.
+    pub(crate) order: Option<Box<Reconfiguration>>,
     /// When the contacts were issued that it last told its clients.
     pub(crate) certified: Option<Timestamp>,
     pub(crate) timers: BTreeMap<Timer, u64>,
@@ -105,6 +109,7 @@ impl Machine {
             incarnations: named.map_or(PublicKey([0; 32]), |member| member.incarnation).into(),
             restarts: 0,
             channel: known.contacts[local.me.index()].key,
+            order: known.order.clone(),
             known,
             certified: None,
             remembers: true,

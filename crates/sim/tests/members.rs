@@ -175,3 +175,8 @@ fn a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
         }
     }
 }
+
+#[test]
+fn an_added_member_returns_twice_while_the_next_change_is_pending() {
+    assert_eq!(Changes::on_disk().run(13, Trace::off()).0.err(), None);
+}

@@ -23,7 +23,8 @@ impl World {
             self.watch_vote_under_way(machine, vote.ballot);
         }
         if let Effect::Regroup(known) = &effect {
-            self.machines[machine].known = known.clone();
+            let of = &mut self.machines[machine];
+            (of.known, of.order) = (known.clone(), known.order.clone().or(of.order.take()));
         }
         let Some(disk) = &mut self.machines[machine].disk else {
             self.act(machine, effect);
@@ -120,11 +121,12 @@ impl World {
         let Back { disk, found, fresh } = back;
         fresh.iter().for_each(|written| self.watch_record(machine, written));
         self.note(|_| Note::says(Party::Replica(machine), "comes back with what is on its disk".into()));
-        let Machine { local, secrets, incarnations, channel, known, restarts, .. } = &self.machines[machine];
+        let Machine { local, secrets, incarnations, channel, order, restarts, .. } = &self.machines[machine];
         let restarts = restarts + 1;
         let core = idle_core(&incarnations.store, restarts, &self.verifier);
         let incarnations = Incarnations { core: core.public(), ..*incarnations };
-        let (channel, found) = (*channel, Found { order: known.order.clone(), ..found });
+        let (channel, order) = (*channel, order.clone());
+        let found = Found { order: order.clone(), ..found };
         let (local, secrets, me) = (local.clone(), secrets.clone(), local.me);
         let (genesis, verifier) = (self.genesis.clone(), self.verifier.clone());
         let replica = Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, found);
@@ -147,7 +149,7 @@ impl World {
         self.machines[machine] = Machine::new(local, secrets, replica, &self.genesis, None, seed);
         let returned = &mut self.machines[machine];
         (returned.incarnations, returned.channel, returned.disk) = (incarnations, channel, Some(disk));
-        returned.restarts = restarts;
+        (returned.restarts, returned.order) = (restarts, order);
         self.incarnations.insert(incarnations.core);
         if has_core {
             self.give_core(machine);

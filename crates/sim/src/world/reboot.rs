@@ -38,8 +38,8 @@ impl World {
         let incarnation = key.public();
         self.incarnations.insert(incarnation);
         let (seed, dealing) = (self.rng.draw(), DealingSeed(self.rng.bytes32()));
-        let Machine { local, secrets, channel, known, .. } = &self.machines[machine];
-        let (channel, order) = (*channel, known.order.clone());
+        let Machine { local, secrets, channel, order, .. } = &self.machines[machine];
+        let (channel, order) = (*channel, order.clone());
         let (local, secrets, me) = (local.clone(), secrets.clone(), local.me);
         let verifier = self.verifier.clone();
         let has_core = self.machines[machine].model() == FaultModel::Hybrid;
@@ -53,7 +53,7 @@ impl World {
             }
             _ => (self.setting.durable.then(Durable::new), Found::default()),
         };
-        let (genesis, found) = (self.genesis.clone(), Found { order, ..found });
+        let (genesis, found) = (self.genesis.clone(), Found { order: order.clone(), ..found });
         let replica = Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, found);
         let replica = match replica {
             Err(CannotGoOn::Left(_)) => return,
@@ -65,7 +65,7 @@ impl World {
         let window_slots = self.genesis.config.consensus.window_slots;
         anew.core = Some(SoftwareCore::new(self.group.clone(), window_slots, me, key, dealing));
         (anew.incarnations, anew.channel) = (incarnations, channel);
-        (anew.remembers, anew.disk) = (remembers, disk);
+        (anew.remembers, anew.disk, anew.order) = (remembers, disk, order);
         self.machines[machine] = anew;
         self.watch.iter_mut().for_each(|watch| watch.forgets(me));
         self.drop_own_work(machine);
