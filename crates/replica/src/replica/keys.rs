@@ -76,6 +76,11 @@ impl Replica {
         self.certify_endpoints();
     }
 
+    /// Whether this replica has the share that signs the block of `slot`, for checks.
+    pub fn has_share_for(&self, slot: Slot) -> bool {
+        self.keys.of(Statement::Block(slot)).is_some_and(|held| held.share.is_some())
+    }
+
     /// Signs a statement with this replica's share, unless its state is wrong.
     pub(super) fn sign(&mut self, statement: Statement) {
         if self.is_silent() {

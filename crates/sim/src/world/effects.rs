@@ -143,6 +143,13 @@ impl World {
                     Some(signature) => (Some(signature), Vec::new()),
                     None => scheme.combine(&key, &digest, &shares),
                 };
+                // Clients would hide a wrong signature: they refuse it and turn to another contact.
+                if is_checked
+                    && signature.is_some_and(|made| !scheme.verify(&key.service_key, &digest, &made))
+                {
+                    let wrong = "takes a wrong signature for a verified one";
+                    self.fail(Err(Violation::Wronged { replica: machine, wrong }));
+                }
                 self.report_later(machine, 2_000, Event::Combined { statement, digest, signature, culprits });
             }
             Effect::Chunk { slot, turn, system, application } => {

@@ -3,7 +3,7 @@
 use smr_consensus::Protocol as _;
 use smr_replica::{Effect, Event, Incoming, Input, Message, Version};
 use smr_wire::client::FaultModel;
-use smr_wire::{ConfigurationNumber, Epoch, FromContact};
+use smr_wire::{ConfigurationNumber, Epoch, FromContact, Slot};
 
 use super::World;
 use super::event::{Letter, Note, Party, SimEvent};
@@ -110,12 +110,25 @@ impl World {
         }
     }
 
+    /// Checks that a correct replica keeps its share for `slot` until it has executed that slot. Clients would
+    /// hide the loss: they repeat their requests, and the new shares sign the replies in a later block.
+    fn keeps_share_for(&self, machine: usize, slot: Slot) -> Result<(), Violation> {
+        let is_lost = !self.replica(machine).has_share_for(slot) && self.status(machine).executed < slot;
+        let wrong = Violation::Wronged { replica: machine, wrong: "erases a share that has yet to sign" };
+        if is_lost && self.is_correct(machine) { Err(wrong) } else { Ok(()) }
+    }
+
     /// Passes an event to a replica, and executes its effects.
     pub(super) fn step(&mut self, machine: usize, event: Event) {
         let clock = self.clock();
         let mut effects = Vec::new();
         let heals_already = self.heals(machine);
+        let last_of_old_share = self.replica(machine).system().succession.since;
+        let had_old_share = self.replica(machine).has_share_for(last_of_old_share);
         self.machines[machine].replica.step(Input { clock, event }, &mut effects);
+        if had_old_share {
+            self.fail(self.keeps_share_for(machine, last_of_old_share));
+        }
         self.machines[machine].remembers |= self.machines[machine].replica.votes();
         if heals_already && self.heals(machine) && effects.iter().any(answers) {
             self.fail(Err(Violation::Silence { replica: machine }));
