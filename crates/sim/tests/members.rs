@@ -180,3 +180,8 @@ fn a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
 fn an_added_member_returns_twice_while_the_next_change_is_pending() {
     assert_eq!(Changes::on_disk().run(13, Trace::off()).0.err(), None);
 }
+
+#[test]
+fn trusted_cores_are_restarted_while_a_silent_replica_lags_in_a_larger_group() {
+    assert_eq!(Changes::on_disk().run(21, Trace::off()).0.err(), None);
+}

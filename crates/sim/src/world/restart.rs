@@ -38,7 +38,7 @@ impl World {
             .filter(|(_, machine)| !self.is_correct(**machine) || !self.machines[**machine].remembers)
             .map(|(replica, _)| replica)
             .collect();
-        let size = Size::of(self.machines[roster[0]].replica.group());
+        let size = Size::of(self.replica(self.foremost()).group());
         match restart::next(&said, size, &liars) {
             Step::Needless | Step::Wait(_) => {}
             Step::Seal { whom, configuration, slot } => {
