@@ -177,6 +177,19 @@ impl Reconfiguration {
         self.next.members.get(replica.index()).is_some_and(|member| member.identity == *identity)
     }
 
+    /// Whether `replica` is a new member that has yet to join, given that the configuration `without` lacks it.
+    /// A member that has joined and left is missing only from later configurations.
+    pub(crate) fn adds_after(
+        &self,
+        replica: ReplicaId,
+        identity: &PublicKey,
+        without: ConfigurationNumber,
+    ) -> bool {
+        self.names(replica, identity)
+            && !self.before.keys.contains(identity)
+            && without <= self.configuration.next()
+    }
+
     /// The groups that prove the state with which the next configuration begins, and later states in it.
     pub fn groups(&self, service: ServiceId) -> [Group; 2] {
         [&self.before, &self.next.voters()].map(|voters| voters.group(service, self.configuration))

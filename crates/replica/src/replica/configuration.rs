@@ -655,6 +655,31 @@ mod tests {
     }
 
     #[test]
+    fn a_new_member_resumes_with_a_state_from_before_its_time_but_not_with_one_from_after_it() {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
+        let mut next = Configuration::first(&genesis).membership();
+        let before = next.voters();
+        next.members[2].identity = secrets(7).identity.public();
+        let order = Reconfiguration::sign(&key(99), genesis.service(), ConfigurationNumber(0), before, next);
+        let mut system = SystemState::new(&genesis);
+        for (configuration, has_left) in [(0u8, false), (1, false), (2, true)] {
+            let checkpoint = Some((certificate(system.slot), crate::Snapshot::new(&system, Vec::new())));
+            let found =
+                crate::Found { checkpoint, order: Some(Box::new(order.clone())), ..Default::default() };
+            let (incarnation, verifier) = (key(27).public(), Arc::new(Verifier::new(8)));
+            match Replica::resume(genesis.clone(), ReplicaId(2), secrets(7), incarnation, verifier, found) {
+                Ok(replica) => assert!(!has_left && replica.transition.fetches() && !replica.votes()),
+                Err(why) => assert!(has_left && matches!(why, crate::CannotGoOn::Left(_)), "{why}"),
+            }
+            let word = readmission(&genesis, 99, 1, configuration.into(), 50 + configuration);
+            let place = at(10 + 200 * u64::from(configuration), Version::FIRST);
+            assert!(system.configurations.admit(ReplicaId(1), &word, place, &genesis));
+            let barrier = system.configurations.barrier().expect("just admitted");
+            assert!(system.configurations.end_slot(barrier.slot));
+        }
+    }
+
+    #[test]
     fn a_checkpoint_ahead_of_the_replica_reaches_only_the_engine() {
         let mut replica = waiting(&Arc::new(genesis(ProtocolName::Minbft, 1)));
         replica.settle_checkpoint(certificate(Slot(40)));

@@ -114,8 +114,10 @@ impl Replica {
             let (mut system, application) =
                 image.read(&replica.genesis).map_err(|why| CannotGoOn::Foreign(why.to_string()))?;
             let configuration = system.configurations.current();
-            if !configuration.names(me, &replica.secrets.identity.public()) {
-                return Err(CannotGoOn::Left(configuration.number));
+            let identity = replica.secrets.identity.public();
+            if !configuration.names(me, &identity) {
+                let order = last_order.filter(|order| order.adds_after(me, &identity, configuration.number));
+                return replica.join_again(order.ok_or(CannotGoOn::Left(configuration.number))?, records);
             }
             if configuration.number != replica.local.group.configuration {
                 let beginning = Beginning::after(&mut system, replica.service, &certificate);
@@ -139,6 +141,20 @@ impl Replica {
         records.retain(|record| !matches!(record, Record::Reached(_)));
         replica.decided.extend(replica.engine.resume(base, records)?);
         Ok(replica)
+    }
+
+    /// Resumes a new member without its snapshot, which a peer served from a configuration before `order` took
+    /// effect. The replica had no vote there, so it forgets no promise.
+    fn join_again(
+        self,
+        order: Box<Reconfiguration>,
+        mut records: Vec<Written>,
+    ) -> Result<Replica, CannotGoOn> {
+        records.retain(|written| written.configuration > order.configuration);
+        let Replica { genesis, local, secrets, incarnations, initial, transition, .. } = self;
+        let administrator = transition.administrator;
+        let found = Found { checkpoint: None, records, initial, order: Some(order), administrator };
+        Replica::resume(genesis, local.me, secrets, incarnations, local.verifier, found)
     }
 
     /// The records of the current configuration.
