@@ -13,6 +13,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_consensus::{Group, ProtocolName};
 use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
+use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId};
 
 use crate::genesis::{MEMBERS_MAX, Member};
@@ -137,6 +138,18 @@ impl Voters {
             Err(Misfit::Joining { joining, faults: next.faults })
         } else {
             Ok(())
+        }
+    }
+
+    /// Number of staying members that must report a present share of the service key before a change.
+    ///
+    /// The resharing needs f+1 correct dealers. Without trusted cores, a faulty dealer can leave slow members
+    /// without shares and then withhold its own, so f of the reports do not count.
+    pub fn holders_needed(&self) -> usize {
+        let faults = usize::from(self.faults);
+        match self.protocol.profile().model {
+            FaultModel::Byzantine => 2 * faults + 1,
+            FaultModel::Hybrid | FaultModel::Crash => faults + 1,
         }
     }
 

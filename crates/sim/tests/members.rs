@@ -185,3 +185,8 @@ fn an_added_member_returns_twice_while_the_next_change_is_pending() {
 fn trusted_cores_are_restarted_while_a_silent_replica_lags_in_a_larger_group() {
     assert_eq!(Changes::on_disk().run(21, Trace::off()).0.err(), None);
 }
+
+#[test]
+fn no_correct_member_leaves_while_a_faulty_dealer_has_left_another_without_a_share() {
+    assert_eq!(Changes::on_disk().run(16, Trace::off()).0.err(), None);
+}

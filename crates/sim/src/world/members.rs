@@ -181,11 +181,20 @@ impl World {
             let Machine { channel, health, .. } = &self.machines[*machine];
             *health != Health::Dead && next.members.iter().any(|member| member.channel == *channel)
         };
-        let staying = self.roster().iter().filter(|machine| stays(machine)).count();
+        let staying: Vec<usize> = self.roster().into_iter().filter(stays).collect();
         let available = |group: &Membership| group.members.len() - usize::from(group.faults);
-        if staying < available(&before).max(available(&next)) {
+        if staying.len() < available(&before).max(available(&next)) {
             return self.replace_dead(before);
         }
+        let reports: Vec<bool> = staying.iter().filter_map(|machine| self.reports_share(*machine)).collect();
+        let next = if reports.iter().filter(|has| **has).count() >= before.voters().holders_needed() {
+            next
+        } else if reports.contains(&false) {
+            // An order for the same members deals new shares.
+            before.clone()
+        } else {
+            return;
+        };
         let service = self.group.service;
         let order = Reconfiguration::sign(&self.administrator, service, number, before.voters(), next);
         for place in 0..order.next.members.len() {
@@ -195,6 +204,15 @@ impl World {
             let event = Event::Reconfigure(Box::new(order.clone()));
             self.plan(self.now_us, SimEvent::Event { machine, event });
         }
+    }
+
+    /// Whether a member reports a present share. `None` while it lags. A faulty member always claims one.
+    fn reports_share(&self, machine: usize) -> Option<bool> {
+        if !self.is_correct(machine) {
+            return Some(true);
+        }
+        let status = self.status(machine);
+        (status.epoch == self.status(self.foremost()).epoch).then_some(status.share)
     }
 
     /// Starts the trusted cores on which this protocol counts, where the service had none.
