@@ -126,6 +126,10 @@ impl Verifier {
 
     /// By ZIP 215, and without keys of small order.
     fn are_valid(&self, claims: &[(&Claim, Digest)]) -> bool {
+        // An empty batch would cost most of a verification, and most messages bring no new signature.
+        if claims.is_empty() {
+            return true;
+        }
         let keys: Option<Vec<VerificationKey>> = claims.iter().map(|(of, _)| self.decoded(&of.key)).collect();
         let Some(keys) = keys else { return false };
         if let ([(of, _)], [key]) = (claims, &keys[..]) {
