@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use rustix::fs::{AtFlags, renameat, statat};
 use smr_crypto::Digest;
 use smr_store::{Disk, FileEntry, last_record};
 
@@ -30,8 +31,9 @@ const MARK: &str = "mark-";
 /// The name of a mark until its creation time is known.
 const NEW_MARK: &str = "mark-new";
 
-/// Zeros for one write call.
-const ZEROS: &[u8] = &[0; 1 << 20];
+/// Zeros for one write call. Linux caches a file in pieces as large as its first writes, and goes through a
+/// whole piece for each small write and sync.
+const ZEROS: &[u8] = &[0; 32 << 10];
 
 /// A directory in use. All clones refer to the same one, and dropping the last of them releases it.
 #[derive(Debug)]
@@ -279,14 +281,14 @@ impl Disk for Files {
 
     fn mark(&mut self, sequence: u64) {
         // Otherwise the directory is being deleted, and a file with a new name would make that fail.
-        if !self.lock().exists() {
+        if statat(&self.directory.itself, LOCK, AtFlags::empty()).is_err() {
             return;
         }
         let Some(mark) = self.mark.or_else(|| self.new_mark().ok()) else { return };
         let next = Mark { record: sequence, ..mark };
         // Otherwise the mark keeps its name, with fewer records. A full disk must not end a replica that can
         // still write to its log.
-        let renamed = fs::rename(self.path(&mark.name()), self.path(&next.name()));
+        let renamed = renameat(&self.directory.itself, mark.name(), &self.directory.itself, next.name());
         self.mark = Some(if renamed.is_ok() { next } else { mark });
     }
 }

@@ -53,7 +53,12 @@ impl Keeper {
 
     /// Queues a record. It is on disk once `durable` reaches the returned ticket.
     pub(crate) fn append(&mut self, written: &Written) -> u64 {
-        self.0.append(written.record.slot().unwrap_or_default().0, smr_wire::encode(written))
+        let (slot, record) = (written.record.slot().unwrap_or_default().0, smr_wire::encode(written));
+        if written.record.is_promise() {
+            self.0.append(slot, record)
+        } else {
+            self.0.append_soon(slot, record)
+        }
     }
 
     /// Deletes records up to `slot`.

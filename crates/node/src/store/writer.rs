@@ -7,6 +7,7 @@
 //! ```
 //!
 //! The next group gathers during a sync. So groups grow with load, and a lone record is written at once.
+//! A record for which no effect waits gets no sync of its own if another record follows soon.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use smr_store::{CheckpointWriter, Chunks, Disk, Kept, Store, StoreConfig, StoreError, make_spare};
 
@@ -23,6 +25,10 @@ use crate::alarm::caught;
 /// Maximum size of the queued records in bytes. Beyond it, `append` blocks: the disk is slower than the
 /// network, and further records would only wait in the queue.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
+
+/// How long the log thread waits after a group for a record that is urgent. A sync for the decision of one
+/// slot would delay the vote for the next.
+const LINGER: Duration = Duration::from_millis(5);
 
 /// Progress of the threads. The reports of each thread are in order.
 #[derive(Debug)]
@@ -82,14 +88,23 @@ impl Writer {
     /// Queues a record, and blocks while the queue is full. The record is durable once [`Report::Durable`]
     /// contains the returned ticket or a higher one.
     pub fn append(&mut self, slot: u64, record: Vec<u8>) -> u64 {
+        self.put(slot, record, Due::Now)
+    }
+
+    /// Like [`Writer::append`], but the record may wait a few milliseconds to share the sync of a later one.
+    pub fn append_soon(&mut self, slot: u64, record: Vec<u8>) -> u64 {
+        self.put(slot, record, Due::Soon)
+    }
+
+    fn put(&mut self, slot: u64, record: Vec<u8>, due: Due) -> u64 {
         self.last_ticket += 1;
-        self.queue.put(Job::Append { ticket: self.last_ticket, slot, record });
+        self.queue.put(Job::Append { ticket: self.last_ticket, slot, record }, due);
         self.last_ticket
     }
 
     /// Deletes old records as [`Store::prune`] does, after all queued records are written.
     pub fn prune(&mut self, slot: u64, head: Vec<Vec<u8>>) {
-        self.queue.put(Job::Prune { slot, head });
+        self.queue.put(Job::Prune { slot, head }, Due::Now);
     }
 
     /// Queues a checkpoint. It is written in parallel to the log.
@@ -133,6 +148,12 @@ enum Job {
     Prune { slot: u64, head: Vec<Vec<u8>> },
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Due {
+    Soon,
+    Now,
+}
+
 enum Chore {
     Keep { slot: u64, header: Vec<u8>, chunks: SharedChunks },
     Spare,
@@ -150,6 +171,10 @@ struct Queue {
 struct Waiting {
     jobs: VecDeque<Job>,
     bytes: usize,
+    /// Of the most urgent job.
+    due: Option<Due>,
+    /// Set while the log thread sleeps: how urgent a job must be to wake it.
+    wakes_for: Option<Due>,
     /// Either no more jobs come, or the log thread has ended.
     closed: bool,
 }
@@ -160,7 +185,7 @@ impl Queue {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn put(&self, job: Job) {
+    fn put(&self, job: Job, due: Due) {
         let bytes = match &job {
             Job::Append { record, .. } => record.len(),
             Job::Prune { head, .. } => head.iter().map(Vec::len).sum(),
@@ -173,18 +198,29 @@ impl Queue {
         if !waiting.closed {
             waiting.bytes += bytes;
             waiting.jobs.push_back(job);
-            self.came.notify_one();
+            waiting.due = waiting.due.max(Some(due));
+            if waiting.wakes_for.take_if(|least| due >= *least).is_some() {
+                drop(waiting);
+                self.came.notify_one();
+            }
         }
     }
 
     /// Waits for jobs and takes all of them; empty once the queue is closed.
     fn take(&self) -> VecDeque<Job> {
         let mut waiting = self.lock();
+        waiting.wakes_for = Some(Due::Now);
+        let lingers = |waiting: &mut Waiting| waiting.due < Some(Due::Now) && !waiting.closed;
+        (waiting, _) =
+            self.came.wait_timeout_while(waiting, LINGER, lingers).unwrap_or_else(PoisonError::into_inner);
         while waiting.jobs.is_empty() && !waiting.closed {
+            waiting.wakes_for = Some(Due::Soon);
             waiting = self.came.wait(waiting).unwrap_or_else(PoisonError::into_inner);
         }
-        waiting.bytes = 0;
-        self.went.notify_all();
+        (waiting.due, waiting.wakes_for) = (None, None);
+        if std::mem::take(&mut waiting.bytes) >= QUEUED_BYTES_MAX {
+            self.went.notify_all();
+        }
         std::mem::take(&mut waiting.jobs)
     }
 
@@ -301,7 +337,6 @@ mod tests {
     use crate::store::files::Files;
     use smr_store::FileEntry;
     use std::sync::mpsc;
-    use std::time::Duration;
 
     const OWNER: [u8; 32] = [7; 32];
 
@@ -344,6 +379,17 @@ mod tests {
         writer.stop();
         let (writer, found, _reports) = start(&files);
         assert_eq!(found, records);
+        writer.stop();
+    }
+
+    #[test]
+    fn a_record_that_may_wait_becomes_durable_though_no_other_follows() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut writer, _, reports) = start(&Files::open(&dir.path().join("store")).unwrap());
+        for slot in 1..=3 {
+            let ticket = writer.append_soon(slot, vec![1]);
+            assert!(matches!(reports.recv_timeout(PATIENCE), Ok(Report::Durable(told)) if told == ticket));
+        }
         writer.stop();
     }
 
