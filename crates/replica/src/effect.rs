@@ -247,6 +247,11 @@ pub enum Effect {
         about: Option<CommandId>,
         hint: Hint,
     },
+    /// A command of this client waits on a condition. Until it is woken, it is no load on the service.
+    Parked {
+        connection: ConnectionId,
+        about: CommandId,
+    },
     /// Start a timer, or restart it.
     Arm {
         timer: Timer,

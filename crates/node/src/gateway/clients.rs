@@ -181,6 +181,17 @@ impl Clients {
         }
     }
 
+    /// Frees the room of a command that waits on a condition. The command that wakes it needs room too.
+    pub(crate) fn parked(&self, client: ConnectionId, about: CommandId) {
+        let Table { sockets, clients, named, .. } = &mut *self.table();
+        let Some(client) = named.get(&client) else { return };
+        for id in clients.get(client).and_then(|client| client.askers.get(&about)).into_iter().flatten() {
+            if let Some(asked) = sockets.get_mut(id).and_then(|at| at.in_flight.get_mut(&(*client, about))) {
+                asked.place = None;
+            }
+        }
+    }
+
     /// Whether a reply may still follow on a connection.
     pub(super) fn is_waiting(&self, socket: SocketId, now: Instant) -> bool {
         self.table().sockets.get(&socket).is_some_and(|socket| socket.is_waiting(now, &self.limits))

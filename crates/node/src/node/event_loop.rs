@@ -400,6 +400,7 @@ impl EventLoop {
                 self.runtime.metrics.counters.hints.one();
                 let_go(self.runtime.clients.hint(connection, about, hint));
             }
+            Effect::Parked { connection, about } => self.runtime.clients.parked(connection, about),
             Effect::Arm { timer, after_ms } => {
                 self.timers.arm(timer, Instant::now(), Duration::from_millis(after_ms));
             }

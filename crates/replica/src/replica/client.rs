@@ -65,7 +65,7 @@ impl Replica {
                     unsigned.insert(slot);
                 }
                 // The command was ordered and waits on a condition. Its reply will come.
-                None if self.system.parked.contains(key) => {}
+                None if self.system.parked.contains(key) => self.tell_parked(*key),
                 None => answered = false,
             }
         }
@@ -78,6 +78,12 @@ impl Replica {
             self.offering.insert(entry.digest(), Offering { connection, keys });
             self.inbox.push_back(EngineEvent::Offer(entry));
         }
+    }
+
+    /// Tells the runtime that a command waits on a condition, if its client waits here.
+    pub(super) fn tell_parked(&mut self, key: Key) {
+        let connection = self.waiting.connection(&key);
+        self.effects.extend(connection.map(|connection| Effect::Parked { connection, about: key.1 }));
     }
 
     /// Sends the client to another contact.

@@ -270,6 +270,7 @@ impl Replica {
                 MemberState::Running(command) if waits[command] => {
                     let position = u32::try_from(command).expect("a batch has fewer commands");
                     self.system.parked.park(slot, position, (client, about));
+                    self.tell_parked((client, about));
                     continue;
                 }
                 MemberState::Running(command) => {

@@ -178,6 +178,8 @@ impl World {
             Effect::Hint { connection, about, hint } => {
                 self.tell_client(machine, connection, &FromContact::Hint { about, hint });
             }
+            // Simulated contacts take any number of requests.
+            Effect::Parked { .. } => {}
             Effect::Arm { timer, after_ms } => {
                 let due_us = self.now_us + after_ms * 1000;
                 self.machines[machine].timers.insert(timer, due_us);

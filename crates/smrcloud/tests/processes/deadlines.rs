@@ -3,7 +3,7 @@
 use smr_client::{Client, Failure};
 
 use crate::clients::client;
-use crate::deployed::{Deployed, Kind, MINBFT, PBFT, signal};
+use crate::deployed::{Deployed, Kind, MINBFT, PAXOS, PBFT, signal};
 use crate::until;
 use rustix::process::Signal;
 
@@ -59,4 +59,19 @@ async fn a_payment_that_was_given_up_is_not_made_though_all_replicas_were_killed
     let client = client(&deployed.descriptor(), 30_000);
     assert_eq!(ask(&client, "deposit ann 9").await, "9");
     assert_eq!(ask(&client, "balance ann").await, "9");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_waiting_commands_than_all_contacts_have_room_for_keep_out_no_other() {
+    const WAITING: usize = 150;
+    let deployed = bank(PAXOS).await;
+    let (other, mut payments) = (client(&deployed.descriptor(), 30_000), tokio::task::JoinSet::new());
+    let payers: Vec<Client> = (0..5).map(|_| client(&deployed.descriptor(), 300_000)).collect();
+    for payer in payers.into_iter().cycle().take(WAITING) {
+        payments.spawn(async move { ask(&payer, "pay ann bob 1").await });
+        // So each payment is a request of its own.
+        assert_eq!(ask(&other, "balance bob").await, "0");
+    }
+    ask(&other, &format!("deposit ann {WAITING}")).await;
+    assert_eq!(payments.join_all().await, ["ok"; WAITING]);
 }
