@@ -367,10 +367,7 @@ impl Settling {
         }
         let word = reports.values().next().map(|report| report.word.clone()).unwrap_or_default();
         let endless = reports.values().filter(|report| report.finding == Finding::Endless).count();
-        if endless > 0 && group.model == FaultModel::Crash {
-            return Some(self.endless(run, word));
-        }
-        // One lie about the end must not undo a reply that clients have.
+        // One lie about the end, or one process without memory, must not undo a reply that clients have.
         if reports.len() - endless < group.available() && reports.len() < group.size() {
             return None;
         }
@@ -543,6 +540,12 @@ mod tests {
         assert_eq!(bench.verdict([1, 1, 1].map(|value| ended(1, "x", value))), Some(Verdict::Stands));
         assert_eq!(bench.report(3, ended(1, "y", 9)), None, "the case is closed");
         assert!(bench.kinds().is_empty());
+    }
+
+    #[test]
+    fn one_replica_of_a_crash_service_undoes_no_command_that_ended_on_the_others() {
+        let reports = [endless(1), ended(1, "x", 1), ended(1, "x", 1)];
+        assert_eq!(Bench::new(ProtocolName::Paxos).verdict(reports), Some(Verdict::Stands));
     }
 
     #[test]
