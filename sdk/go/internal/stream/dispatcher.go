@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"runtime"
 	"sync"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
@@ -19,6 +20,8 @@ type dispatcher struct {
 	mu      sync.Mutex
 	waiting map[uint64]worker
 	idle    []worker
+	// stepsDue counts the turns that are not answered yet.
+	stepsDue int
 }
 
 // worker is the inbox of a goroutine. It has room for the one turn that a run can be due.
@@ -47,6 +50,9 @@ func (d *dispatcher) dispatch(message *pb.FromHost) {
 	}
 	for _, turn := range message.Turns {
 		d.memoryWork.Wait()
+		if turn.GetAbort() == nil {
+			d.stepsDue++
+		}
 		if turn.GetStart() != nil {
 			d.freeWorker() <- turn
 		} else if inbox, ok := d.waiting[turn.Run]; ok {
@@ -78,7 +84,7 @@ func (d *dispatcher) work(inbox worker) {
 	}
 }
 
-// submit queues a step. It replaces a step that is too large with a failure, and returns false then.
+// submit sends a step. It replaces a step that is too large with a failure, and returns false then.
 func (d *dispatcher) submit(step *pb.Step, inbox worker) bool {
 	size, err := d.outbox.measure(step)
 	if err != nil {
@@ -89,7 +95,15 @@ func (d *dispatcher) submit(step *pb.Step, inbox worker) bool {
 	if step.End == nil {
 		d.waiting[step.Run] = inbox
 	}
+	d.stepsDue--
+	othersFollow := d.stepsDue > 0
 	d.mu.Unlock()
-	d.outbox.addStep(step, size)
+	if d.outbox.addStep(step, size) {
+		if othersFollow {
+			// Their steps can share the message.
+			runtime.Gosched()
+		}
+		d.outbox.flush()
+	}
 	return true
 }

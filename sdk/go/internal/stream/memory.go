@@ -35,5 +35,6 @@ func (m Memory) answer(request *pb.FromHost, outbox *outbox) {
 			answer.Outcome = &pb.Memory_Failure{Failure: *failure}
 		}
 		outbox.addMemory(answer)
+		outbox.flush()
 	})
 }

@@ -1,9 +1,7 @@
 package stream
 
 import (
-	"context"
 	"fmt"
-	"runtime"
 	"sync"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -13,10 +11,12 @@ import (
 )
 
 // outbox packs all steps that are ready into as few messages as the limit allows. Adding never blocks: the
-// queue holds at most one step for each open run.
+// queue holds at most one step for each open run. It has no goroutine, since each hand-over wakes a thread.
 type outbox struct {
 	limitBytes int
-	filled     chan struct{}
+
+	sending sync.Mutex
+	send    func(*pb.FromApplication)
 
 	mu       sync.Mutex
 	messages []*pb.FromApplication
@@ -24,8 +24,8 @@ type outbox struct {
 	roomBytes int
 }
 
-func newOutbox(limitBytes int) *outbox {
-	return &outbox{limitBytes: limitBytes, filled: make(chan struct{}, 1)}
+func newOutbox(limitBytes int, send func(*pb.FromApplication)) *outbox {
+	return &outbox{limitBytes: limitBytes, send: send}
 }
 
 // measure returns the bytes that a part adds to a message, or an error if it fits into none.
@@ -38,15 +38,18 @@ func (o *outbox) measure(part proto.Message) (int, error) {
 	return size, nil
 }
 
-func (o *outbox) addStep(step *pb.Step, size int) {
+// addStep reports whether the step began a message. The caller must flush then.
+func (o *outbox) addStep(step *pb.Step, size int) (began bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if size > o.roomBytes {
+	began = size > o.roomBytes
+	if began {
 		o.begin(&pb.FromApplication{}, o.limitBytes)
 	}
 	last := o.messages[len(o.messages)-1]
 	last.Steps = append(last.Steps, step)
 	o.roomBytes -= size
+	return began
 }
 
 func (o *outbox) addMemory(answer *pb.Memory) {
@@ -55,30 +58,16 @@ func (o *outbox) addMemory(answer *pb.Memory) {
 	o.begin(&pb.FromApplication{Memory: answer}, 0)
 }
 
-// drain sends messages until ctx ends or sending fails.
-func (o *outbox) drain(ctx context.Context, send func(*pb.FromApplication) error) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-o.filled:
-		}
-		// The first worker of a batch wakes this goroutine ahead of the others. Let them add their steps.
-		runtime.Gosched()
-		for _, message := range o.take() {
-			if send(message) != nil {
-				return
-			}
-		}
+func (o *outbox) flush() {
+	o.sending.Lock()
+	defer o.sending.Unlock()
+	for _, message := range o.take() {
+		o.send(message)
 	}
 }
 
 func (o *outbox) begin(message *pb.FromApplication, roomBytes int) {
 	o.messages, o.roomBytes = append(o.messages, message), roomBytes
-	select {
-	case o.filled <- struct{}{}:
-	default:
-	}
 }
 
 func (o *outbox) take() []*pb.FromApplication {

@@ -11,32 +11,40 @@ import (
 
 const limitBytes = 1000
 
-func submitReplies(sizes ...int) []*pb.FromApplication {
-	d := newDispatcher(Application{}, newOutbox(limitBytes))
-	for _, size := range sizes {
-		d.submit(&pb.Step{End: &pb.Step_Reply{Reply: make([]byte, size)}}, nil)
-	}
-	return d.outbox.take()
+func sentBy(use func(*outbox)) (sent []*pb.FromApplication) {
+	use(newOutbox(limitBytes, func(message *pb.FromApplication) { sent = append(sent, message) }))
+	return sent
+}
+
+func reply(bytes int) *pb.Step {
+	return &pb.Step{End: &pb.Step_Reply{Reply: make([]byte, bytes)}}
 }
 
 func TestStepsShareAMessageUpToItsLimit(t *testing.T) {
-	got := submitReplies(494, 494, 0)
+	got := sentBy(func(o *outbox) {
+		for _, step := range []*pb.Step{reply(494), reply(494), reply(0)} {
+			size, _ := o.measure(step)
+			o.addStep(step, size)
+		}
+		o.flush()
+	})
 	if len(got) != 2 || proto.Size(got[0]) != limitBytes || len(got[1].Steps) != 1 {
 		t.Errorf("got %v", got)
 	}
 }
 
 func TestAStepThatFitsNoMessageBecomesAFailure(t *testing.T) {
-	if got := submitReplies(limitBytes); !strings.Contains(got[0].Steps[0].GetFailure(), "at most 1000") {
+	got := sentBy(func(o *outbox) { newDispatcher(Application{}, o).submit(reply(limitBytes), nil) })
+	if !strings.Contains(got[0].Steps[0].GetFailure(), "at most 1000") {
 		t.Errorf("got %v", got)
 	}
 }
 
 func TestASnapshotThatFitsNoMessageBecomesAFailure(t *testing.T) {
-	outbox := newOutbox(limitBytes)
 	memory := Memory{Snapshot: func() ([]byte, error) { return make([]byte, limitBytes), nil }}
-	memory.answer(&pb.FromHost{Memory: &pb.FromHost_Snapshot{Snapshot: &pb.Nothing{}}}, outbox)
-	if got := outbox.take(); !strings.Contains(got[0].Memory.GetFailure(), "at most 1000") {
+	request := &pb.FromHost{Memory: &pb.FromHost_Snapshot{Snapshot: &pb.Nothing{}}}
+	got := sentBy(func(o *outbox) { memory.answer(request, o) })
+	if !strings.Contains(got[0].Memory.GetFailure(), "at most 1000") {
 		t.Errorf("got %v", got)
 	}
 }

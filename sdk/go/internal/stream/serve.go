@@ -48,11 +48,11 @@ func Serve(ctx context.Context, address string, app Application) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	outbox := newOutbox(maxMessageBytes)
-	go func() {
-		defer cancel()
-		outbox.drain(ctx, host.Send)
-	}()
+	outbox := newOutbox(maxMessageBytes, func(message *pb.FromApplication) {
+		if host.Send(message) != nil {
+			cancel()
+		}
+	})
 	go func() {
 		defer cancel()
 		newDispatcher(app, outbox).receive(host.Recv)
