@@ -16,7 +16,7 @@ type Cell[V any] struct {
 // NewCell declares a cell that has the value first until a command sets it.
 func NewCell[V any](app *Application, name string, first V) *Cell[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_CELL, Json: true}
-	codec := jsonCodec[V]{name}
+	codec := jsonCodec[V]{container: name, allowsNull: true}
 	return &Cell[V]{app.addContainer(declared), codec, codec.encode(first)}
 }
 
@@ -32,8 +32,7 @@ func (c *Cell[V]) Set(ctx *Context, value V) {
 
 // Lock keeps other commands from the cell until Unlock.
 func (c *Cell[V]) Lock(ctx *Context) *CellEntry[V] {
-	lock, found := c.container.lock(ctx, nil)
-	return &CellEntry[V]{Entry[V]{lock: lock, codec: c.codec, stored: c.orFirst(found[0].Value)}}
+	return &CellEntry[V]{c, Entry[V]{lock: c.container.lock(ctx, nil), codec: c.codec}}
 }
 
 func (c *Cell[V]) orFirst(stored []byte) []byte {
@@ -44,28 +43,33 @@ func (c *Cell[V]) orFirst(stored []byte) []byte {
 }
 
 // CellEntry is a locked [Cell]. Unlike an [Entry], it always has a value.
-type CellEntry[V any] struct{ entry Entry[V] }
+type CellEntry[V any] struct {
+	cell  *Cell[V]
+	entry Entry[V]
+}
 
 // Get is [Entry.Get] for a cell.
 func (e *CellEntry[V]) Get() V {
-	value, _ := e.entry.Get()
-	return value
+	return e.cell.codec.decode(e.cell.orFirst(e.entry.lock.value(nil)))
 }
 
 // Set replaces the value.
 func (e *CellEntry[V]) Set(value V) { e.entry.Set(value) }
+
+// Delete gives the cell its first value again.
+func (e *CellEntry[V]) Delete() { e.entry.Delete() }
 
 // NotifyAll starts the commands again that wait on the cell.
 func (e *CellEntry[V]) NotifyAll() { e.entry.NotifyAll() }
 
 // WaitWhile is [Entry.WaitWhile] for a cell.
 func (e *CellEntry[V]) WaitWhile(condition func(V) bool) {
-	e.entry.WaitWhile(func(value V, _ bool) bool { return condition(value) })
+	e.entry.lock.waitWhile(func() bool { return condition(e.Get()) }, nil)
 }
 
 // WaitWhileFor is [Entry.WaitWhileFor] for a cell.
 func (e *CellEntry[V]) WaitWhileFor(timeout time.Duration, condition func(V) bool) bool {
-	return e.entry.WaitWhileFor(timeout, func(value V, _ bool) bool { return condition(value) })
+	return e.entry.lock.waitWhileFor(timeout, func() bool { return condition(e.Get()) })
 }
 
 // Unlock is [Lock.Unlock].

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"unicode/utf8"
 )
 
@@ -26,13 +27,20 @@ type bytesCodec struct{}
 func (bytesCodec) encode(value []byte) []byte  { return append([]byte{}, value...) }
 func (bytesCodec) decode(stored []byte) []byte { return bytes.Clone(stored) }
 
-type jsonCodec[V any] struct{ container string }
+type jsonCodec[V any] struct {
+	container  string
+	allowsNull bool
+}
 
 func (c jsonCodec[V]) encode(value V) []byte {
+	emptyIfNil(reflect.ValueOf(&value).Elem())
 	// Through a pointer, so that a MarshalJSON with a pointer receiver applies as its UnmarshalJSON does.
 	stored, err := json.Marshal(&value)
 	if err != nil {
 		panic(fmt.Sprintf("smrcloud: a value for %q has no JSON form: %v", c.container, err))
+	}
+	if !c.allowsNull && string(stored) == "null" {
+		panic(fmt.Sprintf("smrcloud: the table %q cannot hold null; delete the key instead", c.container))
 	}
 	if hasReplacedBytes(stored) {
 		panic(fmt.Sprintf("smrcloud: a value for %q has a string that is not UTF-8; use []byte", c.container))
@@ -45,6 +53,16 @@ func (c jsonCodec[V]) decode(stored []byte) (value V) {
 		panic(fmt.Sprintf("smrcloud: a value in %q does not fit the type %T: %v", c.container, value, err))
 	}
 	return value
+}
+
+// emptyIfNil keeps the usual empty slice or map of Go from becoming null.
+func emptyIfNil(value reflect.Value) {
+	switch {
+	case value.Kind() == reflect.Slice && value.IsNil():
+		value.Set(reflect.MakeSlice(value.Type(), 0, 0))
+	case value.Kind() == reflect.Map && value.IsNil():
+		value.Set(reflect.MakeMap(value.Type()))
+	}
 }
 
 // hasReplacedBytes reports whether json.Marshal lost data. It silently writes the escape \ufffd for a byte

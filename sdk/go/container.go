@@ -15,11 +15,21 @@ func (c container) read(ctx *Context, key []byte) []byte {
 
 func (c container) write(ctx *Context, entry *pb.Entry) {
 	c.record(ctx, &pb.Operation{Operation: &pb.Operation_Write{Write: entry}})
+	for _, lock := range ctx.locks {
+		if lock.container == c {
+			lock.values[string(entry.Key)] = entry.Value
+		}
+	}
 }
 
-func (c container) lock(ctx *Context, keys ...[]byte) (*Lock, []*pb.Entry) {
+func (c container) lock(ctx *Context, keys ...[]byte) *Lock {
 	result := c.ask(ctx, &pb.Operation{Operation: &pb.Operation_Lock{Lock: &pb.Lock{Keys: keys}}})
-	return &Lock{ctx: ctx, container: c}, result.Entries
+	lock := &Lock{ctx: ctx, container: c, values: make(map[string][]byte, len(keys))}
+	for i, key := range keys {
+		lock.values[string(key)] = result.Entries[i].Value
+	}
+	ctx.locks = append(ctx.locks, lock)
+	return lock
 }
 
 func (c container) ask(ctx *Context, operation *pb.Operation) *pb.Result {

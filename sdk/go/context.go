@@ -16,6 +16,8 @@ import (
 type Context struct {
 	run    *stream.Run
 	random randomStream
+	// locks are the held locks of keys, at most one for each container.
+	locks []*Lock
 }
 
 // Now returns the agreed time, in UTC and whole milliseconds.

@@ -8,17 +8,15 @@ import (
 
 // Entry is a locked key of a [Table].
 type Entry[V any] struct {
-	lock   *Lock
-	codec  codec[V]
-	key    []byte
-	stored []byte
+	lock  *Lock
+	codec codec[V]
+	key   []byte
 }
 
 // Get returns a copy of the value, or the zero value and false. It does not ask the host: the value came with
-// the lock, or from the last Set or Delete of this entry.
+// the lock, or from the command's last write of this key.
 func (e *Entry[V]) Get() (value V, found bool) {
-	e.lock.requireHeld()
-	return decodeIfPresent(e.codec, e.stored)
+	return decodeIfPresent(e.codec, e.lock.value(e.key))
 }
 
 // Set inserts or replaces the value.
@@ -48,5 +46,4 @@ func (e *Entry[V]) Unlock() { e.lock.Unlock() }
 func (e *Entry[V]) write(stored []byte) {
 	e.lock.requireHeld()
 	e.lock.container.write(e.lock.ctx, &pb.Entry{Key: e.key, Value: stored})
-	e.stored = stored
 }

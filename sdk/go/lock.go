@@ -2,6 +2,7 @@ package smrcloud
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
@@ -12,6 +13,8 @@ type Lock struct {
 	ctx       *Context
 	container container
 	released  bool
+	// values are the current ones of the locked keys.
+	values map[string][]byte
 }
 
 // Unlock releases the lock. Further calls do nothing, so an early Unlock may precede a deferred one.
@@ -21,6 +24,12 @@ func (l *Lock) Unlock() {
 	}
 	l.container.record(l.ctx, &pb.Operation{Operation: &pb.Operation_Unlock{Unlock: &pb.Nothing{}}})
 	l.released = true
+	l.ctx.locks = slices.DeleteFunc(l.ctx.locks, func(held *Lock) bool { return held == l })
+}
+
+func (l *Lock) value(key []byte) []byte {
+	l.requireHeld()
+	return l.values[string(key)]
 }
 
 func (l *Lock) notify(key []byte) {

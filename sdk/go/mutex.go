@@ -17,8 +17,7 @@ func NewMutex(app *Application, name string) *Mutex {
 
 // Lock returns when the command holds the mutex.
 func (m *Mutex) Lock(ctx *Context) *Guard {
-	lock, _ := m.container.lock(ctx, nil)
-	return &Guard{lock}
+	return &Guard{m.container.lock(ctx, nil)}
 }
 
 // Guard is a locked [Mutex].

@@ -73,6 +73,13 @@ func TestAnEntryOrContextIsRefusedAfterItsEnd(t *testing.T) {
 	h.failingTurn(`run: 1 start {command: 1}`, "after its command ended")
 }
 
+func TestANilSliceOrMapIsStoredAsAnEmptyOne(t *testing.T) {
+	list, object := jsonCodec[[]int]{}.encode(nil), jsonCodec[map[string]int]{}.encode(nil)
+	if string(list) != "[]" || string(object) != "{}" {
+		t.Errorf("got %s and %s", list, object)
+	}
+}
+
 func TestTextThatResemblesAReplacedByteIsStored(t *testing.T) {
 	var codec jsonCodec[string]
 	for _, text := range []string{"\ufffd", `\ufffd`, `\\ufffd`} {

@@ -15,10 +15,11 @@ type Table[V any] struct {
 	codec     codec[V]
 }
 
-// NewTable declares a table whose values are stored as JSON, by [encoding/json].
+// NewTable declares a table whose values are stored as JSON, by [encoding/json]. A value must not be null,
+// which other languages cannot tell from a missing one. A nil slice or map is stored as an empty one.
 func NewTable[V any](app *Application, name string) *Table[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
-	return &Table[V]{app.addContainer(declared), jsonCodec[V]{name}}
+	return &Table[V]{app.addContainer(declared), jsonCodec[V]{container: name}}
 }
 
 // NewBytesTable declares a table whose values are stored unchanged. A nil slice is an empty value.
@@ -58,8 +59,8 @@ func (t *Table[V]) Scan(ctx *Context, options ...ScanOption) []Row[V] {
 // Lock locks a key, which need not exist. Until Unlock, the command may use no other key of this table.
 func (t *Table[V]) Lock(ctx *Context, key string) *Entry[V] {
 	encoded := encodeKey(key)
-	lock, found := t.container.lock(ctx, encoded)
-	return &Entry[V]{lock: lock, codec: t.codec, key: encoded, stored: found[0].Value}
+	lock := t.container.lock(ctx, encoded)
+	return &Entry[V]{lock: lock, codec: t.codec, key: encoded}
 }
 
 // LockEach locks several different keys at once, without a deadlock between them. It returns their entries in
@@ -69,10 +70,10 @@ func (t *Table[V]) LockEach(ctx *Context, keys ...string) ([]*Entry[V], *Lock) {
 	for i, key := range keys {
 		encoded[i] = encodeKey(key)
 	}
-	lock, found := t.container.lock(ctx, encoded...)
+	lock := t.container.lock(ctx, encoded...)
 	entries := make([]*Entry[V], len(keys))
 	for i, key := range encoded {
-		entries[i] = &Entry[V]{lock: lock, codec: t.codec, key: key, stored: found[i].Value}
+		entries[i] = &Entry[V]{lock: lock, codec: t.codec, key: key}
 	}
 	return entries, lock
 }

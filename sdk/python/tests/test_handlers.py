@@ -80,6 +80,7 @@ def test_an_abort_sends_nothing_even_if_the_handler_swallows_it(host: Host, app:
         (lambda ctx, items: ctx.after(timedelta(microseconds=-1), "x"), "must not be negative"),
         (lambda ctx, items: ctx.after(5, "x"), "must be a datetime.timedelta"),
         (lambda ctx, items: ctx.random_below(0), "must be from 1"),
+        (lambda ctx, items: ctx.random_below(1e3), "TypeError"),
         (lambda ctx, items: ctx.random_bytes(-1), "must not be negative"),
         (lambda ctx, items: on_another_thread(ctx), "only on the thread of its handler"),
         (lambda ctx, items: throw(Refusal("\ud800")), "surrogates"),

@@ -5,13 +5,13 @@ import os
 import sys
 from datetime import timedelta
 
-from smrcloud import Application, Context, OutOfRange, Refusal
+from smrcloud import Application, Cell, Context, OutOfRange, Refusal
 
 app = Application("stub")
 items = app.bytes_table("items")
 others = app.bytes_table("others")
 documents = app.table("documents")
-note = app.cell("note", "empty")
+note: Cell[str | None] = app.cell("note", "empty")
 visits = app.counter("visits")
 
 MISSING = "(none)"
@@ -69,6 +69,18 @@ def swap(ctx: Context, key: str, other: str) -> None:
                 entry.set(value)
 
 
+@app.command("through [KEY...]")
+def through(ctx: Context, *keys: str) -> str:
+    seen = []
+    with items.lock_each(ctx, keys) as entries:
+        for key, entry in zip(keys, entries, strict=True):
+            items.put(ctx, key, key.encode())
+            seen.append(entry.get())
+            items.delete(ctx, key)
+            seen.append(entry.get())
+    return ",".join(MISSING if value is None else value.decode() for value in seen)
+
+
 @app.command("copy KEY")
 def copy(ctx: Context, key: str) -> bytes | str:
     with items.lock(ctx, key) as source, others.lock(ctx, key) as target:
@@ -115,7 +127,7 @@ def give(ctx: Context, key: str, value: str) -> None:
 
 @app.command("take KEY [MS]")
 def take(ctx: Context, key: str, ms: str | None = None) -> bytes | str:
-    timeout = None if ms is None else timedelta(milliseconds=int(ms))
+    timeout = None if ms is None else timedelta(milliseconds=float(ms))
     with items.lock(ctx, key) as entry:
         if not entry.wait_while(lambda value: value is None, timeout):
             return "late"
@@ -139,7 +151,16 @@ def replace_note(ctx: Context, text: str) -> str:
     with note.lock(ctx) as entry:
         earlier = entry.get()
         entry.set(text)
-        return earlier
+        return str(earlier)
+
+
+@app.command("reset")
+def reset(ctx: Context) -> str:
+    with note.lock(ctx) as entry:
+        note.set(ctx, None)
+        seen = [entry.get(), note.get(ctx)]
+        entry.delete()
+        return json.dumps([*seen, entry.get(), note.get(ctx)], separators=(",", ":"))
 
 
 @app.command("count NUMBER")
@@ -152,7 +173,7 @@ def count(ctx: Context, number: str) -> str:
 
 @app.command("after MS WORD...")
 def after(ctx: Context, ms: str, *words: str) -> None:
-    ctx.after(timedelta(milliseconds=int(ms)), *words)
+    ctx.after(timedelta(milliseconds=float(ms)), *words)
 
 
 @app.command("spawn WORD...")
@@ -169,6 +190,11 @@ def context(ctx: Context) -> str:
 def random(ctx: Context) -> str:
     drawn, number, fraction = ctx.random_bytes(5), ctx.random_below(1000), ctx.random_fraction()
     return f"{drawn.hex()} {number} {int(fraction * 1_000_000)} {ctx.new_id()}"
+
+
+@app.command("below BOUND TIMES")
+def below(ctx: Context, bound: str, times: str) -> str:
+    return str([ctx.random_below(int(bound)) for _ in range(int(times))][-1])
 
 
 @app.command("refuse TEXT")

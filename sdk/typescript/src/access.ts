@@ -3,7 +3,7 @@
 import { types } from "node:util";
 
 import type { Context } from "./context.js";
-import { checkInteger, type Codec, encodeText } from "./encoding.js";
+import { type Codec, encodeDuration, encodeText } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import type { Entry, Lock } from "./lock.js";
 
@@ -103,9 +103,7 @@ export class LockedEntry<Value, Missing> implements Entry<Value, Missing>, Lock 
   async waitWhile(condition: (value: Value | Missing) => unknown, timeoutMs?: number): Promise<boolean> {
     const { ctx } = this.grant;
     const untilMs =
-      timeoutMs === undefined
-        ? undefined
-        : BigInt(ctx.decided) + BigInt(checkInteger("the timeout in ms", timeoutMs));
+      timeoutMs === undefined ? undefined : BigInt(ctx.decided) + encodeDuration("the timeout", timeoutMs);
     const holds = condition(this.get());
     if (types.isPromise(holds)) throw new MisuseError("the condition of waitWhile must not be async");
     if (holds) await ctx.run.request({ container: this.access.container, wait: { untilMs } });

@@ -1,5 +1,5 @@
 import { Cell, Counter, Mutex } from "./containers.js";
-import { bytesCodec, checkText, jsonCodec } from "./encoding.js";
+import { bytesCodec, checkText, jsonCodec, withoutNull } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import { type Command, type Container, Container_Kind as Kind } from "./generated/smrcloud/v1/application.js";
 import {
@@ -31,9 +31,9 @@ export class Application {
     this.#name = checkText(name);
   }
 
-  /** A table of JSON values. Stored values are not checked against `Value`. */
+  /** A table of JSON values other than null. Stored values are not checked against `Value`. */
   table<Value>(name: string): Table<Value> {
-    return new Table(this.#declare({ name, kind: Kind.TABLE, json: true }), jsonCodec<Value>());
+    return new Table(this.#declare({ name, kind: Kind.TABLE, json: true }), withoutNull(jsonCodec<Value>()));
   }
 
   bytesTable(name: string): Table<Uint8Array> {

@@ -120,6 +120,7 @@ export class CallError extends Error {
 const NOT_RUN = [
   "invalid",
   "forbidden",
+  "not_found",
   "too_large",
   "key_reused",
   "busy",

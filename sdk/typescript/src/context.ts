@@ -1,4 +1,4 @@
-import { checkInteger, checkText, copyBytes } from "./encoding.js";
+import { checkText, copyBytes, encodeDuration } from "./encoding.js";
 import type { Start } from "./generated/smrcloud/v1/application.js";
 import { Random } from "./random.js";
 import type { Run } from "./run.js";
@@ -43,7 +43,7 @@ export class Context {
 
   /** Starts another command after `delayMs` of agreed time. Its reply is dropped. */
   after(delayMs: number, words: readonly string[]): void {
-    this.#spawn(words, BigInt(checkInteger("the delay in ms", delayMs)));
+    this.#spawn(words, encodeDuration("the delay", delayMs));
   }
 
   /** Starts another command at once. Its reply is dropped. */

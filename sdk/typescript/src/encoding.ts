@@ -19,6 +19,17 @@ export function jsonCodec<Value>(): Codec<Value> {
   };
 }
 
+/** For tables: other languages cannot tell null from a missing value. */
+export function withoutNull<Value>(codec: Codec<Value>): Codec<Value> {
+  return {
+    ...codec,
+    encode(value) {
+      if (value === null) throw new TypeError("a table cannot hold null; delete the key instead");
+      return codec.encode(value);
+    },
+  };
+}
+
 export function checkText(text: unknown): string {
   if (typeof text !== "string") throw new TypeError(`expected a string, not ${typeName(text)}`);
   if (!text.isWellFormed()) throw new TypeError("a string with a lone surrogate has no form in UTF-8");
@@ -53,6 +64,12 @@ export function checkInteger(
 ): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
   throw new RangeError(`${name} must be an integer from ${min} to ${max}, not ${value}`);
+}
+
+/** Rounds down, as the other SDKs do. */
+export function encodeDuration(name: string, ms: number): bigint {
+  if (Number.isFinite(ms) && ms >= 0 && ms <= Number.MAX_SAFE_INTEGER) return BigInt(Math.floor(ms));
+  throw new RangeError(`${name} must be from 0 to 2^53 - 1 ms, not ${ms}`);
 }
 
 const JSON_TYPES = new Set(["Null", "Boolean", "Number", "String", "Array", "Object"]);

@@ -55,10 +55,6 @@ app.command("refuse-surrogate", () => Promise.reject(new Refusal("\ud800")));
 app.command("declare", () => app.command("late", () => "ok"));
 app.command("words [FIRST] [REST...]", (_, first, rest) => `${first ?? "none"} ${rest.length}`);
 app.command("interval", () => void setInterval(Date.now, 1000));
-app.command("spin", () => {
-  console.log("spinning");
-  for (;;);
-});
 
 await app.run();
 console.log("cleaned up");

@@ -19,7 +19,7 @@ export const CARELESS = join(import.meta.dirname, "careless.js");
 type Stream = ServerDuplexStream<FromApplication, FromHost>;
 
 /** Starts careless.ts under a host whose turns the test gives. */
-export async function startHost(nodeArguments = [CARELESS]) {
+export async function startHost() {
   const server = new Server();
   const calls = new EventEmitter();
   server.addService(HostService, { attach: (stream: Stream) => calls.emit("attach", stream) });
@@ -30,7 +30,7 @@ export async function startHost(nodeArguments = [CARELESS]) {
   const address = `127.0.0.1:${port}`;
   // This server is no proxy, so the application attaches only if it ignores the variable.
   const env = { SMRCLOUD_HOST: address, grpc_proxy: `http://${address}` };
-  const child = spawn(process.execPath, nodeArguments, { env, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [CARELESS], { env, stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   const ended = once(child, "close").then(() => ({ code: child.exitCode, output }));

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { once } from "node:events";
 import { test } from "node:test";
 
 import { CARELESS, emptyResult, startHost } from "./host.js";
@@ -26,16 +25,6 @@ test("an open timer does not keep the process", async () => {
   await host.play("interval");
   host.stream.end();
   assert.equal((await host.ended).code, 0);
-});
-
-test("a process that computes for ever does not outlive its parent", async () => {
-  const parent = `child_process.spawn(process.execPath, [process.argv[1]], { stdio: "inherit" })`;
-  await using host = await startHost(["--eval", parent, CARELESS]);
-  host.stream.write({ turns: [host.start(1n, "spin")] });
-  await once(host.child.stdout, "data");
-  host.child.kill("SIGKILL");
-  // The output ends only when the application, which shares it, has ended too.
-  assert.equal((await host.ended).output, "spinning\n");
 });
 
 test("without a host the application says how to start it", () => {

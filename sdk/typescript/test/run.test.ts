@@ -16,7 +16,7 @@ const MISTAKES: [verb: string, failure: RegExp, operations: string[]][] = [
   ["unlocked", /after its lock had been released/, ["lock", "unlock"]],
   ["nan", /NaN cannot be stored/, []],
   ["half", /amount must be an integer/, []],
-  ["past", /delay in ms must be an integer from 0/, []],
+  ["past", /delay must be from 0/, []],
   ["surrogate", /lone surrogate/, []],
   ["refuse-surrogate", /Refusal/, []],
   ["declare", /runs already/, []],

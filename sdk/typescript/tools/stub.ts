@@ -42,6 +42,17 @@ function declareItems(): void {
     replace(second, earlier);
   });
 
+  app.command("through [KEY...]", async (ctx, keys) => {
+    using entries = await items.lockEach(ctx, keys);
+    const seen = keys.flatMap((key, index) => {
+      items.put(ctx, key, Buffer.from(key));
+      const written = entries[index]?.get();
+      items.delete(ctx, key);
+      return [written, entries[index]?.get()];
+    });
+    return seen.map((value) => (value ? text(value) : NONE)).join(",");
+  });
+
   app.command("copy KEY", async (ctx, key) => {
     using source = await items.lock(ctx, key);
     using target = await others.lock(ctx, key);
@@ -94,7 +105,7 @@ function declareItems(): void {
 
 function declareOtherContainers(): void {
   const documents = app.table<unknown>("documents");
-  const note = app.cell("note", "empty");
+  const note = app.cell<string | null>("note", "empty");
   const visits = app.counter("visits");
 
   app.command("store KEY JSON", (ctx, key, json) => documents.put(ctx, key, JSON.parse(json)));
@@ -113,11 +124,19 @@ function declareOtherContainers(): void {
     return document?.[name] ?? NONE;
   });
 
+  app.command("reset", async (ctx) => {
+    using entry = await note.lock(ctx);
+    note.set(ctx, null);
+    const seen = [entry.get(), await note.get(ctx)];
+    entry.delete();
+    return JSON.stringify([...seen, entry.get(), await note.get(ctx)]);
+  });
+
   app.command("note TEXT", async (ctx, next) => {
     using entry = await note.lock(ctx);
     const earlier = entry.get();
     entry.set(next);
-    return earlier;
+    return String(earlier);
   });
 }
 
@@ -135,6 +154,11 @@ function declareStateless(): void {
     return [hex(random.bytes(5)), random.below(1000), Math.floor(random.fraction() * 1e6), ctx.newId()].join(
       " ",
     );
+  });
+
+  app.command("below BOUND TIMES", (ctx, bound, times) => {
+    const drawn = Array.from({ length: Number(times) }, () => ctx.random.below(Number(bound)));
+    return String(drawn.at(-1));
   });
 
   app.command("refuse TEXT", (_, reason) => {

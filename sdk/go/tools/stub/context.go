@@ -27,6 +27,13 @@ func declareContext(app *smrcloud.Application) {
 		return fmt.Sprintf("%x %d %d %s",
 			ctx.RandomBytes(5), ctx.RandomBelow(1000), int(ctx.RandomFraction()*1e6), ctx.NewID()), nil
 	})
+	app.Command("below BOUND TIMES", func(ctx *smrcloud.Context, args []string) (string, error) {
+		var last uint64
+		for range number(args[1]) {
+			last = ctx.RandomBelow(uint64(number(args[0])))
+		}
+		return fmt.Sprint(last), nil
+	})
 	app.Command("refuse TEXT", func(_ *smrcloud.Context, args []string) (string, error) {
 		return "", smrcloud.Refusal(args[0])
 	})

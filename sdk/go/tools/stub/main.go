@@ -42,5 +42,9 @@ func number(word string) int64 {
 }
 
 func milliseconds(word string) time.Duration {
-	return time.Duration(number(word)) * time.Millisecond
+	parsed, err := time.ParseDuration(word + "ms")
+	if err != nil {
+		panic(err)
+	}
+	return parsed
 }

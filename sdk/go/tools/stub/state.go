@@ -63,6 +63,18 @@ func declareLocked(app *smrcloud.Application, items *smrcloud.Table[[]byte]) {
 		setOrDelete(entries[1], first, hasFirst)
 		return smrcloud.OK, nil
 	})
+	app.Command("through [KEY...]", func(ctx *smrcloud.Context, args []string) (string, error) {
+		entries, lock := items.LockEach(ctx, args...)
+		defer lock.Unlock()
+		var seen []string
+		for i, key := range args {
+			items.Put(ctx, key, []byte(key))
+			seen = append(seen, show(entries[i].Get()))
+			items.Delete(ctx, key)
+			seen = append(seen, show(entries[i].Get()))
+		}
+		return strings.Join(seen, ","), nil
+	})
 	app.Command("copy KEY", func(ctx *smrcloud.Context, args []string) (string, error) {
 		entry := items.Lock(ctx, args[0])
 		defer entry.Unlock()
@@ -115,7 +127,7 @@ func declareWaits(app *smrcloud.Application, items *smrcloud.Table[[]byte]) {
 
 func declareValues(app *smrcloud.Application) {
 	documents := smrcloud.NewTable[any](app, "documents")
-	note := smrcloud.NewCell(app, "note", "empty")
+	note := smrcloud.NewCell[any](app, "note", "empty")
 	visits := smrcloud.NewCounter(app, "visits")
 	app.Command("store KEY JSON", func(ctx *smrcloud.Context, args []string) (string, error) {
 		var document any
@@ -136,7 +148,16 @@ func declareValues(app *smrcloud.Application) {
 		defer entry.Unlock()
 		earlier := entry.Get()
 		entry.Set(args[0])
-		return earlier, nil
+		return fmt.Sprint(earlier), nil
+	})
+	app.Command("reset", func(ctx *smrcloud.Context, _ []string) (string, error) {
+		entry := note.Lock(ctx)
+		defer entry.Unlock()
+		note.Set(ctx, nil)
+		seen := []any{entry.Get(), note.Get(ctx)}
+		entry.Delete()
+		text, err := json.Marshal(append(seen, entry.Get(), note.Get(ctx)))
+		return string(text), err
 	})
 	app.Command("count NUMBER", func(ctx *smrcloud.Context, args []string) (string, error) {
 		if count, ok := visits.Add(ctx, number(args[0])); ok {

@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._codec import BYTES, JSON
+from ._codec import BYTES, JSON_NOT_NULL
 from ._containers import Cell, Counter, Mutex, Table
 from ._context import Context
 from ._generated import application_pb2 as pb
@@ -28,7 +28,8 @@ class Application:
 
     def table(self, name: str) -> Table[Any]:
         """A table of JSON values. An annotation types them: `slots: Table[Slot] = app.table("slots")`."""
-        return Table(self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True)), JSON)
+        index = self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True))
+        return Table(index, JSON_NOT_NULL)
 
     def bytes_table(self, name: str) -> Table[bytes]:
         """A table whose values are stored as they are."""

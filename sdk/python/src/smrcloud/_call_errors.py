@@ -33,6 +33,7 @@ _BY_CODE: dict[str, type[CallError]] = {
     "invalid": Rejected,
     "forbidden": Rejected,
     "too_large": Rejected,
+    "not_found": Rejected,
     "key_reused": Rejected,
     "busy": NotRun,
     "expired": NotRun,

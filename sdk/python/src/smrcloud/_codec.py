@@ -22,6 +22,16 @@ JSON: Codec[Any] = Codec(
     lambda value: _ENCODER.encode(value).encode(), lambda data: json.loads(data.decode())
 )
 
+
+def _encode_not_null(value: object) -> bytes:
+    if value is None:
+        raise TypeError("a table cannot hold None; delete the key instead")
+    return JSON.encode(value)
+
+
+# For tables, where None stands for a missing value.
+JSON_NOT_NULL: Codec[Any] = Codec(_encode_not_null, JSON.decode)
+
 # `bytes(value)` would also take a number, and make that many zeros.
 BYTES: Codec[bytes] = Codec(lambda value: memoryview(value).tobytes(), bytes)
 

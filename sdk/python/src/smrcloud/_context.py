@@ -1,6 +1,7 @@
 """Time, chance and further commands, equal on all replicas."""
 
 import hashlib
+import operator
 from datetime import datetime, timedelta, timezone
 from uuid import UUID
 
@@ -62,6 +63,7 @@ class Context:
 
     def random_below(self, bound: int) -> int:
         """A uniform number from 0 to `bound - 1`."""
+        bound = operator.index(bound)
         if not 1 <= bound <= _U64_MAX:
             raise ValueError(f"the bound of a random number must be from 1 to 2^64 - 1, but is {bound}")
         while True:

@@ -34,12 +34,12 @@ public final class Application {
 
   /** Declares a table whose values, usually records, are stored as JSON. */
   public <V> Table<V> table(String name, Class<V> type) {
-    return new Table<>(declareJson(name, Kind.TABLE), JsonCodec.of(type));
+    return new Table<>(declareJson(name, Kind.TABLE), new NotNullCodec<>(JsonCodec.of(type)));
   }
 
   /** Declares a table with values of a generic type, such as {@code List<String>}. */
   public <V> Table<V> table(String name, TypeReference<V> type) {
-    return new Table<>(declareJson(name, Kind.TABLE), JsonCodec.of(type));
+    return new Table<>(declareJson(name, Kind.TABLE), new NotNullCodec<>(JsonCodec.of(type)));
   }
 
   /** Declares a table whose values are stored unchanged. */

@@ -49,9 +49,14 @@ public final class Cell<V> {
       return codec.decode(lock.value(KEY).orElse(first));
     }
 
-    /** Stores a value, which must not be null. */
+    /** Stores a value, which may be null. */
     public void set(V value) {
       lock.write(KEY, Optional.of(codec.encode(value)));
+    }
+
+    /** Gives the cell its first value again. */
+    public void delete() {
+      lock.write(KEY, Optional.empty());
     }
 
     /** Starts the commands again that wait on this cell. */

@@ -2,8 +2,9 @@ package io.smrcloud;
 
 import com.google.protobuf.ByteString;
 import java.util.Locale;
-import java.util.Objects;
 import tools.jackson.core.JacksonException;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.json.JsonFactory;
 import tools.jackson.core.json.JsonWriteFeature;
 import tools.jackson.core.type.TypeReference;
 import tools.jackson.databind.DeserializationFeature;
@@ -14,8 +15,12 @@ import tools.jackson.databind.json.JsonMapper;
 
 /** Values as JSON. Missing and unknown fields are accepted, so a new version can read old state. */
 final class JsonCodec<V> implements Codec<V> {
+  // By default, Jackson writes long keys of a map and then refuses to read them.
+  private static final StreamReadConstraints LIMITS =
+      StreamReadConstraints.builder().maxNameLength(Integer.MAX_VALUE).build();
   private static final JsonMapper MAPPER =
-      JsonMapper.builder()
+      JsonMapper.builder(JsonFactory.builder().streamReadConstraints(LIMITS).build())
+          .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
           .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
           .disable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
           .disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS)
@@ -41,7 +46,7 @@ final class JsonCodec<V> implements Codec<V> {
 
   @Override
   public ByteString encode(V value) {
-    String json = writer.writeValueAsString(Objects.requireNonNull(value, "a value is null"));
+    String json = writer.writeValueAsString(value);
     // Jackson cannot refuse these numbers when it writes. Its parser tells them from text.
     if (json.contains("NaN") || json.contains("Infinity")) {
       try {

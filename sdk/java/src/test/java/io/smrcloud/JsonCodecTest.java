@@ -5,7 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.time.Instant;
 import java.util.List;
+import java.util.Map;
 import org.junit.jupiter.api.Test;
+import tools.jackson.core.JacksonException;
 
 class JsonCodecTest {
   private record Visit(String patient, double fee, Instant at) {}
@@ -23,6 +25,18 @@ class JsonCodecTest {
   void valuesOfOtherVersionsAreRead() {
     assertEquals(
         new Visit("Ann", 0, null), codec.decode(Wire.text("{\"patient\":\"Ann\",\"room\":1}")));
+  }
+
+  @Test
+  void fractionsAreNotCutToIntegers() {
+    assertThrows(JacksonException.class, () -> JsonCodec.of(Long.class).decode(Wire.text("1.5")));
+  }
+
+  @Test
+  void longKeysAreReadAgain() {
+    Codec<Object> any = JsonCodec.of(Object.class);
+    var value = Map.of("k".repeat(200_000), 1);
+    assertEquals(value, any.decode(any.encode(value)));
   }
 
   @Test

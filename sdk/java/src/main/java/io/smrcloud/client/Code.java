@@ -8,6 +8,8 @@ public enum Code {
   INVALID,
   /** The request is not allowed. */
   FORBIDDEN,
+  /** The gateway has no such path. */
+  NOT_FOUND,
   /** The command exceeds the size limit. */
   TOO_LARGE,
   /** The idempotency key belongs to another command. */
@@ -27,6 +29,7 @@ public enum Code {
     return switch (name) {
       case "invalid" -> INVALID;
       case "forbidden" -> FORBIDDEN;
+      case "not_found" -> NOT_FOUND;
       case "too_large" -> TOO_LARGE;
       case "key_reused" -> KEY_REUSED;
       case "fault" -> FAULT;

@@ -11,6 +11,7 @@ import io.smrcloud.Range;
 import io.smrcloud.Refusal;
 import io.smrcloud.Table;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
@@ -53,6 +54,7 @@ public final class Stub {
     app.command("size KEY", this::size);
     app.command("append KEY TEXT", this::append);
     app.command("swap KEY OTHER", this::swap);
+    app.listCommand("through [KEY...]", this::through);
     app.command("copy KEY", this::copy);
     app.command("relock KEY", this::relock);
     app.command("spinlock KEY TIMES", this::spinlock);
@@ -63,11 +65,13 @@ public final class Stub {
     app.command("store KEY JSON", this::store);
     app.command("field KEY NAME", this::field);
     app.command("note TEXT", this::note);
+    app.command("reset", this::reset);
     app.command("count NUMBER", this::count);
     app.listCommand("after MS WORD...", Stub::after);
     app.listCommand("spawn WORD...", Stub::spawn);
     app.command("context", Stub::context);
     app.command("random", Stub::random);
+    app.command("below BOUND TIMES", Stub::below);
     app.command("refuse TEXT", Stub::refuse);
     app.command("fail KEY", this::fail);
     app.command("cheat KEY", (ctx, key) -> put(ctx, key, "x")).readsOnly();
@@ -107,6 +111,19 @@ public final class Stub {
       second.get().ifPresentOrElse(first::set, first::delete);
       earlier.ifPresentOrElse(second::set, second::delete);
       return OK;
+    }
+  }
+
+  private String through(Context ctx, List<String> keys) {
+    try (var locked = items.lockEach(ctx, keys)) {
+      List<String> seen = new ArrayList<>();
+      for (String key : keys) {
+        items.put(ctx, key, key.getBytes(UTF_8));
+        seen.add(shown(locked.entry(key).get()));
+        items.delete(ctx, key);
+        seen.add(shown(locked.entry(key).get()));
+      }
+      return String.join(",", seen);
     }
   }
 
@@ -161,7 +178,7 @@ public final class Stub {
     try (var entry = items.lock(ctx, key)) {
       if (ms == null) {
         entry.waitWhile(Optional::isEmpty);
-      } else if (!entry.waitWhile(Optional::isEmpty, Duration.ofMillis(Long.parseLong(ms)))) {
+      } else if (!entry.waitWhile(Optional::isEmpty, millis(ms))) {
         return "late";
       }
       String value = shown(entry.get());
@@ -191,6 +208,15 @@ public final class Stub {
     }
   }
 
+  private String reset(Context ctx) {
+    try (var value = note.lock(ctx)) {
+      note.set(ctx, null);
+      var seen = JsonMapper.shared().createArrayNode().add(value.get()).add(note.get(ctx));
+      value.delete();
+      return seen.add(value.get()).add(note.get(ctx)).toString();
+    }
+  }
+
   private String count(Context ctx, String number) {
     OptionalLong sum = visits.add(ctx, Long.parseLong(number));
     return sum.isPresent() ? Long.toString(sum.getAsLong()) : "out of range";
@@ -204,7 +230,7 @@ public final class Stub {
   }
 
   private static String after(Context ctx, List<String> words) {
-    var delay = Duration.ofMillis(Long.parseLong(words.get(0)));
+    var delay = millis(words.get(0));
     ctx.after(delay, words.subList(1, words.size()).toArray(String[]::new));
     return OK;
   }
@@ -229,6 +255,14 @@ public final class Stub {
             ctx.newId());
   }
 
+  private static String below(Context ctx, String bound, String times) {
+    long last = 0;
+    for (long left = Long.parseLong(times); left > 0; left--) {
+      last = ctx.randomBelow(Long.parseLong(bound));
+    }
+    return Long.toString(last);
+  }
+
   private static String refuse(Context ctx, String text) {
     throw new Refusal(text);
   }
@@ -250,6 +284,10 @@ public final class Stub {
       reversed[i] = command[command.length - 1 - i];
     }
     return reversed;
+  }
+
+  private static Duration millis(String word) {
+    return Duration.ofNanos(Math.round(Double.parseDouble(word) * 1e6));
   }
 
   private static String shown(Optional<byte[]> value) {
