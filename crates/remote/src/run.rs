@@ -113,7 +113,7 @@ impl<'a> Run<'a> {
         match (operation, container) {
             (Operation::Spawn(spawn), _) => self.spawn(spawn).await?,
             (Operation::Count(more), Some(Container::Counter(cell))) => {
-                result.count = count(cell, more).await
+                result.count = count(cell, more).await;
             }
             (operation, Some(Container::Entries(of))) => result.entries = self.access(of, operation).await?,
             _ => return Err(Broken::Unknown),
