@@ -114,3 +114,8 @@ fn a_dealing_of_a_trusted_core_is_offered_again_after_a_full_pool_dropped_it() {
 fn a_replica_that_was_down_during_a_change_to_trusted_cores_is_readmitted() {
     run(&Campaign::new(ProtocolName::Pbft, 1, Some(Misdeed::LieInReplies)).on_disk(), 0xf2..=0xf2);
 }
+
+#[test]
+fn a_proposer_that_fills_the_slots_before_a_barrier_keeps_its_memory_bounded() {
+    run(&campaign(ProtocolName::Minbft, 1), 0x2b9..=0x2b9);
+}

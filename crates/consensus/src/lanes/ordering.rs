@@ -80,6 +80,11 @@ impl Lanes {
         }
         if let Some(batch) = self.state.cut(slot, self.own.len() as u64) {
             self.own.push_back(slot);
+            // The slots before a barrier bypass the pipeline. Two windows fill even the widest urgent one, so
+            // older proposals need not be counted.
+            if self.own.len() as u64 > 2 * self.state.config.window_slots {
+                self.own.pop_front();
+            }
             return Some(batch);
         }
         (self.seen > slot || self.state.fills(slot)).then(Batch::nil)
