@@ -119,3 +119,8 @@ fn a_replica_that_was_down_during_a_change_to_trusted_cores_is_readmitted() {
 fn a_proposer_that_fills_the_slots_before_a_barrier_keeps_its_memory_bounded() {
     run(&campaign(ProtocolName::Minbft, 1), 0x2b9..=0x2b9);
 }
+
+#[test]
+fn a_first_member_without_a_snapshot_resumes_from_its_log_although_it_knows_a_later_order() {
+    run(&campaign(ProtocolName::Ebawa, 1).on_disk(), 0x438..=0x438);
+}
