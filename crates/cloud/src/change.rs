@@ -127,6 +127,9 @@ impl Changing<'_> {
         if let Some(why) = self.lacks(&present, &stage, &replicas) {
             return Ok(Advance::Waits(why));
         }
+        if let Some(why) = self.secure_shares(&present, &stage, &replicas).await? {
+            return Ok(Advance::Waits(why));
+        }
         if let Some(why) = self.keeps_believed_key(&stage, &change).await? {
             return Ok(Advance::Waits(why));
         }
@@ -175,6 +178,34 @@ impl Changing<'_> {
         let shares = staying.iter().filter(has_share).count();
         (shares <= present.voters.faults.into())
             .then(|| "enough others have shares of the service key".to_owned())
+    }
+
+    /// Has the present members deal new shares, if too few holders would stay; see
+    /// [`smr_replica::Voters::holders_needed`]. Returns what the stage has to wait for.
+    async fn secure_shares(
+        &self,
+        present: &Present,
+        stage: &Stage,
+        replicas: &[ReplicaHealth],
+    ) -> Result<Option<String>, DeployError> {
+        let Shape { protocol, faults, replicas: size } = present.shape();
+        let staying = self.members(present).filter(|of| !stage.leave.contains(of));
+        // A lagging replica reports its share of an earlier epoch.
+        let reports: Vec<bool> = staying
+            .filter_map(|of| replicas[of.index()].status())
+            .filter(|status| status.configuration == present.configuration && !status.reshares)
+            .map(|status| status.share)
+            .collect();
+        // A replaced replica has ended, so the stage passed this check before.
+        let has_begun = self.members(present).count() < size;
+        if has_begun || reports.iter().filter(|has| **has).count() >= present.voters.holders_needed() {
+            return Ok(None);
+        }
+        if reports.contains(&false) {
+            let (protocol, leave, join) = (protocol.to_string(), BTreeSet::new(), BTreeSet::new());
+            self.order(present, &Stage { protocol, faults, replicas: size, leave, join }).await?;
+        }
+        Ok(Some("enough others have shares of the service key".to_owned()))
     }
 
     /// Why a replica that clients have believed cannot be replaced yet. Its key has to be deleted with it.
