@@ -59,7 +59,7 @@ impl Gateway {
         let Descriptor { service, service_key, ref proofs, .. } = self.config.descriptor;
         if call.wants_proof && proofs.contains(&ProofKind::Channel) {
             return Err(Code::Invalid
-                .because("this service gives no proofs: with `against = \"crash\"` it signs no replies"));
+                .because("this service gives no proofs: with `against = \"crash\"` see docs/clients.md"));
         }
         let proven = match self.admit(self.bytes_of(call.command)?, call.key, call.deadline)? {
             Admitted::Began(attempt) => attempt.answer().await?,

@@ -22,11 +22,11 @@ const LINES_MAX: usize = 100;
 /// Writes a note to the log of the replica.
 pub(crate) fn log(note: Note<'_>) {
     match note {
-        Note::Output(line) => info!(target: "application", line),
+        Note::Output(line) => info!(target: "application", %line),
         Note::Failure(why) => {
             warn!(target: "application", "a command failed");
-            why.lines().take(LINES_MAX).for_each(|line| warn!(target: "application", line));
+            why.lines().take(LINES_MAX).for_each(|line| warn!(target: "application", %line));
         }
-        Note::Restart(why) => warn!(target: "application", why, "starting a new process"),
+        Note::Restart(why) => warn!(target: "application", %why, "starting a new process"),
     }
 }

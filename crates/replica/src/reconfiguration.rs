@@ -190,8 +190,8 @@ impl Reconfiguration {
         self.next.members.get(replica.index()).is_some_and(|member| member.identity == *identity)
     }
 
-    /// Whether `replica` is a new member that has yet to join, given that the configuration `without` lacks it.
-    /// A member that has joined and left is missing only from later configurations.
+    /// Whether `replica` is a new member that has yet to join, given that the configuration `without` lacks
+    /// it. A member that has joined and left is missing only from later configurations.
     pub(crate) fn adds_after(
         &self,
         replica: ReplicaId,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 use smr_node::files::FileError;
 use smr_plan::{Application, Blueprint};
+use smr_remote::limits::PATIENCE as START_PATIENCE;
 
 use super::deployment::Deployment;
 use crate::builds::{Builds, Program, Runs};
@@ -15,9 +16,6 @@ use crate::error::DeployError;
 use crate::progress::Progress;
 use crate::rehearsal::{Rehearsal, rehearse};
 use crate::releases::{both, release};
-
-/// How long the process of an application may take to start.
-const START_PATIENCE: Duration = Duration::from_secs(60);
 
 impl Deployment<'_> {
     /// Stores copies of the described builds, which must contain the same application.

@@ -149,8 +149,8 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Resumes a new member without its snapshot, which a peer served from a configuration before `order` took
-    /// effect. The replica had no vote there, so it forgets no promise.
+    /// Resumes a new member without its snapshot, which a peer served from a configuration before `order`
+    /// took effect. The replica had no vote there, so it forgets no promise.
     fn join_again(
         self,
         order: Box<Reconfiguration>,

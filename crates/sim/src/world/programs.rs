@@ -50,8 +50,8 @@ impl Programs {
 }
 
 impl World {
-    /// Takes the next step in the release of `program`, and returns whether it is complete. If a command comes
-    /// between checkpoint and release, the replicas return to the old program and finish again.
+    /// Takes the next step in the release of `program`, and returns whether it is complete. If a command
+    /// comes between checkpoint and release, the replicas return to the old program and finish again.
     pub(crate) fn release(&mut self, program: Digest) -> bool {
         let (correct, faulty): (Vec<usize>, Vec<usize>) =
             self.roster().into_iter().partition(|machine| self.is_correct(*machine));

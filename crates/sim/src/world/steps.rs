@@ -110,8 +110,8 @@ impl World {
         }
     }
 
-    /// Checks that a correct replica keeps its share for `slot` until it has executed that slot. Clients would
-    /// hide the loss: they repeat their requests, and the new shares sign the replies in a later block.
+    /// Checks that a correct replica keeps its share for `slot` until it has executed that slot. Clients
+    /// would hide the loss: they repeat their requests, and the new shares sign the replies in a later block.
     fn keeps_share_for(&self, machine: usize, slot: Slot) -> Result<(), Violation> {
         let is_lost = !self.replica(machine).has_share_for(slot) && self.status(machine).executed < slot;
         let wrong = Violation::Wronged { replica: machine, wrong: "erases a share that has yet to sign" };

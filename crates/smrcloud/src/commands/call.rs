@@ -54,7 +54,7 @@ pub(crate) struct Call {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Write the proof of the reply to this file, as JSON for `examples/verify_reply.py`. An existing file is
-    /// replaced. Services with `against = "crash"` give no proofs.
+    /// replaced. For services with `against = "crash"`, see docs/clients.md.
     #[arg(long, value_name = "FILE")]
     proof: Option<PathBuf>,
     /// Time limit in seconds.
@@ -100,8 +100,8 @@ impl Call {
         let (service, service_key) = (callee.descriptor.service, callee.descriptor.service_key);
         if self.proof.is_some() && callee.descriptor.proofs.contains(&ProofKind::Channel) {
             return Err(Trouble::new(format!("{} gives no proofs of its replies", callee.descriptor.name)).help(
-                "with `against = \"crash\"`, the client trusts the replica that answers, and the service signs no \
-                 replies; `against = \"byzantine\"` gives proofs. Nothing was executed",
+                "with `against = \"crash\"`, the client trusts the replica that answers; `against = \"byzantine\"` gives \
+                 proofs, and so does `certified_replies` (docs/clients.md). Nothing was executed",
             ));
         }
         let warning = self.joined_words(&callee);

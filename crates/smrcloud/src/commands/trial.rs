@@ -73,6 +73,9 @@ fn converse(session: &mut Session, output: Output) -> Result<bool, Trouble> {
             Err(why) => return Err(Trouble::new(why)),
         }
     }
+    if !have_agreed {
+        output.note("Look for a global variable, a clock, random numbers, or the order of a map.");
+    }
     Ok(have_agreed)
 }
 
