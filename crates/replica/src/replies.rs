@@ -311,6 +311,8 @@ pub struct Shares {
     shares: BTreeMap<Statement, BTreeMap<ReplicaId, Share>>,
     combining: Option<Statement>,
     faulty: Vec<ReplicaId>,
+    /// Shares of replaced members. They still count, but prove nothing against the successors.
+    inherited: Vec<(Statement, ReplicaId)>,
 }
 
 /// A share, with the digest that it covers. That is unknown if the author follows an earlier version.
@@ -407,7 +409,10 @@ impl Shares {
 
     /// Ends a combination. Returns the `culprits` with invalid shares that were not known before.
     pub fn combined(&mut self, culprits: &[ReplicaId]) -> Vec<ReplicaId> {
-        self.combining = None;
+        let mut culprits = culprits.to_vec();
+        if let Some(statement) = self.combining.take() {
+            culprits.retain(|author| !self.drop_inherited(statement, *author));
+        }
         let fresh: Vec<ReplicaId> = culprits.iter().copied().filter(|c| !self.faulty.contains(c)).collect();
         if fresh.is_empty() {
             return fresh;
@@ -417,6 +422,26 @@ impl Shares {
             shares.retain(|author, _| !self.faulty.contains(author));
         }
         fresh
+    }
+
+    /// Drops a share if the predecessor of `author` sent it, and returns whether it did.
+    fn drop_inherited(&mut self, statement: Statement, author: ReplicaId) -> bool {
+        let Some(place) = self.inherited.iter().position(|of| *of == (statement, author)) else {
+            return false;
+        };
+        self.inherited.swap_remove(place);
+        if let Some(shares) = self.shares.get_mut(&statement) {
+            shares.remove(&author);
+        }
+        true
+    }
+
+    /// Notes that a new member has the number `author`.
+    pub fn replace(&mut self, author: ReplicaId) {
+        self.forgive(author);
+        self.inherited.retain(|(_, of)| *of != author);
+        let signed = self.shares.iter().filter(|(_, shares)| shares.contains_key(&author));
+        self.inherited.extend(signed.map(|(statement, _)| (*statement, author)));
     }
 
     /// Drops everything, since the state of this replica was wrong: so were its own shares and its verdicts

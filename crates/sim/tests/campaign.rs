@@ -124,3 +124,8 @@ fn a_proposer_that_fills_the_slots_before_a_barrier_keeps_its_memory_bounded() {
 fn a_first_member_without_a_snapshot_resumes_from_its_log_although_it_knows_a_later_order() {
     run(&campaign(ProtocolName::Ebawa, 1).on_disk(), 0x438..=0x438);
 }
+
+#[test]
+fn a_new_member_is_not_blamed_for_a_bad_share_of_its_predecessor() {
+    run(&Campaign::new(ProtocolName::Ebawa, 1, Some(Misdeed::LieInReplies)), 0x1ca..=0x1ca);
+}

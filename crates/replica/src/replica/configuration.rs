@@ -439,7 +439,7 @@ impl Replica {
         let key = |group: &Group, member: ReplicaId| group.keys.get(member.index()).copied();
         let is_new = |member: &ReplicaId| key(&before, *member) != key(&self.local.group, *member);
         let new: BTreeSet<ReplicaId> = self.local.group.members().filter(is_new).collect();
-        new.iter().for_each(|member| self.shares.forgive(*member));
+        new.iter().for_each(|member| self.shares.replace(*member));
         for timer in [EngineTimer::Patience, EngineTimer::NewView, EngineTimer::Status] {
             self.effects.push(Effect::Disarm(Timer::Consensus(timer)));
         }
