@@ -190,3 +190,8 @@ fn trusted_cores_are_restarted_while_a_silent_replica_lags_in_a_larger_group() {
 fn no_correct_member_leaves_while_a_faulty_dealer_has_left_another_without_a_share() {
     assert_eq!(Changes::on_disk().run(16, Trace::off()).0.err(), None);
 }
+
+#[test]
+fn a_new_member_refuses_the_chunks_of_a_peer_whose_memory_fails() {
+    assert_eq!(Changes::on_disk().run(66, Trace::off()).0.err(), None);
+}

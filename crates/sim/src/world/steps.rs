@@ -1,6 +1,7 @@
 //! The processing of events.
 
 use smr_consensus::Protocol as _;
+use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Event, Incoming, Input, Message, Version};
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Epoch, FromContact, Slot};
@@ -86,7 +87,9 @@ impl World {
     }
 
     fn deliver(&mut self, from: usize, to: usize, said: (ConfigurationNumber, Message)) {
-        let said = if self.setting.encode {
+        // A chunk in memory carries its sender's digest. A real receiver computes it from the bytes.
+        let has_chunks = matches!(said.1, Message::Peer(PeerMessage::Chunks { .. }));
+        let said = if self.setting.encode || has_chunks {
             let bytes = smr_wire::encode(&said);
             smr_wire::decode(&bytes, bytes.len()).expect("what was encoded reads back")
         } else {
