@@ -102,7 +102,9 @@ impl World {
         let end = self.clock().plus_ms(span_us / 1000);
         self.machines.iter_mut().flat_map(|of| &mut of.adversary).for_each(|of| of.flood_until(end));
         let (victims, failing) = (self.survivors(), self.with_failing_memory());
-        for _ in 0..self.rng.within(1, 3) {
+        // All machines are down while they get a new program.
+        let faults = if victims.is_empty() { 0 } else { self.rng.within(1, 3) };
+        for _ in 0..faults {
             let (victim, at_us) = (*self.rng.pick(&victims), self.rng.within(now_us, end_us - 1));
             let for_us = self.rng.within(1, end_us - at_us);
             let fault = match self.rng.within(0, if self.setting.durable { 3 } else { 1 }) {
