@@ -195,3 +195,8 @@ fn no_correct_member_leaves_while_a_faulty_dealer_has_left_another_without_a_sha
 fn a_new_member_refuses_the_chunks_of_a_peer_whose_memory_fails() {
     assert_eq!(Changes::on_disk().run(66, Trace::off()).0.err(), None);
 }
+
+#[test]
+fn a_replica_votes_in_the_step_in_which_it_is_the_first_to_enter_a_configuration() {
+    assert_eq!(Changes::on_disk().run(1062, Trace::off()).0.err(), None);
+}

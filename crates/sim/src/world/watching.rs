@@ -24,8 +24,8 @@ impl World {
         self.watch.get_or_insert_with(|| {
             Watches::new(lanes, replica.group().clone(), self.genesis.config.consensus.clone())
         });
-        // A replica that is about to join votes in no configuration.
-        if !self.machines[machine].known.later.is_empty() {
+        // A replica that is about to join votes in no configuration. It may have joined in this very step.
+        if !self.machines[machine].known.later.is_empty() && !replica.known_replicas().later.is_empty() {
             return None;
         }
         // A faulty replica may be the first one in a configuration, and its trusted core votes there.
