@@ -1,7 +1,8 @@
 //! What a command and a lock cost in each language, beside Rust in the host's process, and beside a plain
 //! gRPC echo server of that language. It needs the programs that `sdk/LANGUAGE/build` makes.
 //!
-//! `cargo bench -p smr-remote --bench languages [-- LANGUAGE...]`
+//! `cargo bench -p smr-remote --bench languages [-- LANGUAGE...]`. `SCHEDULER=rounds` chooses another preset
+//! than `mat`, with 16 primaries.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that fails has nothing to report")]
 
@@ -110,7 +111,8 @@ struct Hosted {
 impl Hosted {
     fn new(start: impl FnOnce(HostConfig, EventSink) -> Box<dyn AnyHost>) -> Hosted {
         let (tell, events) = mpsc::channel();
-        let host = start(HostConfig::new(preset::mat()), Arc::new(move |event| drop(tell.send(event))));
+        let scheduler = preset::by_name(&std::env::var("SCHEDULER").unwrap_or("mat".into()), 16).unwrap();
+        let host = start(HostConfig::new(scheduler), Arc::new(move |event| drop(tell.send(event))));
         let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN).unwrap();
         let mut hosted = Hosted { host, events, slot: Slot(0), _workers: workers };
         hosted.execute((0..TOGETHER).map(|key| format!("append {key} {}", "x".repeat(100))));
