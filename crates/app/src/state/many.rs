@@ -7,9 +7,8 @@ use smr_wire::Timestamp;
 
 use super::key::{Key, KeyBytes};
 use super::stripes::Stripes;
-use super::table::write_back;
 use super::tree::Tree;
-use super::value::{Value, decode, writable};
+use super::value::{Value, decode, writable, write_back};
 
 /// The entries that [`super::Table::lock_many`] has locked. The table stores each write at once.
 pub struct Many<'a, K, V> {

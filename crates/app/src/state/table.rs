@@ -12,7 +12,7 @@ use super::key::{Key, KeyBytes};
 use super::many::Many;
 use super::stripes::{Stripe, Stripes};
 use super::tree::{Load, Tree};
-use super::value::{TOO_LONG, Value, decode, fits, writable};
+use super::value::{TOO_LONG, Value, decode, fits, writable, write_back};
 use super::view::{View, Whole};
 use crate::writes::note;
 
@@ -155,26 +155,6 @@ impl<K, V> Clone for Table<K, V> {
 impl<K, V> std::fmt::Debug for Table<K, V> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Table").field(&self.stripes.name).finish()
-    }
-}
-
-/// Writes the value of a guard back. An unchanged value writes nothing. A value that is too long ends the
-/// command with a fault, and the entry stays unchanged.
-pub(super) fn write_back<V: Value>(table: &Arc<str>, tree: &mut Tree, key: &[u8], value: Option<&V>) {
-    match value.map(borsh::to_vec) {
-        // Dropping a guard during a panic must not panic again.
-        Some(Ok(value)) if !fits(&value) => assert!(smr_uds::executor::is_panicking(), "{TOO_LONG}"),
-        Some(Ok(value)) => {
-            tree.set(key, &value);
-            note(table, key, Some(value));
-        }
-        Some(Err(_)) => {}
-        None => {
-            if tree.get(key).is_some() {
-                tree.remove(key);
-            }
-            note(table, key, None);
-        }
     }
 }
 
