@@ -94,6 +94,11 @@ pub async fn backup(
         return Err(BackupError::KeysMissing { replicas: without_keys });
     }
     let offer = sources.agree(&genesis, &voters).await?;
+    // After a change, the keys and the state might belong to different shares of the service key.
+    let is_same = |now: Record| now.change.is_none() && now.blueprint.number == record.blueprint.number;
+    if !service.record()?.is_some_and(is_same) {
+        return Err(BackupError::Changing);
+    }
     let slot = offer.certificate.checkpoint.slot;
     let contents = Contents::new(clock(), record);
     let mut writer = draft.begin(&contents, &genesis, &keys, &offer)?;

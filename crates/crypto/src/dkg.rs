@@ -71,7 +71,7 @@
 //!   of the dealers is correct. So f new shares add nothing to what earlier shares reveal.
 //! - *Earlier shares stay valid.* Any `threshold` of them sign for ever, because the key is the same. So each
 //!   participant erases its earlier share. It can be computed again from the transcript with the decryption
-//!   key of the participant, which a later participant does not have.
+//!   key of the participant, so that key is erased as well.
 //! - *It ends.* A dealer that is proven faulty is barred from the next attempt, so there are at most f
 //!   failures.
 //!

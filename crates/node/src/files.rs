@@ -54,6 +54,26 @@ pub fn write_new_secret(path: &Path, bytes: &[u8]) -> Result<bool, FileError> {
     })
 }
 
+/// Gives the file `from` the name `to`, durably.
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
+    fs::rename(from, to).and_then(|()| sync_names(to)).map_err(|error| FileError::io(to, error))
+}
+
+/// Has `replace` put another file at `path`, and then overwrites the earlier one with zeros. If that one has
+/// another name as well, for example in a backup, it stays.
+pub(crate) fn erasing(path: &Path, replace: impl FnOnce() -> Result<(), FileError>) -> Result<(), FileError> {
+    // A file that is missing, read-only or a symbolic link is only replaced.
+    let earlier = nofollow().open(path).ok();
+    replace()?;
+    let overwrite = |mut file: File| {
+        let found = file.metadata()?;
+        let length = if found.nlink() == 0 { found.len() } else { 0 };
+        io::copy(&mut io::repeat(0).take(length), &mut file)?;
+        file.sync_all()
+    };
+    earlier.map_or(Ok(()), overwrite).map_err(|error| FileError::io(path, error))
+}
+
 /// Writes a temporary file beside `path`. Then `place` gives it its name.
 fn write_beside<T>(
     path: &Path,

@@ -2,10 +2,11 @@
 //! are never sent or logged.
 //!
 //! ```text
-//!   identity.seed    signs messages
-//!   channel.seed     proves the replica's identity on TLS connections
-//!   decryption.seed  decrypts its shares of the service key
-//!   dealing.seed     derives its dealings in key generation
+//!   identity.seed         signs messages
+//!   channel.seed          proves the replica's identity on TLS connections
+//!   decryption.seed       decrypts its share of the service key
+//!   decryption-next.seed  during a change of members: decrypts its next share, then replaces the one above
+//!   dealing.seed          derives its dealing in key generation
 //! ```
 //!
 //! The key of the trusted core is not among them: the core makes a new one for each run and never stores it.
@@ -17,21 +18,25 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::boot::Evidence;
 use smr_crypto::dkg::{DealingSeed, DecryptionKey, EncryptionKey};
 use smr_crypto::{IdentityKey, PublicKey};
-use smr_replica::{Member, Secrets};
+use smr_replica::{KeyChange, Member, Secrets};
 use smr_transport::tls::ChannelKey;
 use zeroize::Zeroizing;
 
 use crate::files::{self, FileError, Secrecy};
 use crate::sealing::{SealingKey, Unsealable};
 
-/// The files of the seeds, in their order in a backup.
+/// The files of the seeds that every replica has, in their order in a backup.
 const SEED_FILES: [&str; 4] = ["identity.seed", "channel.seed", "decryption.seed", "dealing.seed"];
+
+/// Comes last in a backup, if the replica has it.
+const NEXT_FILE: &str = "decryption-next.seed";
 
 /// The private keys of a replica. Their files have mode 0600, in a directory of mode 0700.
 pub struct Identity {
     identity: Arc<IdentityKey>,
     channel: ChannelKey,
     decryption: Arc<DecryptionKey>,
+    next_decryption: Option<Arc<DecryptionKey>>,
     dealing_seed: DealingSeed,
 }
 
@@ -47,6 +52,7 @@ impl Identity {
             identity: Arc::new(IdentityKey::from_seed(&*seed(dir, identity)?)),
             channel: ChannelKey::from_seed(&*seed(dir, channel)?),
             decryption: Arc::new(DecryptionKey::from_seed(&*seed(dir, decryption)?)),
+            next_decryption: next_decryption(dir)?.map(Arc::new),
             dealing_seed: DealingSeed(*seed(dir, dealing)?),
         })
     }
@@ -81,6 +87,7 @@ impl Identity {
         Secrets {
             identity: self.identity.clone(),
             decryption: self.decryption.clone(),
+            next_decryption: self.next_decryption.clone(),
             dealing_seed: self.dealing_seed.clone(),
         }
     }
@@ -132,14 +139,60 @@ impl Public {
 /// # Errors
 /// As [`Identity::create_or_open`].
 pub fn seed_file(path: &Path) -> Result<Zeroizing<[u8; 32]>, IdentityError> {
-    if let Some(bytes) = files::read_secret(path, 32)? {
-        let bytes = Zeroizing::new(bytes);
-        let seed = bytes.as_slice().try_into().map_err(|_| IdentityError::NoSeed { path: path.into() })?;
-        return Ok(Zeroizing::new(seed));
+    if let Some(seed) = read_seed(path)? {
+        return Ok(seed);
     }
     let seed = fresh_seed()?;
     files::write_atomically(path, &*seed, Secrecy::Secret)?;
     Ok(seed)
+}
+
+/// `None` if there is no such file.
+fn read_seed(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, IdentityError> {
+    let Some(bytes) = files::read_secret(path, 32)?.map(Zeroizing::new) else { return Ok(None) };
+    let seed = bytes.as_slice().try_into().map_err(|_| IdentityError::NoSeed { path: path.into() })?;
+    Ok(Some(Zeroizing::new(seed)))
+}
+
+fn next_decryption(dir: &Path) -> Result<Option<DecryptionKey>, IdentityError> {
+    Ok(read_seed(&dir.join(NEXT_FILE))?.map(|seed| DecryptionKey::from_seed(&seed)))
+}
+
+/// The identity key of the replica in `dir`. `None` if one of its keys is missing or cannot be read.
+#[must_use]
+pub fn stored_identity(dir: &Path) -> Option<PublicKey> {
+    let [identity, others @ ..] = SEED_FILES.map(|name| read_seed(&dir.join(name)).ok().flatten());
+    let identity = identity.filter(|_| others.iter().all(Option::is_some))?;
+    Some(IdentityKey::from_seed(&identity).public())
+}
+
+/// Changes the keys in `dir`, which are those of a running replica with these `secrets`. Returns its new ones.
+pub(crate) fn change_keys(
+    dir: &Path,
+    secrets: &Secrets,
+    change: KeyChange,
+) -> Result<Secrets, IdentityError> {
+    let [.., decryption, dealing] = SEED_FILES.map(|name| dir.join(name));
+    let mut secrets = secrets.clone();
+    match change {
+        KeyChange::MakeNext if secrets.next_decryption.is_none() => {
+            secrets.next_decryption = Some(Arc::new(DecryptionKey::from_seed(&*seed(dir, NEXT_FILE)?)));
+        }
+        KeyChange::MakeNext => {}
+        KeyChange::EraseBefore(key) => {
+            let Some(next) = secrets.next_decryption.take_if(|next| next.public() == key) else {
+                return Ok(secrets);
+            };
+            let fresh = fresh_seed()?;
+            files::erasing(&dealing, || files::write_atomically(&dealing, &*fresh, Secrecy::Secret))?;
+            // An attempt that failed late has moved the file already.
+            if next_decryption(dir)?.is_some_and(|stored| stored.public() == key) {
+                files::erasing(&decryption, || files::rename(&dir.join(NEXT_FILE), &decryption))?;
+            }
+            (secrets.decryption, secrets.dealing_seed) = (next, DealingSeed(*fresh));
+        }
+    }
+    Ok(secrets)
 }
 
 /// The seeds of the replica in `dir`, encrypted for the key of a backup.
@@ -147,12 +200,14 @@ pub fn seed_file(path: &Path) -> Result<Zeroizing<[u8; 32]>, IdentityError> {
 /// # Errors
 /// A seed is missing, or an IO error.
 pub fn sealed_seeds(dir: &Path, key: SealingKey) -> Result<Vec<u8>, IdentityError> {
-    let mut seeds = Zeroizing::new(Vec::with_capacity(32 * SEED_FILES.len()));
+    // It is read first, because the replica may move it to the place of the present key meanwhile.
+    let next = read_seed(&dir.join(NEXT_FILE))?;
+    let mut seeds = Zeroizing::new(Vec::with_capacity(32 * (SEED_FILES.len() + 1)));
     for name in SEED_FILES {
         let path = dir.join(name);
-        let seed = files::read_secret(&path, 32)?.filter(|seed| seed.len() == 32).map(Zeroizing::new);
-        seeds.extend_from_slice(&seed.ok_or(IdentityError::NoSeed { path })?);
+        seeds.extend_from_slice(&*read_seed(&path)?.ok_or(IdentityError::NoSeed { path })?);
     }
+    next.iter().for_each(|next| seeds.extend_from_slice(&**next));
     Ok(key.seal(&seeds)?)
 }
 
@@ -160,10 +215,10 @@ pub fn sealed_seeds(dir: &Path, key: SealingKey) -> Result<Vec<u8>, IdentityErro
 pub(crate) fn write_seeds(dir: &Path, seeds: &[u8]) -> Result<Identity, IdentityError> {
     files::private_dir(dir)?;
     let (seeds, rest) = seeds.as_chunks::<32>();
-    if seeds.len() != SEED_FILES.len() || !rest.is_empty() {
+    if !(SEED_FILES.len()..=SEED_FILES.len() + 1).contains(&seeds.len()) || !rest.is_empty() {
         return Err(IdentityError::NoSeed { path: dir.into() });
     }
-    for (name, seed) in SEED_FILES.iter().zip(seeds) {
+    for (name, seed) in SEED_FILES.into_iter().chain([NEXT_FILE]).zip(seeds) {
         files::write_atomically(&dir.join(name), seed, Secrecy::Secret)?;
     }
     Identity::create_or_open(dir)
@@ -212,6 +267,31 @@ mod tests {
         let other = public(&b);
         assert_ne!((other.identity, other.channel), (first.identity, first.channel));
         assert_ne!(first.identity, first.channel);
+    }
+
+    #[test]
+    fn the_next_key_survives_restarts_and_backups_and_then_erases_the_earlier_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let (copy, dir) = (dir.path().join("copy"), dir.path().join("r"));
+        let stored = |dir| Identity::create_or_open(dir).unwrap().secrets();
+        let keys = |of: &Secrets| (of.decryption.public(), of.next_key(), of.dealing_seed.0);
+        let first = stored(&dir);
+        let both = change_keys(&dir, &first, KeyChange::MakeNext).unwrap();
+        let next = both.next_key().unwrap();
+        assert_eq!(keys(&stored(&dir)), (first.decryption.public(), Some(next), first.dealing_seed.0));
+        for void in [KeyChange::MakeNext, KeyChange::EraseBefore(first.decryption.public())] {
+            assert_eq!(keys(&change_keys(&dir, &both, void).unwrap()), keys(&both), "{void:?}");
+        }
+        let backup = crate::sealing::OpeningKey::random();
+        let seeds = backup.open(&sealed_seeds(&dir, backup.sealing()).unwrap()).unwrap();
+        assert_eq!(keys(&write_seeds(&copy, &seeds).unwrap().secrets()), keys(&both));
+
+        let old_file = std::fs::File::open(dir.join("decryption.seed")).unwrap();
+        let erased = change_keys(&dir, &both, KeyChange::EraseBefore(next)).unwrap();
+        assert_eq!((erased.decryption.public(), erased.next_key()), (next, None));
+        assert_ne!(erased.dealing_seed.0, first.dealing_seed.0);
+        assert_eq!(keys(&stored(&dir)), keys(&erased));
+        assert_eq!(std::io::read_to_string(old_file).unwrap(), "\0".repeat(32));
     }
 
     #[test]

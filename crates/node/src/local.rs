@@ -8,6 +8,7 @@ use std::sync::{PoisonError, RwLock};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use smr_app::Strategy;
 use smr_crypto::PublicKey;
 use smr_replica::Settings;
 use smr_wire::ClientId;
@@ -20,6 +21,9 @@ const CLIENTS_FILE: &str = "clients.json";
 /// In the directory of a replica.
 const SETTINGS_FILE: &str = "settings.json";
 
+/// In the directory of a replica.
+const CHECKPOINTS_FILE: &str = "checkpoints.json";
+
 const BYTES_MAX: usize = 1 << 20;
 
 /// The keys of the accepted clients; `None` accepts all.
@@ -30,17 +34,47 @@ pub struct Local {
     pub clients: Clients,
     /// Those that differ from the genesis.
     pub settings: Settings,
+    /// `None`: as the genesis says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoints: Option<Checkpoints>,
+}
+
+/// A [`Strategy`] as operators name it. Both give the same snapshot, so replicas need not agree on one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Checkpoints {
+    Quiescent,
+    Rolling,
+}
+
+impl From<Checkpoints> for Strategy {
+    fn from(checkpoints: Checkpoints) -> Strategy {
+        match checkpoints {
+            Checkpoints::Quiescent => Strategy::Quiescent,
+            Checkpoints::Rolling => Strategy::Rolling,
+        }
+    }
+}
+
+impl From<Strategy> for Checkpoints {
+    fn from(strategy: Strategy) -> Checkpoints {
+        match strategy {
+            Strategy::Quiescent => Checkpoints::Quiescent,
+            Strategy::Rolling => Checkpoints::Rolling,
+        }
+    }
 }
 
 impl Local {
-    /// Writes both for the replica in `dir`, which reads them at its start. A running replica needs
+    /// Writes the values for the replica in `dir`, which reads them at its start. A running replica needs
     /// [`crate::operator::Client::adapt`] as well.
     ///
     /// # Errors
     /// A file cannot be written.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         write(&dir.join(CLIENTS_FILE), &self.clients)?;
-        write(&dir.join(SETTINGS_FILE), &self.settings)
+        write(&dir.join(SETTINGS_FILE), &self.settings)?;
+        write(&dir.join(CHECKPOINTS_FILE), &self.checkpoints)
     }
 
     /// Reads what the replica in `dir` follows.
@@ -48,7 +82,11 @@ impl Local {
     /// # Errors
     /// A file cannot be read.
     pub fn read(dir: &Path) -> Result<Local, FileError> {
-        Ok(Local { clients: read(&dir.join(CLIENTS_FILE))?, settings: read(&dir.join(SETTINGS_FILE))? })
+        Ok(Local {
+            clients: read(&dir.join(CLIENTS_FILE))?,
+            settings: read(&dir.join(SETTINGS_FILE))?,
+            checkpoints: read(&dir.join(CHECKPOINTS_FILE))?,
+        })
     }
 }
 
@@ -80,6 +118,10 @@ impl Current {
 
     pub(crate) fn settings(&self) -> Settings {
         self.0.read().unwrap_or_else(PoisonError::into_inner).settings.clone()
+    }
+
+    pub(crate) fn checkpoints(&self) -> Option<Checkpoints> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).checkpoints
     }
 
     pub(crate) fn lets_in(&self, client: ClientId) -> bool {

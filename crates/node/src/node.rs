@@ -166,6 +166,7 @@ impl Node {
         let event_loop = EventLoop {
             #[cfg(feature = "misbehave")]
             liar: parts.misbehaviour.map(|how| Liar::new(how, &runtime)),
+            secrets: identity.secrets(),
             trusted,
             silence: Silence::default(),
             replica,

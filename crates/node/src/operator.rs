@@ -6,7 +6,7 @@
 mod client;
 pub(crate) mod zone;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::programs::{Programs, Release};
 use smr_replica::{
-    AgreedSettings, CheckpointOrder, Event, NewAdministrator, NewRights, NewScheduling, NewSettings, Phase,
-    ReadmissionCertificate, Reconfiguration, RestartCertificate, Rights, Scheduling, Settings, Upgrade,
-    Version, ZoneGrant,
+    AgreedSettings, CheckpointOrder, Event, NewAdministrator, NewRights, NewScheduling, NewSettings,
+    OldShares, Phase, ReadmissionCertificate, Reconfiguration, RestartCertificate, Rights, Scheduling,
+    Settings, Upgrade, Version, ZoneGrant,
 };
 use smr_transport::frame::{read_frame, write_frame};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, ServiceId, Slot, Timestamp, View};
@@ -28,7 +28,7 @@ use tracing::warn;
 
 use crate::backup::{self, Serving};
 use crate::clock::clock;
-use crate::local::{Clients, Local};
+use crate::local::{Checkpoints, Clients, Local};
 use crate::metrics::PeerReport;
 use crate::program_fault::ProgramFault;
 use crate::runtime::{Control, Runtime, Standing};
@@ -55,6 +55,8 @@ pub enum Ask {
     Backup(backup::Question),
     /// Uses these local settings, and those of the genesis for the others.
     Settings(Settings),
+    /// Takes checkpoints in this way, whatever the genesis says.
+    Checkpoints(Checkpoints),
     /// The addresses of all members, ordered by id, as they are now.
     Addresses(Vec<String>),
     Stop,
@@ -130,7 +132,7 @@ pub enum Answer {
     #[serde(rename = "vouched")]
     Readmitted,
     /// The replica accepted an [`Ask::Order`], whose result [`NodeStatus`] shows, or an [`Ask::Access`],
-    /// [`Ask::Settings`] or [`Ask::Addresses`], which holds at once.
+    /// [`Ask::Settings`], [`Ask::Checkpoints`] or [`Ask::Addresses`], which holds at once.
     Ordered,
     /// The answer to an [`Ask::Backup`] is in the next frame.
     Data,
@@ -286,6 +288,11 @@ pub struct NodeStatus {
     pub clients: usize,
     /// Whether the replica has a share of the service key.
     pub share: bool,
+    #[serde(default)]
+    pub old_shares: OldShares,
+    /// Members that sent this replica a bad signature share, or whose bad dealing the log has proven.
+    #[serde(default)]
+    pub accused: BTreeSet<ReplicaId>,
     /// Whether the replica has an endpoint certificate, by which clients recognize a replica of the service.
     pub certified: bool,
     /// Progress of key generation, in words.
@@ -316,6 +323,9 @@ pub struct NodeStatus {
     /// The scheduler of the application. Earlier releases do not tell it, and never change it.
     #[serde(default)]
     pub scheduling: Option<Scheduling>,
+    /// Earlier releases do not tell it, and never change it.
+    #[serde(default)]
+    pub checkpoints: Option<Checkpoints>,
     /// What clients may do after the last admitted slot.
     #[serde(default)]
     pub rights: Rights,
@@ -377,6 +387,8 @@ impl NodeStatus {
             sessions: status.sessions,
             clients: runtime.clients.count(),
             share: status.share,
+            old_shares: status.old_shares,
+            accused: status.accused,
             certified: runtime.published.borrow().certificate.is_some(),
             ceremony: status.ceremony,
             healing: status.healing.map(|flaw| flaw.to_string()),
@@ -394,6 +406,7 @@ impl NodeStatus {
                 .collect(),
             agreed: status.next_agreed,
             scheduling: Some(status.scheduling),
+            checkpoints: runtime.local.checkpoints().or(Some(runtime.genesis.config.checkpoints.into())),
             rights: status.rights,
             program_faults: status.program_faults.iter().map(ProgramFault::of).collect(),
             endless,
@@ -511,6 +524,10 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
             }
             Err(bad) => Answer::Refused(bad.to_string()),
         },
+        Ask::Checkpoints(checkpoints) => {
+            adapt(runtime, |local| local.checkpoints = Some(checkpoints));
+            Answer::Ordered
+        }
         Ask::Addresses(addresses) => match runtime.addresses.change(&addresses) {
             Ok(()) => Answer::Ordered,
             Err(bad) => Answer::Refused(bad.to_string()),

@@ -314,10 +314,10 @@ impl Provisioned {
         let place = place.ok_or(NodeError::NotAMember)?;
         let returns = has_run(&self.dir)?;
         let named = members[place].clone();
-        // A returning replica has the incarnation of its store, and its address may have changed since the
-        // genesis.
+        // A returning replica has the incarnation of its store, and its address and decryption key may have
+        // changed since it was named.
         let known = if returns {
-            Member { incarnation: me.incarnation, address: me.address.clone(), ..named }
+            Member { identity: named.identity, channel: named.channel, ..me.clone() }
         } else {
             named
         };

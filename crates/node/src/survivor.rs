@@ -6,14 +6,10 @@ use std::path::Path;
 use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
-use smr_crypto::dkg::{DecryptionKey, EncryptionKey};
-use smr_crypto::{IdentityKey, PublicKey};
 use smr_replica::{Genesis, Snapshot};
 use smr_store::{FoundCheckpoint, salvage};
 use smr_wire::{ReplicaId, Slot};
-use zeroize::Zeroizing;
 
-use crate::files::read_secret;
 use crate::store::files::Files;
 use crate::store::opening::{DiskError, owner};
 use crate::store::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy};
@@ -28,14 +24,6 @@ pub struct Survivor {
     pub records: Vec<Written>,
     /// Reasons why the replica cannot resume from its store.
     pub damages: Vec<String>,
-}
-
-/// The public halves of the keys in a replica's directory.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Keys {
-    pub identity: PublicKey,
-    /// Decrypts the replica's share of the service key.
-    pub encryption: EncryptionKey,
 }
 
 impl Survivor {
@@ -84,22 +72,5 @@ impl Survivor {
         let chunks = (0..found.chunks()).map(|index| found.chunk(&self.files, index).map(Chunk::new));
         let chunks = chunks.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
         Snapshot::of_kept(&found.header, chunks, genesis).map_err(|error| error.to_string())
-    }
-}
-
-impl Keys {
-    /// The keys in the directory of a replica. `None` if one is missing or cannot be read.
-    #[must_use]
-    pub fn read(dir: &Path) -> Option<Keys> {
-        let seed = |name: &str| -> Option<Zeroizing<[u8; 32]>> {
-            let bytes = Zeroizing::new(read_secret(&dir.join(name), 32).ok()??);
-            Some(Zeroizing::new(bytes.as_slice().try_into().ok()?))
-        };
-        let (identity, decryption) = (seed("identity.seed")?, seed("decryption.seed")?);
-        let _others = (seed("channel.seed")?, seed("dealing.seed")?);
-        Some(Keys {
-            identity: IdentityKey::from_seed(&identity).public(),
-            encryption: DecryptionKey::from_seed(&decryption).public(),
-        })
     }
 }

@@ -26,6 +26,7 @@ use crate::replies::Statement;
 use crate::restart_certificate::RestartCertificate;
 use crate::rights::NewRights;
 use crate::scheduling::{NewScheduling, Scheduling};
+use crate::secrets::{KeyChange, Secrets};
 use crate::settings::Settings;
 use crate::settling::CommandRun;
 use crate::snapshot::Snapshot;
@@ -97,6 +98,8 @@ pub enum Event {
     Reconfigure(Box<Reconfiguration>),
     /// The administrator wants another key for itself.
     Administrator(Box<NewAdministrator>),
+    /// Result of [`Effect::ChangeKeys`]: the keys that are on disk now.
+    Secrets(Secrets),
     /// Result of [`Effect::Deal`].
     Dealt(Result<Box<AttestedDealing>, Refusal>),
     Timer(Timer),
@@ -190,6 +193,8 @@ pub enum Effect {
     /// Ask the trusted core for a dealing of the service key. It takes 1.5 ms for three replicas, and 4 to 8
     /// ms for eleven. The core answers it in order with the other requests.
     Deal(Box<Attempt>),
+    /// Change the stored keys, also in a service in memory. If that fails, the replica asks again.
+    ChangeKeys(KeyChange),
     Execute(SlotWork),
     /// Take the application's state after this slot. All slots up to it must have ended, and no later one may
     /// have begun.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use smr_consensus::trusted_core::{Attempt, PresentShare};
-use smr_crypto::dkg::{Assurance, Command, Dealing, Phase};
+use smr_crypto::dkg::{Assurance, Command, Dealing, DealingSeed, Phase};
 use smr_crypto::threshold::KeyShare;
 use smr_wire::ReplicaId;
 
@@ -44,6 +44,8 @@ impl Voice {
         }
         let ceremony = system.last_ceremony();
         let assurance = ceremony.setup().assurance;
+        // A replica that was restored with older keys cannot check its shares.
+        let decryption = || secrets.decrypting(*ceremony.setup().encryption_keys.get(me.index())?);
         let command = match ceremony.phase() {
             Phase::Dealing if !self.dealt => {
                 let share = match &system.succession.pending {
@@ -51,24 +53,24 @@ impl Voice {
                     Some(resharing) => Some(share.filter(|_| resharing.lets_deal(me.0))?.clone()),
                 };
                 self.dealt = true;
-                let (setup, seed) = (ceremony.setup(), &secrets.dealing_seed.0);
+                let setup = ceremony.setup();
                 if assurance == Assurance::Attested {
                     let (number, setup) = (self.attempt, setup.clone());
                     return Some(Wants::Deal(Attempt { number, setup, share: share.map(PresentShare) }));
                 }
                 Command::Deal(match share {
-                    Some(share) => Dealing::of_share(setup, &share, seed),
-                    None => Dealing::make(setup, me.0, seed),
+                    Some(share) => Dealing::of_share(setup, &share, &DealingSeed::of(&share).0),
+                    None => Dealing::make(setup, me.0, &secrets.dealing_seed.0),
                 })
             }
             Phase::Confirming if !self.confirmed => {
                 self.confirmed = true;
-                Command::Confirm(ceremony.confirmation(me.0, &secrets.decryption))
+                Command::Confirm(ceremony.confirmation(me.0, decryption()?))
             }
             // With trusted cores, a replica complains only about a dealing that proves a compromised core.
             Phase::Closed if assurance == Assurance::Attested && !self.confirmed => {
                 self.confirmed = true;
-                let confirm = ceremony.confirmation(me.0, &secrets.decryption);
+                let confirm = ceremony.confirmation(me.0, decryption()?);
                 if confirm.complaints.is_empty() {
                     return None;
                 }

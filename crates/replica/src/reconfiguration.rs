@@ -244,6 +244,8 @@ pub enum Misfit {
     Pending,
     #[error("the members have yet to get their shares of the service key")]
     Resharing,
+    #[error("{confirmed} members have confirmed that they erased their earlier shares, but {needed} must")]
+    Unerased { confirmed: usize, needed: usize },
     #[error("the administrator of this service did not sign it")]
     Unsigned,
     #[error("some replicas may run a release that cannot change members")]

@@ -12,6 +12,7 @@ mod configuration;
 mod covering;
 mod durable;
 mod endpoints;
+mod erasing;
 mod fetch;
 mod finishing;
 mod healing;
@@ -42,7 +43,7 @@ use smr_crypto::dkg::Assurance;
 use smr_crypto::threshold::GroupKey;
 use smr_crypto::{Digest, Verifier};
 use smr_wire::client::Endpoints;
-use smr_wire::{EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
+use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
 use self::awaiting::Awaiting;
 use self::comparing::Comparing;
@@ -137,6 +138,8 @@ pub struct Replica {
     blocks: Blocks,
     shares: Shares,
     signers: Signers,
+    /// See [`Status::accused`].
+    accused: BTreeSet<ReplicaId>,
     /// Whether the signature that is being combined is checked here.
     combines_checked: bool,
     /// The last executed slot at the end of the last period.
@@ -212,7 +215,12 @@ impl Replica {
         verifier: Arc<Verifier>,
         order: Box<Reconfiguration>,
     ) -> Replica {
-        let [_, next] = order.groups(genesis.service());
+        let [_, mut next] = order.groups(genesis.service());
+        // The order may wait for the vote of this member. Peers offer their state only to a replica that
+        // speaks in an earlier configuration than theirs.
+        if order.before.keys.contains(&secrets.identity.public()) {
+            next.configuration = ConfigurationNumber(order.configuration.0.saturating_sub(1));
+        }
         let place = (Arc::new(next), order.next.protocol);
         let mut replica = Replica::in_group(genesis, place, me, secrets, incarnations, verifier);
         replica.transition.follow(order);
@@ -263,6 +271,7 @@ impl Replica {
             blocks: Blocks::new(genesis.config.blocks_kept, genesis.config.blocks_bytes_max),
             shares: Shares::default(),
             signers: Signers::default(),
+            accused: BTreeSet::new(),
             combines_checked: false,
             signed_before: Slot(0),
             relying: BTreeSet::new(),
@@ -350,6 +359,7 @@ impl Replica {
             Event::Rights(order) => self.on_new_rights(order),
             Event::Reconfigure(order) => self.on_reconfigure(order),
             Event::Administrator(order) => self.on_new_administrator(order),
+            Event::Secrets(secrets) => self.on_secrets(secrets),
             Event::Dealt(answer) => self.on_dealt(answer),
             Event::Timer(timer) => self.on_timer(timer, clock),
             Event::Executed { slot, outcomes, late, results } => {
@@ -427,6 +437,8 @@ impl Replica {
             waiting: ordering.waiting,
             sessions: self.system.sessions.len(),
             share: self.keys.present().is_some_and(|held| held.share.is_some()),
+            old_shares: self.old_shares(),
+            accused: self.accused.clone(),
             ceremony: self.system.last_ceremony().progress(),
             healing: self.healing.as_ref().map(|healing| healing.flaw.clone()),
             heals: self.healed.all,

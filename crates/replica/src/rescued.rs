@@ -32,10 +32,9 @@ const SKIPPED_SLOTS: u64 = 1_000_000_000;
 pub fn with_members(mut system: SystemState, order: Reconfiguration, genesis: &Genesis) -> SystemState {
     let here = system.place();
     let place = LogPosition { slot: here.slot.plus(SKIPPED_SLOTS), ..here };
-    system.configurations.become_next(&order, place, genesis);
-    let end = system.configurations.barrier().expect("the order has just set it").slot;
     let skipped = Digest::of_value("SMRCLOUD-RESCUE-V1", &order);
-    system.succession.order = Some(Box::new(order));
+    system.accept(Box::new(order), place, genesis);
+    let end = system.configurations.barrier().expect("the order has just set it").slot;
     (system.slot, system.history) = (end, history_after(&system.history, end, &skipped));
     let ended = system.end_configuration(end, genesis);
     assert!(ended, "the configuration ends with slot {end}");

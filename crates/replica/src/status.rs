@@ -1,11 +1,13 @@
 //! The status of a replica, for operators.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use smr_consensus::{Group, ProtocolName};
 use smr_crypto::Digest;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
+use crate::erasure::OldShares;
 use crate::new_settings::AgreedSettings;
 use crate::programs::{OtherProgram, Programs};
 use crate::reconfiguration::Misfit;
@@ -150,6 +152,9 @@ pub struct Status {
     pub waiting: usize,
     pub sessions: usize,
     pub share: bool,
+    pub old_shares: OldShares,
+    /// Members that sent this replica a bad signature share, or whose bad dealing the log has proven.
+    pub accused: BTreeSet<ReplicaId>,
     /// Progress of key generation, for people.
     pub ceremony: String,
     /// The flaw of its state, until the certified one is installed.

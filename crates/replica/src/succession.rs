@@ -4,7 +4,7 @@
 //! ```text
 //!   Reconfiguration accepted --> barrier --> configuration g+1 begins; the shares of before sign
 //!     its members reshare the key in its log, as in key generation
-//!     Close in slot s: the new shares sign the blocks after s, and the earlier ones are erased
+//!     Close in slot s: the new shares sign the blocks after s, and the earlier ones are erased (crate::erasure)
 //! ```
 //!
 //! The next change waits for that end. So at most f members have left since the last shares were made, and
@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_crypto::dkg::{Ceremony, DecryptionKey, NoShare, Resharing, Setup};
+use smr_crypto::dkg::{Ceremony, EncryptionKey, NoShare, Resharing, Setup};
 use smr_crypto::threshold::KeyShare;
 use smr_crypto::{Digest, PublicKey};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
@@ -21,13 +21,20 @@ use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 use crate::configuration::Configuration;
 use crate::genesis::Genesis;
 use crate::reconfiguration::Reconfiguration;
+use crate::secrets::Secrets;
+use crate::sessions::LogPosition;
 use crate::system::SystemState;
+use crate::version::Version;
 
-/// Part of the state since [`crate::Version::MEMBERS`].
+/// Part of the state since [`Version::MEMBERS`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Succession {
     /// The last order that the log has accepted.
     pub order: Option<Box<Reconfiguration>>,
+    /// The order with which the members began who accepted that one. Lagging members need it until the next
+    /// ones begin. Part of the state since [`Version::ERASURE`].
+    #[borsh(skip)]
+    pub order_before: Option<Box<Reconfiguration>>,
     /// The number of a configuration, and the statement about the state with which it began; see
     /// [`smr_consensus::Group::opening`]. That state itself does not contain it, and configurations of
     /// earlier versions have none.
@@ -48,7 +55,7 @@ impl Succession {
         let began = |order: &&Reconfiguration| {
             order.configuration < present.number && order.next.voters() == present.membership().voters()
         };
-        self.order.as_deref().filter(began)
+        self.order.iter().chain(&self.order_before).map(AsRef::as_ref).find(began)
     }
 }
 
@@ -65,11 +72,23 @@ impl SystemState {
     }
 
     /// The present share of a replica.
-    pub fn key_share(&self, me: ReplicaId, key: &DecryptionKey) -> Result<KeyShare, NoShare> {
+    pub fn key_share(&self, me: ReplicaId, secrets: &Secrets) -> Result<KeyShare, NoShare> {
+        let receiver = self.receiver(me).ok_or(NoShare::NoParticipant(me.0))?;
+        let key = secrets.decrypting(receiver).ok_or(NoShare::OtherKey)?;
         match &self.succession.shares {
             Some(resharing) => resharing.key_share(me.0, key),
             None => self.ceremony.key_share(me.0, key),
         }
+    }
+
+    /// Ends the present configuration for the one that `order` asks for. The caller has checked the order.
+    pub(crate) fn accept(&mut self, order: Box<Reconfiguration>, place: LogPosition, genesis: &Genesis) {
+        if self.version >= Version::ERASURE {
+            let begun = self.succession.begun(self.configurations.current());
+            self.succession.order_before = begun.cloned().map(Box::new);
+        }
+        self.configurations.become_next(&order, place, genesis);
+        self.succession.order = Some(order);
     }
 
     /// Notes that all commands of `slot` are admitted. Returns whether the configuration ends with it.
@@ -82,8 +101,9 @@ impl SystemState {
             let keys = |configuration: &Configuration| configuration.membership().voters().keys;
             let (old, new) = (keys(&before), keys(self.configurations.current()));
             let is_new = |(place, key): &(u16, &PublicKey)| old.get(usize::from(*place)) != Some(*key);
-            let barred = (0..).zip(&new).filter(is_new).map(|(place, _)| place).collect();
-            self.reshare(barred, genesis);
+            let joined = (0..).zip(&new).filter(is_new).map(|(place, _)| place).collect();
+            let receivers = self.take_receivers(&joined);
+            self.reshare(joined, receivers, genesis);
             self.issue_endpoints(genesis);
         } else if let Some(endpoints) = &self.endpoints
             && endpoints.model != self.configurations.current().model_for_clients(genesis)
@@ -93,14 +113,19 @@ impl SystemState {
         true
     }
 
-    /// Begins a resharing in which the replicas of `barred` cannot deal.
-    pub(crate) fn reshare(&mut self, barred: BTreeSet<u16>, genesis: &Genesis) {
+    /// Begins a resharing that encrypts shares to `receivers`. The replicas of `barred` cannot deal in it.
+    pub(crate) fn reshare(
+        &mut self,
+        barred: BTreeSet<u16>,
+        receivers: Vec<EncryptionKey>,
+        genesis: &Genesis,
+    ) {
         let Some(present) = self.key.clone() else { return };
         self.attempt += 1;
         let epoch = Epoch(self.epoch().0 + 1);
         let current = self.configurations.current();
         let setup = current.ceremony(genesis.service(), epoch, self.attempt);
-        let setup = Setup { dealings: present.threshold, ..setup };
+        let setup = Setup { dealings: present.threshold, encryption_keys: receivers, ..setup };
         self.succession.pending = Some(Resharing::new(present, barred, setup));
     }
 }

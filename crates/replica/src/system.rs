@@ -14,6 +14,7 @@ use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
 
 use crate::checkpoint_order::CheckpointOrder;
 use crate::configuration::Configurations;
+use crate::erasure::{Erasure, NextKey};
 use crate::genesis::Genesis;
 use crate::new_administrator::NewAdministrator;
 use crate::new_settings::NewSettings;
@@ -56,6 +57,7 @@ pub struct SystemState {
     pub programs: Programs,
     pub succession: Succession,
     pub rights: Rights,
+    pub erasure: Erasure,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it.
@@ -97,6 +99,8 @@ pub enum SystemCommand {
     Schedule(NewScheduling),
     /// Other clients may do something from here on.
     Rights(Box<NewRights>),
+    /// The author has erased its earlier shares, and has a key for its next one.
+    NextKey(NextKey),
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -122,6 +126,7 @@ impl SystemState {
             programs: Programs::default(),
             succession: Succession::default(),
             rights: Rights::default(),
+            erasure: Erasure::default(),
         }
     }
 
@@ -184,8 +189,7 @@ impl SystemState {
             }
             SystemCommand::Reconfigure(order) => {
                 self.may_become(&order, genesis).ok()?;
-                self.configurations.become_next(&order, self.place(), genesis);
-                self.succession.order = Some(order);
+                self.accept(order, self.place(), genesis);
                 return Some(Applied::Configures);
             }
             SystemCommand::Rights(order) => {
@@ -193,6 +197,7 @@ impl SystemState {
                 let follows = self.rights.follow(*order, self.version, genesis.service(), &administrator);
                 return follows.then_some(Applied::Rights);
             }
+            SystemCommand::NextKey(next) => return self.announce(author, next).then_some(Applied::NextKey),
             SystemCommand::Renew { .. } => {
                 // By agreed time: the author's clock may be wrong, or the certificate already renewed.
                 let valid_ms = self.configurations.current().config(genesis).endpoints_valid_ms;
@@ -249,7 +254,10 @@ impl SystemState {
             }
             Progress::Failed(reason) => {
                 match self.succession.pending.take() {
-                    Some(resharing) => self.reshare(resharing.barred_next(), genesis),
+                    Some(failed) => {
+                        let receivers = failed.ceremony().setup().encryption_keys.clone();
+                        self.reshare(failed.barred_next(), receivers, genesis);
+                    }
                     None => {
                         self.attempt += 1;
                         let current = self.configurations.current();
@@ -296,8 +304,15 @@ impl SystemState {
     /// It may not.
     pub fn may_become(&self, order: &Reconfiguration, genesis: &Genesis) -> Result<(), Misfit> {
         self.configurations.may_become(order, self.version, genesis)?;
-        let has_shares = self.key.is_some() && self.succession.pending.is_none();
-        if has_shares { Ok(()) } else { Err(Misfit::Resharing) }
+        if self.key.is_none() || self.succession.pending.is_some() {
+            return Err(Misfit::Resharing);
+        }
+        let confirmed = self.erasure.announced.len();
+        let needed = order.before.keys.len() - usize::from(order.before.faults);
+        if self.version >= Version::ERASURE && confirmed < needed {
+            return Err(Misfit::Unerased { confirmed, needed });
+        }
+        Ok(())
     }
 
     pub(crate) fn issue_endpoints(&mut self, genesis: &Genesis) {
@@ -333,6 +348,8 @@ pub enum Applied {
     Configures,
     /// Clients have other rights.
     Rights,
+    /// A member has announced its next decryption key.
+    NextKey,
     /// The contacts have a new date, and need a new certificate.
     EndpointsRenewed,
     /// The service behaves by this version from here on. This program may not follow it.

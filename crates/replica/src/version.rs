@@ -59,8 +59,11 @@ impl Version {
     /// rule ([`smr_crypto::verifier`]).
     pub const CHANGES: Version = Version(6);
 
+    /// Members receive new shares under new keys, and erase the earlier ones ([`crate::erasure`]).
+    pub const ERASURE: Version = Version(7);
+
     /// The latest version that this program follows.
-    pub const LATEST: Version = Version::CHANGES;
+    pub const LATEST: Version = Version::ERASURE;
 
     /// This version, if this program follows it.
     pub fn followed(self) -> Result<Version, Outdated> {

@@ -11,6 +11,7 @@ use smr_crypto::dkg::{Command, Confirm, Dealing, DecryptionKey};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, Signature, merkle};
 use smr_mutate::pins::Pins;
+use smr_replica::erasure::{Erasure, NextKey};
 use smr_replica::message::{Offer, PeerMessage};
 use smr_replica::programs::{Begins, Programs, Release, Released};
 use smr_replica::sessions::{LogPosition, Opening, Session};
@@ -230,5 +231,11 @@ fn encodings_are_those_of_before() {
     pins.add("system.rights", &SystemCommand::Rights(Box::new(order)), hash);
     let snapshot = Snapshot::new(&latest, Section::of_all(&[Chunk::new(b"application".to_vec())]));
     pins.add("state-6.digest", &snapshot.digest(), hash);
+    let key = DecryptionKey::from_seed(&[7; 32]).public();
+    pins.add("system.next-key", &SystemCommand::NextKey(NextKey { epoch: Epoch(2), key }), hash);
+    let erasure = Erasure { announced: [(ReplicaId(1), key)].into(), reused: [ReplicaId(2)].into() };
+    let latest = SystemState { version: Version::ERASURE, erasure, ..latest };
+    let snapshot = Snapshot::new(&latest, Section::of_all(&[Chunk::new(b"application".to_vec())]));
+    pins.add("state-7.digest", &snapshot.digest(), hash);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }

@@ -96,7 +96,7 @@ fn converge(world: &mut World, demand: Demand, steps: u64) -> Result<(), Violati
         let wrong = |m: &usize| matches!(world.status(*m).phase, Phase::Healing | Phase::Halted);
         let hurt: Vec<usize> = world.with_failing_memory().into_iter().filter(wrong).collect();
         let all_serve = all_serve && hurt.is_empty();
-        if (alike && all_serve && world.is_as_wanted()) || world.happened() >= steps {
+        if (alike && all_serve && world.is_as_wanted() && !world.is_erasing()) || world.happened() >= steps {
             return Ok(());
         }
         if world.now_us() >= deadline_us {
@@ -104,6 +104,9 @@ fn converge(world: &mut World, demand: Demand, steps: u64) -> Result<(), Violati
                 let status = world.status(*machine);
                 let what = format!("r{machine} does not heal: {:?}, {:?}", status.healing, status.halted);
                 return Err(Violation::Liveness(what));
+            }
+            if world.is_erasing() {
+                return Err(Violation::Liveness("a replica does not erase its earlier key".to_owned()));
             }
             if !world.is_as_wanted() {
                 return Err(Violation::Liveness("the members do not change".to_owned()));

@@ -520,6 +520,7 @@ fn system(command: &SystemCommand) -> String {
         SystemCommand::Administrator(order) => {
             format!("names another administrator after configuration {}", order.configuration)
         }
+        SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),
     }
 }

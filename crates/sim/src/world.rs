@@ -8,6 +8,7 @@ mod crash;
 mod effects;
 pub mod event;
 pub mod faults;
+mod keys;
 pub mod members;
 mod programs;
 mod reboot;
@@ -387,6 +388,7 @@ fn secrets(rng: &mut Rng, verifier: &Arc<Verifier>) -> Secrets {
     Secrets {
         identity: Arc::new(IdentityKey::from_seed(&rng.bytes32()).known_to(verifier.clone())),
         decryption: Arc::new(DecryptionKey::from_seed(&rng.bytes32())),
+        next_decryption: None,
         dealing_seed: DealingSeed(rng.bytes32()),
     }
 }

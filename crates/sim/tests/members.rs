@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use smr_consensus::ProtocolName;
+use smr_replica::system::SystemState;
 use smr_sim::Campaign;
 use smr_sim::changes::Changes;
 use smr_sim::check::linear;
@@ -13,6 +14,7 @@ use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::members::Seat::{self, New, Present};
 use smr_sim::world::{Setting, World};
+use smr_wire::ReplicaId;
 
 /// Interval of the checks, in microseconds.
 const LOOK_US: u64 = 5_000;
@@ -125,6 +127,37 @@ fn members_change_although_machines_crash_and_links_break() {
     for seed in 0..4 {
         changes(PBFT, true, Days::Bad, seed, GROUPS);
     }
+}
+
+#[test]
+fn the_disks_of_all_members_that_ever_were_give_too_few_earlier_shares_to_sign() {
+    let mut world = world(PBFT, true, Days::Good, 5);
+    let run_until = |world: &mut World, done: &dyn Fn(&World) -> bool| {
+        while !done(world) {
+            world.run(world.now_us() + LOOK_US, u64::MAX).unwrap_or_else(|violation| panic!("{violation}"));
+            assert!(world.now_us() < LONG_US, "not in time");
+        }
+    };
+    let state = |world: &World| world.replica(world.survivors()[0]).system().clone();
+    run_until(&mut world, &|world| world.clients().answered() > 20);
+    world.upgrade(world.now_us());
+    let mut states = vec![state(&world)];
+    for place in 0..4 {
+        let mut seats = THERE;
+        seats[place] = New;
+        world.want(PBFT, 1, &seats);
+        let epoch = states[place].epoch();
+        let is_after = |world: &World| world.survivors().iter().all(|of| world.status(*of).epoch > epoch);
+        run_until(&mut world, &|world| world.is_as_wanted() && is_after(world) && !world.is_erasing());
+        states.push(state(&world));
+    }
+    let shares = |state: &SystemState| {
+        let is_found =
+            |of: &u16| world.stored_keys().any(|keys| state.key_share(ReplicaId(*of), keys).is_ok());
+        (0..4).filter(is_found).count()
+    };
+    // The disk of each member that left has its last share.
+    assert_eq!(states.iter().map(shares).collect::<Vec<_>>(), [1, 1, 1, 1, 4]);
 }
 
 const THERE: [Seat; 4] = [Present; 4];

@@ -53,6 +53,9 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         sessions: 0,
         clients: 0,
         share: true,
+        old_shares: smr_replica::OldShares::Erased,
+        accused: BTreeSet::new(),
+        checkpoints: None,
         certified: true,
         ceremony: String::new(),
         healing: None,
@@ -78,6 +81,17 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         damages: None,
         clock_ahead_ms: None,
     }
+}
+
+/// Four replicas that answer, each with this change of its status.
+pub(crate) fn four_with(change: impl Fn(&mut NodeStatus)) -> Vec<ReplicaHealth> {
+    let mut replicas: Vec<ReplicaHealth> = (0..4).map(up).collect();
+    for of in &mut replicas {
+        if let ReplicaState::Up { status } = &mut of.state {
+            change(status);
+        }
+    }
+    replicas
 }
 
 pub(crate) fn gone(replica: u16) -> ReplicaHealth {

@@ -6,8 +6,8 @@ use std::process::Stdio;
 use smr_consensus::Batch;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::Digest;
+use smr_node::identity::stored_identity;
 use smr_node::replay::{Draft, VERB, result};
-use smr_node::survivor::Keys;
 use smr_replica::{Configuration, Snapshot};
 use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
@@ -101,8 +101,8 @@ fn with_keys(
         }
     };
     let is_member = |replica: &ReplicaId| {
-        let keys = Keys::read(&service.replica(replica.index()));
-        keys.is_some_and(|keys| configuration.names(*replica, &keys.identity))
+        let identity = stored_identity(&service.replica(replica.index()));
+        identity.is_some_and(|identity| configuration.names(*replica, &identity))
     };
     let why = "no replica has its keys, and the program needs those of one to execute the log";
     judgement.keys.iter().copied().find(is_member).ok_or_else(|| why.to_owned())

@@ -8,7 +8,8 @@ use smr_consensus::evidence::{Evidence, Reader, batch};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, Group};
 use smr_crypto::{Digest, Verifier};
-use smr_node::survivor::{Keys, Survivor};
+use smr_node::identity::stored_identity;
+use smr_node::survivor::Survivor;
 use smr_node::{Public, members};
 use smr_replica::{Configuration, Genesis, Snapshot, Voters};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
@@ -70,9 +71,7 @@ impl Stores {
         provers: &[Voters],
         verifier: &Verifier,
     ) -> Remains {
-        let has_keys = Keys::read(dir).zip(public).is_some_and(|(keys, public)| {
-            (keys.identity, keys.encryption) == (public.identity, public.encryption)
-        });
+        let has_keys = public.is_some_and(|public| stored_identity(dir) == Some(public.identity));
         let mut remains = Remains { has_keys, ..Remains::default() };
         if !has_keys {
             remains.damages.push("its keys are gone".to_owned());

@@ -14,8 +14,7 @@ use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_crypto::IdentityKey;
 use smr_node::backup::Restored;
 use smr_node::files::{self, FileError, Secrecy};
-use smr_node::identity::fresh_seed;
-use smr_node::survivor::Keys;
+use smr_node::identity::{fresh_seed, stored_identity};
 use smr_node::{Identity, Public, administrator, members};
 use smr_replica::rescued::with_members;
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};
@@ -49,10 +48,10 @@ pub(super) fn obstacle(
     }
     let has_share = |replica: &ReplicaId| {
         let dir = service.replica(replica.index());
-        let is_member = Keys::read(&dir).is_some_and(|keys| current.names(*replica, &keys.identity));
+        let is_member = stored_identity(&dir).is_some_and(|identity| current.names(*replica, &identity));
         is_member
             && Identity::create_or_open(&dir)
-                .is_ok_and(|identity| system.key_share(*replica, &identity.secrets().decryption).is_ok())
+                .is_ok_and(|identity| system.key_share(*replica, &identity.secrets()).is_ok())
     };
     let (shares, needed) = (keys.into_iter().filter(has_share).count(), usize::from(current.faults) + 1);
     (shares < needed).then(|| {
@@ -86,7 +85,7 @@ pub(super) fn create(
     let (mut identities, mut members) = (Vec::new(), Vec::new());
     for (replica, member) in &current.members {
         let (before, dir) = (old.replica(replica.index()), new.replica(replica.index()));
-        if Keys::read(&before).is_some_and(|keys| keys.identity == member.identity) {
+        if stored_identity(&before) == Some(member.identity) {
             copy_keys(&before, &dir)?;
         }
         let identity = Identity::create_or_open(&dir)?;

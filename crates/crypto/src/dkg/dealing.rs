@@ -32,6 +32,13 @@ pub struct Dealing {
 pub struct DealingSeed(pub [u8; 32]);
 
 impl DealingSeed {
+    /// The seed from which the holder of `share` deals it anew. It is erased with the share. A seed that
+    /// outlived the share would reveal it, together with one share of the dealing.
+    #[must_use]
+    pub fn of(share: &KeyShare) -> DealingSeed {
+        DealingSeed(Digest::of("SMRCLOUD-DKG-SHARE-SEED-V1", &[&*share.to_secret_bytes()]).0)
+    }
+
     /// The next seed, which does not reveal this one.
     #[must_use]
     pub fn next(&self) -> DealingSeed {

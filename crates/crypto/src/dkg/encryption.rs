@@ -9,22 +9,26 @@ use crate::curve::{Point, Scalar};
 
 /// Decrypts the shares of one participant. Wiped when dropped, and never printed. It must be fresh for each
 /// epoch, because it reveals the participant's share to everyone with the transcript.
-pub struct DecryptionKey(Scalar);
+pub struct DecryptionKey {
+    secret: Scalar,
+    public: EncryptionKey,
+}
 
 impl DecryptionKey {
     /// Derives the key from `seed`, which must come from a secure random source and be kept secret.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> DecryptionKey {
-        DecryptionKey(Scalar::derive("SMRCLOUD-DKG-DECRYPTION-KEY-V1", &[seed]))
+        let secret = Scalar::derive("SMRCLOUD-DKG-DECRYPTION-KEY-V1", &[seed]);
+        DecryptionKey { public: EncryptionKey(Point::generator().times(&secret).encode()), secret }
     }
 
     #[must_use]
     pub fn public(&self) -> EncryptionKey {
-        EncryptionKey(Point::generator().times(&self.0).encode())
+        self.public
     }
 
     pub(super) fn scalar(&self) -> &Scalar {
-        &self.0
+        &self.secret
     }
 }
 
@@ -87,7 +91,7 @@ mod tests {
     #[test]
     fn a_decryption_key_does_not_show_itself() {
         let key = DecryptionKey::from_seed(&[7; 32]);
-        let secret = key.0.to_bytes();
+        let secret = key.secret.to_bytes();
         let text = format!("{key:?}");
         assert!(
             !text.contains("07070707") && !text.contains(&format!("{:02x}{:02x}", secret[0], secret[1])),

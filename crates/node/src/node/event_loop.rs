@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_replica::{Effect, Event, Gate, Halt, Incoming, Input, Observation, Replica, Snapshot};
+use smr_replica::{Effect, Event, Gate, Halt, Incoming, Input, Observation, Replica, Secrets, Snapshot};
 use smr_wire::ReplicaId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -18,6 +18,7 @@ use super::jobs::Jobs;
 use super::timers::Timers;
 use crate::alarm::Ended;
 use crate::clock::clock;
+use crate::identity::change_keys;
 use crate::inbox::Waiting;
 use crate::metrics::RefusalKind;
 #[cfg(feature = "misbehave")]
@@ -52,6 +53,8 @@ const HAND_OVER: Duration = Duration::from_millis(500);
 pub(super) struct EventLoop {
     pub(super) runtime: Arc<Runtime>,
     pub(super) replica: Replica,
+    /// The keys in the directory of the replica.
+    pub(super) secrets: Secrets,
     /// Prevents equivocation even if this process is compromised.
     pub(super) trusted: TrustedCore,
     pub(super) silence: Silence,
@@ -343,11 +346,21 @@ impl EventLoop {
                 self.silence.asked(Instant::now());
                 self.trusted.deal(attempt);
             }
+            Effect::ChangeKeys(change) => {
+                match change_keys(&self.runtime.addresses.dir, &self.secrets, change) {
+                    Ok(secrets) => {
+                        self.secrets = secrets.clone();
+                        self.runtime.sources.results.put(Event::Secrets(secrets));
+                    }
+                    Err(error) => warn!(%error, "cannot change the key for shares; the replica tries again"),
+                }
+            }
             Effect::Execute(work) => {
                 self.questions.executes(Instant::now());
                 self.execution.give(HostWork::Execute(work));
             }
             Effect::Checkpoint { slot, strategy } => {
+                let strategy = self.runtime.local.checkpoints().map_or(strategy, Into::into);
                 self.execution.give(HostWork::Checkpoint(slot, strategy));
             }
             Effect::Restore { slot, chunks, host } => {

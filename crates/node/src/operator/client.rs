@@ -116,7 +116,8 @@ impl Client {
                 told => told?,
             }
         }
-        Ok(())
+        let Some(checkpoints) = local.checkpoints else { return Ok(()) };
+        self.tell(Ask::Checkpoints(checkpoints), &Answer::Ordered).await
     }
 
     /// Tells the replica where all members are now, ordered by id, each as `host:port`. It holds at once and

@@ -357,6 +357,7 @@ impl Replica {
             return;
         }
         for faulty in self.shares.combined(culprits) {
+            self.accused.insert(faulty);
             self.report(Observation::BadShare(faulty));
         }
         match (statement, signature) {
@@ -422,6 +423,7 @@ impl Replica {
         self.mind_results();
         self.mind_cases();
         self.mind_configurations();
+        self.mind_keys();
         self.mind_finishing();
         self.turn_away_postponed();
         self.ask_to_upgrade();
@@ -475,6 +477,7 @@ mod tests {
             let secrets = Secrets {
                 identity: Arc::new(key(1)),
                 decryption: Arc::new(DecryptionKey::from_seed(&[1; 32])),
+                next_decryption: None,
                 dealing_seed: DealingSeed([1; 32]),
             };
             let incarnation = genesis.members[1].incarnation;

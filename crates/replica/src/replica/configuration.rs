@@ -51,6 +51,8 @@ pub(super) struct Transition {
     early: Early,
     /// The administrator's order for other members, until it is in the log.
     order: Option<Box<Reconfiguration>>,
+    /// Number of periods that have ended since it came.
+    order_age: u32,
     /// The administrator's order for another key of its own, until it is in the log.
     pub(super) successor: Option<Box<NewAdministrator>>,
     /// The administrator's key according to the directory of this replica, until it has a state.
@@ -84,6 +86,9 @@ pub(super) struct Transition {
 /// Number of periods without progress after which a replica at the end of its configuration turns to the
 /// members of the next one, or back.
 const PERIODS_AT_AN_END: u32 = 10;
+
+/// Number of periods for which an order waits for the keys of members beyond the first n-f.
+const PERIODS_FOR_KEYS: u32 = 3;
 
 impl Transition {
     /// The members of the first configuration.
@@ -255,9 +260,19 @@ impl Replica {
             self.on_reconfigured(order);
             self.transition.is_vouched = self.transition.told.is_some();
         } else {
-            self.transition.order = Some(order);
+            let configuration = order.configuration;
+            if self.transition.order.replace(order).is_none_or(|last| last.configuration != configuration) {
+                self.transition.order_age = 0;
+            }
             self.ask_to_reconfigure();
+            self.mind_keys();
         }
+    }
+
+    /// Whether the administrator wants a resharing after the present configuration.
+    pub(super) fn expects_resharing(&self) -> bool {
+        let mut orders = self.transition.order.iter().chain(&self.system.succession.order);
+        orders.any(|order| order.configuration == self.system.configurations.number())
     }
 
     /// Reason why the log would not accept the administrator's order now.
@@ -267,10 +282,11 @@ impl Replica {
     }
 
     /// Has the order put into the log, until it is there or void.
-    fn ask_to_reconfigure(&mut self) {
+    pub(super) fn ask_to_reconfigure(&mut self) {
         let here = self.system.configurations.number();
         self.transition.order.take_if(|order| order.configuration < here);
         if let Some(order) = self.transition.order.clone()
+            && (self.have_all_announced(&order) || self.transition.order_age >= PERIODS_FOR_KEYS)
             && self.system.may_become(&order, &self.genesis).is_ok()
         {
             self.offer_system(&SystemCommand::Reconfigure(order));
@@ -342,6 +358,7 @@ impl Replica {
         if stands {
             self.turn_to_next_members(ahead.len() >= self.local.group.one_correct());
         }
+        self.transition.order_age = self.transition.order_age.saturating_add(1);
         self.ask_to_rejoin();
         self.ask_to_reconfigure();
         self.ask_for_administrator();
@@ -440,6 +457,7 @@ impl Replica {
         let is_new = |member: &ReplicaId| key(&before, *member) != key(&self.local.group, *member);
         let new: BTreeSet<ReplicaId> = self.local.group.members().filter(is_new).collect();
         new.iter().for_each(|member| self.shares.replace(*member));
+        self.accused.retain(|member| self.local.group.contains(*member) && !new.contains(member));
         for timer in [EngineTimer::Patience, EngineTimer::NewView, EngineTimer::Status] {
             self.effects.push(Effect::Disarm(Timer::Consensus(timer)));
         }
@@ -529,9 +547,10 @@ mod tests {
     use crate::message::Message;
     use crate::system::SystemState;
     use smr_consensus::checkpoint::Checkpoint;
-    use smr_consensus::{Entry, EntryBody, ProtocolName};
+    use smr_consensus::sync::SyncMessage;
+    use smr_consensus::{Entry, EntryBody, ProtocolName, pbft};
     use smr_crypto::{Digest, Verifier};
-    use smr_wire::{Call, Request, Timestamp};
+    use smr_wire::{Call, Request, Timestamp, View};
 
     /// Replica 2 of a service, with waiting requests.
     fn waiting(genesis: &Arc<Genesis>) -> Replica {
@@ -652,6 +671,50 @@ mod tests {
         assert!(!follows(&mut replica), "the log has yet to decide on it");
         step(&mut replica, Event::Reconfigure(order(3)));
         assert!(follows(&mut replica));
+    }
+
+    #[test]
+    fn a_lagging_member_learns_the_present_group_while_the_next_change_is_pending() {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
+        let mut system = SystemState { version: Version::LATEST, ..SystemState::new(&genesis) };
+        let order_after = |system: &mut SystemState, leaving: usize| {
+            let (number, mut next) =
+                (system.configurations.number(), system.configurations.current().membership());
+            let before = next.voters();
+            next.members[leaving].identity = key(70 + u8::try_from(leaving).expect("small")).public();
+            let order = Box::new(Reconfiguration::sign(&key(99), genesis.service(), number, before, next));
+            system.accept(order.clone(), system.place(), &genesis);
+            order
+        };
+        let present = order_after(&mut system, 0);
+        let end = system.configurations.barrier().expect("just accepted").slot;
+        assert!(system.end_configuration(end, &genesis));
+        system.slot = end;
+        order_after(&mut system, 1);
+        let mut replica = waiting(&genesis);
+        let stored = SystemState::read(&smr_wire::encode(&system), &genesis).expect("just written");
+        take_over(&mut replica, end.next(), stored);
+        let status = SyncMessage::Status { view: View(0), installed: true, decided: Slot(0) };
+        let status = smr_consensus::Message::Pbft(pbft::Message::SyncMessage(status));
+        replica.on_elsewhere(ReplicaId(3), genesis.members[3].channel, ConfigurationNumber(0), status);
+        let told = Message::Peer(PeerMessage::Reconfigured(present));
+        assert!(
+            replica.effects.iter().any(|of| matches!(of, Effect::Send { message, .. } if *message == told))
+        );
+    }
+
+    #[test]
+    fn a_member_without_a_state_that_resumes_with_a_pending_order_counts_as_lagging() {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
+        let mut present = Configuration::first(&genesis).membership();
+        present.members[2].identity = secrets(7).identity.public();
+        let number = ConfigurationNumber(1);
+        let order = Reconfiguration::sign(&key(99), genesis.service(), number, present.voters(), present);
+        let found = crate::Found { order: Some(Box::new(order)), ..Default::default() };
+        let (incarnation, verifier) = (key(27).public(), Arc::new(Verifier::new(8)));
+        let replica = Replica::resume(genesis, ReplicaId(2), secrets(7), incarnation, verifier, found);
+        let replica = replica.expect("its disk is empty");
+        assert!(replica.group().configuration < number && !replica.votes());
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl Replica {
         verifier: Arc<Verifier>,
         found: Found,
     ) -> Result<Replica, CannotGoOn> {
-        let (Found { checkpoint, records, initial, order, administrator }, incarnations) =
+        let (Found { checkpoint, mut records, initial, order, administrator }, incarnations) =
             (found, incarnations.into());
         let last_order = order.clone();
         // The checkpoint names the members, but the first group may be too small for this replica.
@@ -109,7 +109,12 @@ impl Replica {
                 replica.transition.follow(order);
                 replica
             }
-            Some(order) => Replica::joining(genesis, me, secrets, incarnations, verifier, order),
+            Some(order) => {
+                // Without a snapshot, records of earlier configurations are of no use.
+                records
+                    .retain(|written| checkpoint.is_some() || written.configuration >= order.configuration);
+                Replica::joining(genesis, me, secrets, incarnations, verifier, order)
+            }
             None => Replica::new(genesis, me, secrets, incarnations, verifier),
         };
         replica.initial = initial;
@@ -125,7 +130,7 @@ impl Replica {
                 let order = last_order.filter(|order| order.adds_after(me, &identity, configuration.number));
                 return replica.join_again(order.ok_or(CannotGoOn::Left(configuration.number))?, records);
             }
-            if configuration.number != replica.local.group.configuration {
+            if configuration.number > ConfigurationNumber(0) {
                 let beginning = Beginning::after(&mut system, replica.service, &certificate);
                 replica.join(beginning, &certificate);
             }
@@ -252,6 +257,7 @@ impl Replica {
             let standing = self.engine.standing().into_iter().map(|record| self.written(record)).collect();
             self.effects.push(Effect::Prune { slot: before, standing });
             self.keep_newest();
+            self.mind_keys();
         }
     }
 

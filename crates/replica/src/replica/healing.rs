@@ -113,6 +113,7 @@ impl Replica {
         }
         self.checkpoints.forget_own(self.local.me);
         self.shares.forget();
+        self.accused.clear();
         self.healed.begin(slot);
         self.healed.all += 1;
         let again = admitted.into_iter().filter(|(admitted, _)| *admitted > slot);

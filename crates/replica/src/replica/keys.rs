@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use smr_crypto::threshold::{GroupKey, KeyShare};
-use smr_wire::{Epoch, Slot};
+use smr_wire::{Epoch, ReplicaId, Slot};
 
 use super::Replica;
 use crate::effect::{Effect, Observation};
@@ -69,7 +69,7 @@ impl Replica {
     pub(super) fn take_key(&mut self) {
         if let Some(key) = self.system.key.clone() {
             let (epoch, since) = (self.system.epoch(), self.system.succession.since);
-            let share = self.system.key_share(self.local.me, &self.secrets.decryption);
+            let share = self.system.key_share(self.local.me, &self.secrets);
             let share = share.ok().map(Arc::new);
             self.keys.add(Held { epoch, since, key: Arc::new(key), share });
         }
@@ -117,6 +117,7 @@ impl Replica {
     }
 
     pub(super) fn report_key(&mut self, qualified: Vec<u16>, excluded: Vec<(u16, smr_crypto::dkg::Reason)>) {
+        self.accused.extend(excluded.iter().map(|(dealer, _)| ReplicaId(*dealer)));
         let share = self.keys.present().is_some_and(|held| held.share.is_some());
         self.report(Observation::KeyGenerated { qualified, excluded, share });
     }

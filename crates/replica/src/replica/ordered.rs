@@ -91,7 +91,9 @@ impl Replica {
         let config = &self.config;
         let is_due = slot.0.is_multiple_of(config.checkpoint_slots)
             || self.since_checkpoint >= config.checkpoint_bytes;
-        if ends_configuration || is_last || is_due || is_corrected || is_ordered {
+        // Members erase their earlier keys once this state is on disk.
+        let is_reshared = self.system.version >= Version::ERASURE && self.system.succession.since == slot;
+        if ends_configuration || is_last || is_due || is_corrected || is_ordered || is_reshared {
             self.begin_checkpoint(slot);
         }
         if self.cases.are_urgent() {
@@ -191,7 +193,11 @@ impl Replica {
             | Applied::Rights
             | Applied::Settled(_)
             | Applied::Checkpoint => {}
-            Applied::Configures => self.show_barrier(),
+            Applied::Configures => {
+                self.show_barrier();
+                self.mind_keys();
+            }
+            Applied::NextKey => self.ask_to_reconfigure(),
             Applied::Upgraded(version) => self.on_upgraded(version),
             Applied::Released => self.report(Observation::Released(self.system.slot.next())),
             Applied::EndpointsRenewed => self.certify_endpoints(),
@@ -199,7 +205,8 @@ impl Replica {
                 self.report(Observation::Ceremony(reason));
             }
             Applied::CoresBroken(dealers) => {
-                let broken = dealers.into_iter().map(ReplicaId).collect();
+                let broken: Vec<ReplicaId> = dealers.into_iter().map(ReplicaId).collect();
+                self.accused.extend(&broken);
                 self.report(Observation::CoresBroken(broken));
             }
             Applied::KeyGenerated { qualified, excluded } => {

@@ -27,7 +27,14 @@ impl BorshSerialize for SystemState {
             return Ok(());
         }
         self.succession.serialize(writer)?;
-        if *version < Version::CHANGES { Ok(()) } else { self.rights.serialize(writer) }
+        if *version < Version::CHANGES {
+            return Ok(());
+        }
+        self.rights.serialize(writer)?;
+        if *version < Version::ERASURE {
+            return Ok(());
+        }
+        (&self.erasure, &self.succession.order_before).serialize(writer)
     }
 }
 
@@ -47,6 +54,8 @@ impl SystemState {
         };
         let succession = if version < Version::MEMBERS { Succession::default() } else { read(bytes)? };
         let rights = if version < Version::CHANGES { Rights::default() } else { read(bytes)? };
+        let (erasure, order_before) =
+            if version < Version::ERASURE { Default::default() } else { read(bytes)? };
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
         }
@@ -65,8 +74,9 @@ impl SystemState {
             configurations,
             settling,
             programs,
-            succession,
+            succession: Succession { order_before, ..succession },
             rights,
+            erasure,
         })
     }
 }

@@ -23,6 +23,7 @@ pub fn secrets(id: u8) -> Secrets {
     Secrets {
         identity: Arc::new(key(id)),
         decryption: Arc::new(DecryptionKey::from_seed(&[id; 32])),
+        next_decryption: None,
         dealing_seed: DealingSeed([id; 32]),
     }
 }

@@ -71,6 +71,10 @@ impl World {
                     self.core_answers(machine, Event::Dealt(answer.map(Box::new)));
                 }
             }
+            Effect::ChangeKeys(change) => {
+                let secrets = self.change_keys(machine, change);
+                self.core_answers(machine, Event::Secrets(secrets));
+            }
             Effect::Regroup(known) => {
                 self.machines[machine].says_in = known.voters.configuration;
                 if let Some(adversary) = &mut self.machines[machine].adversary {
@@ -285,8 +289,11 @@ impl World {
                 Err(Violation::Wronged { replica: machine, wrong: "has no share, though cores dealt" })
             }
             Observation::KeyGenerated { share: false, .. } => {
-                let Machine { replica, local, .. } = &self.machines[machine];
-                let confirmed = replica.system().last_ceremony().has_confirmed(local.me.0);
+                let Machine { replica, local, secrets, .. } = &self.machines[machine];
+                let system = replica.system();
+                // A replica that executes an older log again may have erased that key.
+                let has_key = system.receiver(local.me).is_some_and(|key| secrets.decrypting(key).is_some());
+                let confirmed = has_key && system.last_ceremony().has_confirmed(local.me.0);
                 let wrong = Violation::Wronged { replica: machine, wrong: "has confirmed, but has no share" };
                 if confirmed { Err(wrong) } else { Ok(()) }
             }

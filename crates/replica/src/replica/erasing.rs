@@ -1,0 +1,60 @@
+//! This replica announces its next decryption key, and erases the earlier one; see [`crate::erasure`].
+
+use smr_crypto::dkg::EncryptionKey;
+use smr_wire::ReplicaId;
+
+use super::Replica;
+use crate::effect::Effect;
+use crate::erasure::{NextKey, OldShares};
+use crate::reconfiguration::Reconfiguration;
+use crate::secrets::{KeyChange, Secrets};
+use crate::system::SystemCommand;
+
+impl Replica {
+    pub(super) fn on_secrets(&mut self, secrets: Secrets) {
+        self.secrets = secrets;
+        self.mind_keys();
+    }
+
+    /// Takes the next step with the decryption keys, if one is due.
+    pub(super) fn mind_keys(&mut self) {
+        if let Some(key) = self.superseding_key() {
+            let (_, on_disk) = self.keeping.kept;
+            if on_disk >= self.system.succession.since {
+                self.effects.push(Effect::ChangeKeys(KeyChange::EraseBefore(key)));
+            }
+        } else if self.system.takes_next_keys() && self.expects_resharing() {
+            match self.secrets.next_key() {
+                None => self.effects.push(Effect::ChangeKeys(KeyChange::MakeNext)),
+                Some(key) if self.system.erasure.announced.get(&self.local.me) == Some(&key) => {}
+                Some(key) => {
+                    self.offer_system(&SystemCommand::NextKey(NextKey { epoch: self.system.epoch(), key }));
+                }
+            }
+        }
+    }
+
+    /// The next decryption key, if the present share is encrypted to it.
+    fn superseding_key(&self) -> Option<EncryptionKey> {
+        self.secrets.next_key().filter(|next| self.system.receiver(self.local.me) == Some(*next))
+    }
+
+    /// Whether each member that stays with `order` has announced a key.
+    pub(super) fn have_all_announced(&self, order: &Reconfiguration) -> bool {
+        let members = (0..).map(ReplicaId::at).zip(&order.before.keys);
+        let mut staying = members.filter(|(member, identity)| order.names(*member, identity));
+        !self.system.takes_next_keys()
+            || staying.all(|(member, _)| self.system.erasure.announced.contains_key(&member))
+    }
+
+    pub(super) fn old_shares(&self) -> OldShares {
+        let is_present = self.system.receiver(self.local.me) == Some(self.secrets.decryption.public());
+        if self.superseding_key().is_some() {
+            OldShares::Erasing
+        } else if is_present && !self.system.erasure.reused.contains(&self.local.me) {
+            OldShares::Erased
+        } else {
+            OldShares::Kept
+        }
+    }
+}
