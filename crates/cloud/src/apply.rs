@@ -16,7 +16,7 @@ use smr_wire::client::FaultModel;
 use tokio::time::{Instant, sleep};
 
 use crate::blueprint::differences;
-use crate::change::{Advance, Change, Changing, Rejuvenation};
+use crate::change::{Advance, Change, Changing, Refresh, Rejuvenation};
 use crate::deploy::{Deployed, deploy};
 use crate::diagnosis::{Diagnosis, statuses};
 use crate::error::DeployError;
@@ -184,20 +184,29 @@ pub async fn apply(
     })
 }
 
-/// Has new replicas take the places of these, one after the other.
+/// What a service gets anew, within its description.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Renewal {
+    /// New replicas take the places of these, one after the other.
+    Replicas(BTreeSet<ReplicaId>),
+    /// The members deal new shares of the service key, and erase the earlier ones.
+    Shares,
+}
+
+/// Carries out a renewal while the service runs.
 ///
 /// # Errors
 /// There is no such replica, the service survives no failure, or the change did not end in time.
-pub async fn replace(
+pub async fn renew(
     service: &ServiceDir,
-    replicas: BTreeSet<ReplicaId>,
+    renewal: Renewal,
     options: &DeployOptions,
     provider: &dyn Provider,
     mut on_progress: impl FnMut(Progress),
     interrupted: impl Future<Output = ()>,
 ) -> Result<Deployed, DeployError> {
     let began = Instant::now();
-    want(service, Wish::Anew(replicas)).await?;
+    want(service, Wish::Anew(renewal)).await?;
     bring(service, options, provider, &mut on_progress, interrupted).await?;
     changed(service, began)
 }
@@ -253,22 +262,31 @@ fn replaceable(record: &Record, replicas: &BTreeSet<ReplicaId>) -> Result<(), De
 /// Another group for a service.
 pub(crate) enum Wish<'a> {
     Group(&'a Blueprint),
-    /// New replicas in the places of these.
-    Anew(BTreeSet<ReplicaId>),
+    Anew(Renewal),
 }
 
 impl Wish<'_> {
     /// Notes the wish in the record.
     pub(crate) fn note(self, record: &mut Record) -> Result<(), DeployError> {
         let change = record.change.take();
-        let none = || Change { blueprint: record.blueprint.clone(), anew: BTreeSet::new(), distrusts: false };
-        let Change { blueprint, mut anew, distrusts } = change.unwrap_or_else(none);
+        let none = || Change {
+            blueprint: record.blueprint.clone(),
+            anew: BTreeSet::new(),
+            distrusts: false,
+            refresh: None,
+        };
+        let Change { blueprint, mut anew, distrusts, mut refresh } = change.unwrap_or_else(none);
         let blueprint = match self {
             Wish::Group(asked) => {
                 anew.extend(moved(&record.blueprint, asked));
                 asked.clone()
             }
-            Wish::Anew(replicas) => {
+            Wish::Anew(Renewal::Shares) => {
+                replaceable(record, &BTreeSet::new())?;
+                refresh = Some(Refresh::Wanted);
+                blueprint
+            }
+            Wish::Anew(Renewal::Replicas(replicas)) => {
                 replaceable(record, &replicas)?;
                 anew.extend(replicas);
                 blueprint
@@ -277,7 +295,7 @@ impl Wish<'_> {
         anew.retain(|replica| replica.index() < blueprint.replicas.into());
         // Otherwise clients may believe the new replicas again before the next wish.
         let distrusts = distrusts && other_faults::distrusts(&record.blueprint, &blueprint);
-        record.change = Some(Change { blueprint, anew, distrusts });
+        record.change = Some(Change { blueprint, anew, distrusts, refresh });
         Ok(())
     }
 }
@@ -395,14 +413,16 @@ mod tests {
     #[test]
     fn a_wish_is_added_to_a_change_that_goes_on() {
         let mut record = Record::new(blueprint("kv", 1));
-        Wish::Anew([ReplicaId(3)].into()).note(&mut record).unwrap();
+        Wish::Anew(Renewal::Replicas([ReplicaId(3)].into())).note(&mut record).unwrap();
         let larger = blueprint("kv", 2);
         Wish::Group(&larger).note(&mut record).unwrap();
-        Wish::Anew([ReplicaId(1)].into()).note(&mut record).unwrap();
+        Wish::Anew(Renewal::Replicas([ReplicaId(1)].into())).note(&mut record).unwrap();
+        Wish::Anew(Renewal::Shares).note(&mut record).unwrap();
         let anew = [ReplicaId(1), ReplicaId(3)].into();
-        let wanted = Change { blueprint: larger, anew, distrusts: false };
+        let wanted = Change { blueprint: larger, anew, distrusts: false, refresh: Some(Refresh::Wanted) };
         assert_eq!(record.change, Some(wanted));
-        let refused = Wish::Anew([ReplicaId(4)].into()).note(&mut record).unwrap_err().to_string();
+        let refused =
+            Wish::Anew(Renewal::Replicas([ReplicaId(4)].into())).note(&mut record).unwrap_err().to_string();
         assert!(refused.contains("0 to 3"), "{refused}");
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use smr_consensus::ProtocolName;
-use smr_plan::description::Scheduler;
+use smr_plan::description::{CheckpointStrategy, Scheduler};
 use smr_plan::{Application, Blueprint, Durability, PlaceKind, PlaceName, TrustedHardware};
 use smr_wire::ReplicaId;
 use smr_wire::client::{FaultModel, ProofKind};
@@ -91,7 +91,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     // There may be more or fewer builds now.
     bare.programs.clear();
     // Replicas are told while they run, and the log changes the scheduler.
-    (bare.clients, bare.settings) = (None, None);
+    (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
     bare.choices.clear();
     bare.warnings.clear();

@@ -5,7 +5,7 @@
 //!   record: wanted group --> which replicas join and leave next? (crate::group)
 //!     stop the ones that are replaced --> start the new ones --> they publish their keys
 //!     sign the order, and send it to all --> the next configuration begins, and reshares the service key
-//!     all members have the state --> stop the ones that left --> next order
+//!     all members have the state, and have erased their earlier shares --> stop the ones that left --> next order
 //! ```
 //!
 //! A replica that is replaced ends before the other one joins. Both would use the same directory and address,
@@ -20,9 +20,9 @@ use smr_crypto::PublicKey;
 use smr_node::operator::{Client, Order};
 use smr_node::{Public, administrator, members};
 use smr_plan::Blueprint;
-use smr_replica::{Member, Membership, Reconfiguration};
+use smr_replica::{Member, Membership, OldShares, Reconfiguration};
 use smr_wire::client::{FaultModel, ProofKind};
-use smr_wire::{ReplicaId, Timestamp};
+use smr_wire::{Epoch, ReplicaId, Timestamp};
 
 use crate::addresses::{addresses, follow};
 use crate::blueprint::proofs;
@@ -54,6 +54,18 @@ pub struct Change {
     /// Whether clients no longer believe single replicas; see [`crate::other_faults`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub distrusts: bool,
+    /// Whether the members deal new shares in the end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refresh: Option<Refresh>,
+}
+
+/// Progress of a resharing among the same members.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Refresh {
+    Wanted,
+    /// It has ended once the shares belong to a later epoch.
+    After(Epoch),
 }
 
 /// The plan to replace every replica in turn.
@@ -106,6 +118,11 @@ impl Changing<'_> {
         if let Some(comes) = coming {
             return Ok(Advance::Waits(format!("replica {comes} has caught up with the others")));
         }
+        let erases = |of: &ReplicaId| !change.anew.contains(of) && erases(&replicas[of.index()], &present);
+        let erasing = self.members(&present).find(erases);
+        if let Some(erases) = erasing {
+            return Ok(Advance::Waits(format!("replica {erases} has erased its earlier share")));
+        }
         if let Some(advance) = self.prepare_protocol(&replicas).await? {
             return Ok(advance);
         }
@@ -120,7 +137,11 @@ impl Changing<'_> {
         let Some(stages) = stages(here, wanted, &anew) else {
             return Err(DeployError::Unchangeable { name: self.service.name().clone() });
         };
-        let Some(stage) = stages.into_iter().next() else {
+        let stage = match stages.into_iter().next() {
+            None => self.refresh(&present)?,
+            stage => stage,
+        };
+        let Some(stage) = stage else {
             self.finish(change).await?;
             return Ok(Advance::Done);
         };
@@ -143,6 +164,22 @@ impl Changing<'_> {
         }
         self.order(&present, &stage).await?;
         Ok(Advance::Ordered(stage))
+    }
+
+    /// The order for new shares, if it is wanted and has not had its effect yet.
+    fn refresh(&mut self, present: &Present) -> Result<Option<Stage>, DeployError> {
+        let Some(refresh) = self.record.change.as_mut().and_then(|change| change.refresh.as_mut()) else {
+            return Ok(None);
+        };
+        match *refresh {
+            Refresh::After(epoch) if epoch < present.epoch => return Ok(None),
+            Refresh::After(_) => {}
+            Refresh::Wanted => {
+                *refresh = Refresh::After(present.epoch);
+                self.service.keep(&self.record)?;
+            }
+        }
+        Ok(Some(Stage::refresh(present.shape())))
     }
 
     fn replicas(&self) -> impl Iterator<Item = ReplicaId> + use<> {
@@ -188,7 +225,6 @@ impl Changing<'_> {
         stage: &Stage,
         replicas: &[ReplicaHealth],
     ) -> Result<Option<String>, DeployError> {
-        let Shape { protocol, faults, replicas: size } = present.shape();
         let staying = self.members(present).filter(|of| !stage.leave.contains(of));
         // A lagging replica reports its share of an earlier epoch.
         let reports: Vec<bool> = staying
@@ -197,13 +233,12 @@ impl Changing<'_> {
             .map(|status| status.share)
             .collect();
         // A replaced replica has ended, so the stage passed this check before.
-        let has_begun = self.members(present).count() < size;
+        let has_begun = self.members(present).count() < present.voters.keys.len();
         if has_begun || reports.iter().filter(|has| **has).count() >= present.voters.holders_needed() {
             return Ok(None);
         }
         if reports.contains(&false) {
-            let (protocol, leave, join) = (protocol.to_string(), BTreeSet::new(), BTreeSet::new());
-            self.order(present, &Stage { protocol, faults, replicas: size, leave, join }).await?;
+            self.order(present, &Stage::refresh(present.shape())).await?;
         }
         Ok(Some("enough others have shares of the service key".to_owned()))
     }
@@ -326,7 +361,7 @@ impl Changing<'_> {
             }
             let beginning = Beginning {
                 genesis: genesis.bytes().to_vec(),
-                local: local(&self.record.blueprint),
+                local: local(&self.record),
                 boots: None,
                 order: Some(Box::new(order.clone())),
                 administrator: Some(signer.public()).filter(|key| *key != genesis.administrator),
@@ -432,4 +467,10 @@ fn comes(replica: &ReplicaHealth) -> bool {
         ReplicaState::Down { is_away, .. } => !is_away,
         ReplicaState::Ended { .. } => false,
     }
+}
+
+/// Whether a member runs, and will soon erase its share of before the last resharing.
+fn erases(replica: &ReplicaHealth, present: &Present) -> bool {
+    let status = replica.status().filter(|status| status.halted.is_none());
+    status.is_some_and(|status| status.old_shares == OldShares::Erasing || status.epoch < present.epoch)
 }

@@ -15,6 +15,7 @@ use crate::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::record::Record;
 use crate::refusal::{Refusal, Rescue};
 use crate::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::shares;
 use crate::words::counted;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -223,6 +224,7 @@ fn problems(
             Some(Problem::CoreStalled { replica: status.replica, pid, stall: status.core_stall? })
         }));
     }
+    problems.extend(shares::problems(record, replicas));
     let faults = program_faults(blueprint, replicas);
     problems.extend((!faults.is_empty()).then_some(Problem::ProgramFaults(faults)));
     let endless = statuses(replicas).filter(|status| status.endless > 0);

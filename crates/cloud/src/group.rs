@@ -45,6 +45,17 @@ pub struct Stage {
 }
 
 impl Stage {
+    /// The order for the same members, who then deal new shares of the service key.
+    pub(crate) fn refresh(Shape { protocol, faults, replicas }: Shape) -> Stage {
+        Stage {
+            protocol: protocol.to_string(),
+            faults,
+            replicas,
+            leave: BTreeSet::new(),
+            join: BTreeSet::new(),
+        }
+    }
+
     fn between(before: &Membership, next: &Membership) -> Stage {
         let lacks = |group: &Membership, place: usize, member: &Member| {
             group.members.get(place).is_none_or(|other| other.identity != member.identity)

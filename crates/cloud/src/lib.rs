@@ -64,6 +64,7 @@ pub mod restore;
 mod rights;
 pub mod service;
 mod settings;
+mod shares;
 mod start;
 pub mod status;
 pub mod supervisor;

@@ -1,5 +1,5 @@
-//! Tells replicas what they need not agree on, so that it changes while they run: the clients to let in, and
-//! the local settings.
+//! Tells replicas what they need not agree on, so that it changes while they run: the clients to let in, the
+//! local settings, and how to take checkpoints.
 //!
 //! ```text
 //!   another description  --> record: the new values, and all running replicas as untold
@@ -9,8 +9,9 @@
 
 use std::collections::BTreeSet;
 
-use smr_node::local::Local;
+use smr_node::local::{Checkpoints, Local};
 use smr_node::operator::{Client, OperatorError};
+use smr_plan::description::CheckpointStrategy;
 use smr_plan::{Application, Blueprint, Clients};
 use smr_replica::settings::{LOCAL, of_kind};
 use smr_wire::ReplicaId;
@@ -23,11 +24,21 @@ use crate::provider::{Handle, Provider};
 use crate::record::Record;
 use crate::service::{ServiceDir, ServiceError};
 
-/// The clients and local settings that `blueprint` names.
-pub(crate) fn local(blueprint: &Blueprint) -> Local {
+/// What the replicas of a service have to follow.
+pub(crate) fn local(record: &Record) -> Local {
+    let blueprint = &record.blueprint;
     let settings = blueprint.settings.as_ref().map(|settings| of_kind(LOCAL, settings));
     let clients = blueprint.rights().map(|rights| rights.into_keys().collect());
-    Local { clients, settings: settings.unwrap_or_default() }
+    // Replicas of the first release cannot be told.
+    let checkpoints = record.has_other_checkpoints.then(|| checkpoints(blueprint));
+    Local { clients, settings: settings.unwrap_or_default(), checkpoints }
+}
+
+pub(crate) fn checkpoints(blueprint: &Blueprint) -> Checkpoints {
+    match blueprint.checkpoint {
+        CheckpointStrategy::Quiescent => Checkpoints::Quiescent,
+        CheckpointStrategy::Rolling => Checkpoints::Rolling,
+    }
 }
 
 /// Whether replicas have to be told something before the service follows the description that is `asked` for.
@@ -37,7 +48,7 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || record.blueprint.scheduler != asked.scheduler
 }
 
-/// Takes the clients, settings and scheduler that are `asked` for into the record, and the present addresses
+/// Takes the clients, settings, checkpoints and scheduler that are `asked` for into the record, and the present addresses
 /// and limits of its places. A description without clients or settings changes nothing in them, so an old one
 /// does not open a service.
 pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
@@ -51,6 +62,8 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     if asked.settings.is_some() {
         record.blueprint.settings.clone_from(&asked.settings);
     }
+    record.has_other_checkpoints |= record.blueprint.checkpoint != asked.checkpoint;
+    record.blueprint.checkpoint = asked.checkpoint;
     record.blueprint.scheduler.clone_from(&asked.scheduler);
     record.blueprint.places.clone_from(&asked.places);
     for (replica, kept) in record.replicas.iter_mut().enumerate() {
@@ -65,11 +78,12 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let clients = has_other_clients(here, asked).then_some("the clients and their rights");
     let settings = has_other_settings(here, asked).then_some("the settings");
     let scheduler = (here.scheduler != asked.scheduler).then_some("the scheduler");
-    clients.into_iter().chain(settings).chain(scheduler).collect()
+    let checkpoints = (here.checkpoint != asked.checkpoint).then_some("the checkpoints");
+    [clients, settings, scheduler, checkpoints].into_iter().flatten().collect()
 }
 
 fn is_other(here: &Blueprint, asked: &Blueprint) -> bool {
-    has_other_clients(here, asked) || has_other_settings(here, asked)
+    has_other_clients(here, asked) || has_other_settings(here, asked) || here.checkpoint != asked.checkpoint
 }
 
 fn has_other_clients(here: &Blueprint, asked: &Blueprint) -> bool {
@@ -94,7 +108,7 @@ pub(crate) async fn tell(
     let running = running(provider, record).await;
     let asked = |replica: ReplicaId| replicas.contains(&replica) && running.contains(&replica);
     let mut not_told = Vec::new();
-    let (now, addresses) = (local(&record.blueprint), addresses(record));
+    let (now, addresses) = (local(record), addresses(record));
     let are_known = addresses.len() == usize::from(record.blueprint.replicas);
     let adapt = move |mut client: Client| async move {
         client.adapt(now).await?;

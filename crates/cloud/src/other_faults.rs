@@ -62,7 +62,7 @@ impl Changing<'_> {
         &mut self,
         replicas: &[ReplicaHealth],
     ) -> Result<Option<Advance>, DeployError> {
-        let Some(Change { blueprint, anew, distrusts: distrusted }) = self.record.change.clone() else {
+        let Some(Change { blueprint, anew, distrusts: distrusted, .. }) = self.record.change.clone() else {
             return Ok(None);
         };
         let Preparation { distrusts, restart } = Preparation::of(&self.record, &blueprint, &anew);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use smr_node::{NodeStatus, members};
 use smr_plan::Blueprint;
 use smr_replica::Voters;
-use smr_wire::ConfigurationNumber;
+use smr_wire::{ConfigurationNumber, Epoch};
 
 use crate::diagnosis::statuses;
 use crate::error::DeployError;
@@ -21,6 +21,8 @@ pub(crate) struct Present {
     pub(crate) voters: Voters,
     /// Whether members have yet to get their shares of the service key.
     pub(crate) reshares: bool,
+    /// The epoch of the shares that f+1 replicas have reached.
+    pub(crate) epoch: Epoch,
 }
 
 impl Present {
@@ -36,7 +38,9 @@ impl Present {
         let ((configuration, protocol, faults, keys), by) = known?;
         let voters = Voters { protocol: protocol.parse().ok()?, faults, keys };
         let reshares = by.iter().filter(|status| status.reshares).count() >= enough(faults);
-        Some(Present { configuration, voters, reshares })
+        let mut epochs: Vec<Epoch> = by.iter().map(|status| status.epoch).collect();
+        epochs.sort_unstable();
+        Some(Present { configuration, voters, reshares, epoch: epochs[epochs.len() - enough(faults)] })
     }
 
     pub(crate) fn shape(&self) -> Shape {

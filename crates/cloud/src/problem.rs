@@ -35,6 +35,12 @@ pub enum Problem {
     Halted { replica: ReplicaId, why: String },
     /// The replica replaced its own state several times.
     StateOftenWrong { replica: ReplicaId },
+    /// f+1 replicas report a bad signature share or dealing of this replica.
+    Accused { replica: ReplicaId },
+    /// These members have no share of the service key.
+    NoShare(Vec<ReplicaId>),
+    /// The keys of these members also decrypt earlier shares of the service key.
+    OldShares(Vec<ReplicaId>),
     /// The replica lost its votes, and has to be readmitted.
     Unadmitted(NewIncarnation),
     /// These replicas run in another container or on another machine.
@@ -204,6 +210,20 @@ impl Problem {
                 "Replica {replica} keeps finding its own state wrong, and fetches the right one. {}.",
                 suspects(blueprint, &[*replica], "the memory of its machine tested")
             ),
+            Problem::Accused { replica } => format!(
+                "Replica {replica} has sent bad shares, so it or its trusted core is faulty. {}.",
+                suspects(blueprint, &[*replica], "that machine looked at")
+            ),
+            Problem::NoShare(replicas) => format!(
+                "{} cannot sign for the service without a share of its key. {}",
+                names(replicas)?,
+                deals_again(blueprint, watch)
+            ),
+            Problem::OldShares(replicas) => format!(
+                "{} could not erase earlier shares of the service key. {}",
+                names(replicas)?,
+                deals_again(blueprint, watch)
+            ),
             Problem::Unadmitted(NewIncarnation { replica, .. }) if watch == Watch::Left && !is_stopped => format!(
                 "Replica {replica} lost its votes and must be readmitted: `smrcloud up` with the description does that."
             ),
@@ -247,11 +267,13 @@ impl Problem {
                 )
             }
             Problem::ProgramFaults(faults) => format!(
-                "The program has mistakes, and each cost a command its reply: {}. All replicas must compute the same, and every                  command must end. Mend the program, and name the new one in the description.",
+                "The program has mistakes, and each cost a command its reply: {}. All replicas must compute the same, and every \
+                 command must end. Mend the program, and name the new one in the description.",
                 faults.iter().map(mistake).collect::<Vec<_>>().join("; ")
             ),
             Problem::Endless { replica } if watch == Watch::Left => format!(
-                "Replica {replica} still computes for a command that the service has ended, at the lowest priority. `smrcloud                  down {name}` and `smrcloud up` end that."
+                "Replica {replica} still computes for a command that the service has ended, at the lowest priority. `smrcloud \
+                 down {name}` and `smrcloud up` end that."
             ),
             // The supervisor restarts one replica at a time.
             Problem::Endless { .. } => return None,
@@ -310,6 +332,12 @@ fn sends_again(watch: Watch) -> &'static str {
         Watch::Kept => "The supervisor sends them again after the next answer.",
         Watch::Left => "`smrcloud up` with the service's description sends them again.",
     }
+}
+
+/// How the members get new shares of the service key.
+fn deals_again(blueprint: &Blueprint, watch: Watch) -> String {
+    let by_itself = if watch == Watch::Kept { ", which the supervisor does by itself" } else { "" };
+    format!("`smrcloud refresh {}` deals new shares{by_itself}.", blueprint.name)
 }
 
 /// What a command did wrong, in words.

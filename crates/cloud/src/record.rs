@@ -46,6 +46,9 @@ pub struct Record {
     /// When the next replica is due to be replaced by a fresh one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejuvenation: Option<Rejuvenation>,
+    /// Whether a description has changed how checkpoints are taken, so that the genesis may be outdated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_checkpoints: bool,
     /// Whether a command stopped the service, so that no supervisor restarts its replicas.
     #[serde(default)]
     pub stopped: bool,
@@ -127,6 +130,7 @@ impl Record {
             suspected: BTreeMap::new(),
             change: None,
             rejuvenation: None,
+            has_other_checkpoints: false,
             stopped: false,
             refused: None,
             watcher: None,

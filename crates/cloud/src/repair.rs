@@ -8,7 +8,7 @@ use smr_node::clock;
 use smr_replica::Version;
 use smr_wire::ReplicaId;
 
-use crate::apply::Wish;
+use crate::apply::{Renewal, Wish};
 use crate::blueprint::needed;
 use crate::certificates::{Revival, readmit, revive, upgrade};
 use crate::change::{Advance, Changing, introduce};
@@ -58,6 +58,8 @@ pub enum Repair {
     Replace { replica: ReplicaId },
     /// The same for one that lies or is often wrong, at most once a day.
     ReplaceSuspect { replica: ReplicaId },
+    /// Have the members deal new shares of the service key.
+    Refresh,
     /// Take the next step towards the members that the administrator wants.
     Regroup,
     /// Tell a replica the members of now. It was away while they changed.
@@ -123,7 +125,7 @@ impl Repair {
                     let next = (replica.index() + 1) % usize::from(record.blueprint.replicas);
                     (plan.next, plan.at) = (ReplicaId::at(next), clock().plus_ms(plan.every_ms));
                 }
-                Wish::Anew([replica].into()).note(&mut record)?;
+                Wish::Anew(Renewal::Replicas([replica].into())).note(&mut record)?;
                 service.keep(&record)?;
                 Ok(true)
             }
@@ -133,7 +135,12 @@ impl Repair {
                     return Ok(false);
                 }
                 record.suspected.insert(replica, now);
-                Wish::Anew([replica].into()).note(&mut record)?;
+                Wish::Anew(Renewal::Replicas([replica].into())).note(&mut record)?;
+                service.keep(&record)?;
+                Ok(true)
+            }
+            Repair::Refresh => {
+                Wish::Anew(Renewal::Shares).note(&mut record)?;
                 service.keep(&record)?;
                 Ok(true)
             }

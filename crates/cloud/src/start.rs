@@ -89,7 +89,7 @@ async fn start_at(
         lifetime: options.lifetime,
         core,
         tpm: (kind == CoreKind::Tpm).then(|| options.tpm.clone()),
-        local: local(blueprint),
+        local: local(record),
         spot: spot(record, replica, before.as_ref()),
         right: if runs.replaces { Right::All } else { Right::Released },
     };

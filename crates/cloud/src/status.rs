@@ -3,12 +3,13 @@
 use serde::Serialize;
 use smr_crypto::Digest;
 use smr_node::clock;
+use smr_node::local::Checkpoints;
 use smr_node::trusted::CoreStatus;
 use smr_node::{Damages, ExitReport, Stall};
 use smr_plan::PlaceName;
 use smr_replica::programs::Released;
-use smr_replica::{Rights, Settings};
-use smr_wire::{ConfigurationNumber, ReplicaId, Slot, View};
+use smr_replica::{OldShares, Rights, Settings};
+use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::diagnosis::Diagnosis;
 use crate::problem::Watch;
@@ -64,6 +65,10 @@ pub struct ReplicaStatus {
     pub settings: Settings,
     /// The preset of the application's scheduler. `None` for earlier releases.
     pub scheduler: Option<String>,
+    pub checkpoints: Option<Checkpoints>,
+    /// Number of the present shares of the service key, from 1.
+    pub epoch: Option<Epoch>,
+    pub old_shares: Option<OldShares>,
     pub disk_damages: Option<Damages>,
     pub trouble: Option<String>,
 }
@@ -152,6 +157,9 @@ fn replica(
         heals: status.map_or(0, |status| status.heals),
         settings: status.map(|status| status.settings.clone()).unwrap_or_default(),
         scheduler: status.and_then(|status| Some(status.scheduling.as_ref()?.preset.clone())),
+        checkpoints: status.and_then(|status| status.checkpoints),
+        epoch: status.map(|status| status.epoch),
+        old_shares: status.map(|status| status.old_shares),
         disk_damages: seen.damages.clone(),
         trouble,
     }

@@ -47,6 +47,12 @@ pub const REPLACE_AFTER: Duration = Duration::from_secs(600);
 /// A replica that reports another history than the others for this time has not healed by itself.
 const SUSPECT_AFTER: Duration = Duration::from_secs(60);
 
+/// A member that lacks its share, or keeps an earlier one, gets a new share after this time.
+const REFRESH_AFTER: Duration = Duration::from_secs(60);
+
+/// Pause between two such repairs. A faulty member could ask for them without end.
+const REFRESH_AGAIN: Duration = Duration::from_secs(3600);
+
 /// Decides on repairs, and remembers how often each replica was restarted.
 #[derive(Clone, Debug, Default)]
 pub struct Supervisor {
@@ -55,6 +61,10 @@ pub struct Supervisor {
     lost: BTreeMap<ReplicaId, Duration>,
     /// Replicas that report another history than the others, and since when.
     dissenting: BTreeMap<ReplicaId, Duration>,
+    /// Since when a member needs a new share.
+    needs_shares: Option<Duration>,
+    /// When the last refresh was wanted.
+    refreshed: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +85,7 @@ impl Supervisor {
         statuses().filter(|status| status.votes).for_each(|status| self.note_vote(status.replica, now));
         let mut repairs = Vec::new();
         repairs.extend(self.replace(diagnosis, now).or_else(|| self.suspect(diagnosis, now)));
+        repairs.extend(self.refresh(diagnosis, now));
         for problem in &diagnosis.problems {
             match problem {
                 // No restarted replica could get the state back.
@@ -160,13 +171,25 @@ impl Supervisor {
         let lasting =
             self.dissenting.iter().filter(|(_, since)| now.saturating_sub(**since) >= SUSPECT_AFTER);
         let often_wrong = diagnosis.problems.iter().filter_map(|problem| match problem {
-            Problem::StateOftenWrong { replica } => Some(replica),
+            Problem::StateOftenWrong { replica } | Problem::Accused { replica } => Some(replica),
             _ => None,
         });
         let replica = *often_wrong.chain(lasting.map(|(replica, _)| replica)).next()?;
         // The service has to go on without it.
         let survives = diagnosis.f > 0 && diagnosis.up > diagnosis.needed;
         survives.then_some(Repair::ReplaceSuspect { replica })
+    }
+
+    /// Has new shares dealt if a member needs one, while all members can take part.
+    fn refresh(&mut self, diagnosis: &Diagnosis, now: Duration) -> Option<Repair> {
+        let is_need = |problem: &Problem| matches!(problem, Problem::NoShare(_) | Problem::OldShares(_));
+        self.needs_shares = diagnosis.problems.iter().any(is_need).then(|| self.needs_shares.unwrap_or(now));
+        let is_due = now.saturating_sub(self.needs_shares?) >= REFRESH_AFTER
+            && self.refreshed.is_none_or(|last| now.saturating_sub(last) >= REFRESH_AGAIN);
+        (is_due && diagnosis.verdict == Verdict::Healthy).then(|| {
+            self.refreshed = Some(now);
+            Repair::Refresh
+        })
     }
 
     /// Restarts a replica, or lets it wait.
@@ -362,7 +385,7 @@ fn watch_over(service: &ServiceDir) -> Result<(), DeployError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::diagnosis::tests::{gone as ended, gone_of, up};
+    use crate::diagnosis::tests::{four_with, gone as ended, gone_of, up};
     use crate::problem::{NewIncarnation, Watch};
     use crate::replica_health::{ReplicaHealth, ReplicaState};
     use crate::service::tests::blueprint;
@@ -458,13 +481,16 @@ mod tests {
     #[test]
     fn a_replica_that_is_often_wrong_or_lies_is_replaced() {
         let with = |change: &dyn Fn(&mut NodeStatus)| {
-            let mut of = up(2);
-            if let ReplicaState::Up { status } = &mut of.state {
-                change(status);
-            }
-            seen(&blueprint("kv", 1), vec![up(0), up(1), of, up(3)])
+            let replicas = four_with(|status| {
+                if status.replica == ReplicaId(2) {
+                    change(status);
+                }
+            });
+            seen(&blueprint("kv", 1), replicas)
         };
         let replaced = [Repair::ReplaceSuspect { replica: ReplicaId(2) }];
+        let accused = seen(&blueprint("kv", 1), four_with(|status| status.accused = [ReplicaId(2)].into()));
+        assert_eq!(Supervisor::default().decide(&accused, Duration::ZERO), replaced);
         let wrong = with(&|status| status.heals = 3);
         assert_eq!(Supervisor::default().decide(&wrong, Duration::ZERO), replaced);
         let lies = with(&|status| status.digest = Digest([7; 32]));
@@ -473,6 +499,15 @@ mod tests {
         assert_eq!(supervisor.decide(&lies, SUSPECT_AFTER), replaced);
         let fewer = seen(&blueprint("kv", 1), wrong.replicas.into_iter().skip(1).collect());
         assert!(!Supervisor::default().decide(&fewer, Duration::ZERO).contains(&replaced[0]));
+    }
+
+    #[test]
+    fn a_member_that_always_claims_to_lack_its_share_causes_one_refresh_an_hour() {
+        let lacks =
+            seen(&blueprint("kv", 1), four_with(|status| status.share = status.replica != ReplicaId(2)));
+        let mut supervisor = Supervisor::default();
+        let refreshes = |now: &u64| supervisor.decide(&lacks, Duration::from_secs(*now)) == [Repair::Refresh];
+        assert_eq!((0..7200).step_by(30).filter(refreshes).collect::<Vec<_>>(), [60, 3660]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ mod key;
 mod logs;
 mod plan;
 mod probe;
+mod refresh;
 mod rehearse;
 mod rejuvenate;
 mod replace;
@@ -77,6 +78,10 @@ verbs! {
     Replace: replace;
     /// Replace every replica by a new one with new keys, one after the other.
     Rejuvenate: rejuvenate;
+    /// Give the replicas new shares of the service key, and have them erase the earlier ones.
+    ///
+    /// Copies of their files from before then no longer help to sign. The service key stays.
+    Refresh: refresh;
     /// Change the administrator's key of a service, or divide it among several administrators.
     Administrator: administrator;
     /// Send one command to a service and check the answer's proof.

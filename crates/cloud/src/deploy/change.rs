@@ -111,7 +111,7 @@ impl Deployment<'_> {
     /// Tells replicas that do not know the clients and settings, and finds those whose program cannot follow
     /// them.
     pub(super) async fn tell_all(&mut self) -> Result<Vec<NotTold>, DeployError> {
-        let replicas = if local(&self.record.blueprint) == Local::default() {
+        let replicas = if local(&self.record) == Local::default() {
             self.record.uninformed()
         } else {
             (0..self.record.replicas.len()).map(ReplicaId::at).collect()

@@ -7,8 +7,7 @@ use smr_node::statement::agreed;
 use smr_node::trusted::tpm::Device;
 use smr_node::{Public, ServiceStatement};
 use smr_plan::Blueprint;
-use smr_plan::description::{CheckpointStrategy, Scheduler};
-use smr_replica::config::Strategy;
+use smr_plan::description::Scheduler;
 use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling};
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::fs::OpenOptions;
@@ -22,7 +21,7 @@ use crate::certificates::is_certified;
 use crate::described::Described;
 use crate::diagnosis::statuses;
 use crate::error::DeployError;
-use crate::local::local;
+use crate::local::{checkpoints, local};
 use crate::look::{ASK_PATIENCE, ask_all, running};
 use crate::machine::{Beginning, Request};
 use crate::progress::Progress;
@@ -114,7 +113,7 @@ impl Deployment<'_> {
         let boots = || members.iter().filter_map(|member| member.boot.clone()).collect();
         let beginning = Beginning {
             genesis: genesis.bytes().to_vec(),
-            local: local(&self.record.blueprint),
+            local: local(&self.record),
             boots: counts_on_tpms(&self.record.blueprint).then(boots),
             order: None,
             administrator: None,
@@ -181,12 +180,8 @@ impl Deployment<'_> {
 }
 
 fn config(blueprint: &Blueprint) -> Config {
-    let checkpoints = match blueprint.checkpoint {
-        CheckpointStrategy::Quiescent => Strategy::Quiescent,
-        CheckpointStrategy::Rolling => Strategy::Rolling,
-    };
     Config {
-        checkpoints,
+        checkpoints: checkpoints(blueprint).into(),
         checkpoint_slots: blueprint.checkpoint_slots,
         command_bytes_max: blueprint.limits.command_bytes_max,
         request_bytes_max: blueprint.limits.request_bytes_max,

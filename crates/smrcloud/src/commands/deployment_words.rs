@@ -39,6 +39,7 @@ fn of_repair(repair: Repair) -> String {
         Repair::Rights => "the log says what the clients of the description may do".to_owned(),
         Repair::Replace { replica } => format!("a new replica is to take the place of replica {replica}"),
         Repair::Introduce { replica } => format!("replica {replica} hears of the members of now"),
+        Repair::Refresh => "the replicas are to deal new shares of the service key".to_owned(),
         Repair::Regroup => "the replicas have an order for other members".to_owned(),
         Repair::Upgrade { version } => format!("the service follows version {version} from now on"),
         Repair::Revive => "too few trusted cores were left; the service continues with new ones".to_owned(),

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use smr_cloud::apply::rejuvenate_every;
+use smr_cloud::apply::{Renewal, rejuvenate_every};
 use smr_wire::ReplicaId;
 
-use super::replace::replace;
+use super::replace::renew;
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -39,7 +39,7 @@ impl Rejuvenate {
         let (service, record) = services::service(&self.service)?;
         let Some(every) = self.every else {
             let all = (0..record.blueprint.replicas).map(ReplicaId).collect();
-            return replace(&service, all, output);
+            return renew(&service, Renewal::Replicas(all), output);
         };
         let every = match every {
             Interval::Never => None,

@@ -1,11 +1,11 @@
 //! `smrcloud replace`: a new replica takes the place of another one.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::{DeployOptions, ServiceDir, apply};
+use smr_cloud::apply::{self, Renewal};
+use smr_cloud::{DeployOptions, ServiceDir};
 use smr_wire::ReplicaId;
 
 use super::deployment_words;
@@ -24,24 +24,21 @@ pub(crate) struct Replace {
 impl Replace {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (service, _) = services::service(&self.service)?;
-        replace(&service, self.replicas.into_iter().map(ReplicaId).collect(), output)
+        renew(&service, Renewal::Replicas(self.replicas.into_iter().map(ReplicaId).collect()), output)
     }
 }
 
-pub(super) fn replace(
-    service: &ServiceDir,
-    replicas: BTreeSet<ReplicaId>,
-    output: Output,
-) -> Result<ExitCode, Trouble> {
+pub(super) fn renew(service: &ServiceDir, renewal: Renewal, output: Output) -> Result<ExitCode, Trouble> {
     let (provider, mut log) = (services::places()?, Log::new(output));
     let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, PathBuf::from("."));
-    let tell = |progress| log.news(&deployment_words::of_progress(&progress));
-    let replacing = apply::replace(service, replicas, &options, &provider, tell, services::stopped());
-    let replaced = services::runtime()?.block_on(replacing).map_err(Trouble::new)?;
-    let words = |replaced: &smr_cloud::Deployed| {
-        format!("{} has new replicas, and the service key of before", replaced.name)
+    let (has, done) = match renewal {
+        Renewal::Replicas(_) => ("new replicas, and the service key of before", "the replicas are replaced"),
+        Renewal::Shares => ("new shares of the same service key", "the replicas have new shares"),
     };
-    let written = output.result(&replaced, words);
-    written.and(log.finish()).map_err(|lost| lost.but("the replicas are replaced"))?;
+    let tell = |progress| log.news(&deployment_words::of_progress(&progress));
+    let renewing = apply::renew(service, renewal, &options, &provider, tell, services::stopped());
+    let renewed = services::runtime()?.block_on(renewing).map_err(Trouble::new)?;
+    let written = output.result(&renewed, |renewed| format!("{} has {has}", renewed.name));
+    written.and(log.finish()).map_err(|lost| lost.but(done))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -129,6 +129,36 @@ async fn a_replica_that_lost_its_keys_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_one_before_another_leaves() {
+    let deployed = Deployed::up(PBFT.on_disk());
+    let clients = Clients::start(deployed.descriptor(), 2);
+    let dir = |replica: usize| deployed.home.path().join(format!("services/kv/replicas/{replica}"));
+    let files = || (0..4).flat_map(|of| ["decryption.seed", "dealing.seed"].map(|name| dir(of).join(name)));
+    let seeds = || files().map(|file| fs::read(file).expect("a seed")).collect::<Vec<_>>();
+    let all_have = |epoch: u64| {
+        let is_new = |of: &Value| of["epoch"] == epoch && of["old_shares"] == "erased";
+        deployed.is_healthy(|status| status["replicas"].as_array().expect("replicas").iter().all(is_new))
+    };
+    let first = seeds();
+    succeeds(&deployed, &["refresh", "kv"]);
+    assert!(all_have(2), "{}", deployed.status());
+    assert!(seeds().iter().all(|seed| !first.contains(seed)));
+    clients.answered(ENOUGH).await;
+
+    // As if its keys were put back from an old backup.
+    deployed.kill(0);
+    fs::write(dir(0).join("decryption.seed"), &first[0]).expect("an own file");
+    deployed.up_again();
+    let advice = || deployed.status()["group"]["advice"].to_string();
+    until("`status` names the command", || advice().contains("smrcloud refresh kv")).await;
+    succeeds(&deployed, &["replace", "kv", "3"]);
+    assert!(all_have(4), "one resharing for replica 0, and one for the new member: {}", deployed.status());
+    assert_eq!(advice(), "[]");
+    clients.answered(ENOUGH).await;
+    clients.judge().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_service_goes_on_with_trusted_cores_and_without_them_again() {
     let deployed = Deployed::up(PBFT.on_disk());
     let (description, key) = (deployed.description(), deployed.descriptor().service_key);

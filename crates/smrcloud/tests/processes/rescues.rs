@@ -60,6 +60,8 @@ fn report(deployed: &Deployed) -> Value {
 /// A service on disk whose clients got answers until its replicas were killed.
 async fn killed(kind: Kind) -> (Deployed, Clients) {
     let deployed = Deployed::up(kind.on_disk());
+    // The replicas then have other decryption keys than the genesis names.
+    succeeds(&deployed, &["refresh", "kv"]);
     succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
     let clients = Clients::start(deployed.descriptor(), 4);
     clients.answered(ENOUGH).await;

@@ -100,21 +100,27 @@ async fn an_agreed_setting_changes_where_the_state_is_in_memory_and_where_replic
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_scheduler_takes_over_while_the_service_runs_and_stays_after_a_restart() {
+async fn another_scheduler_and_other_checkpoints_take_over_while_the_service_runs_and_stay_after_a_restart() {
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 4);
     clients.answered(ENOUGH).await;
     let before = deployed.status();
     let all = |preset: &str| vec![json!(preset); 4];
     assert_eq!(each(&before, "scheduler"), all("mat"));
+    assert_eq!(each(&before, "checkpoints"), all("rolling"));
+    let text = std::fs::read_to_string(deployed.description()).expect("a description");
+    let text = text.replace("[wish]", "[wish]\ncheckpoints = \"quiescent\"");
+    std::fs::write(deployed.description(), text).expect("a description");
     deployed.describe_also("[scheduler]\npreset = \"sequential\"\n");
     deployed.up_again();
     until("all replicas use it", || each(&deployed.status(), "scheduler") == all("sequential")).await;
+    assert_eq!(each(&deployed.status(), "checkpoints"), all("quiescent"));
     assert_eq!(each(&deployed.status(), "pid"), each(&before, "pid"));
     clients.answered(ENOUGH).await;
     (0..4).for_each(|replica| deployed.kill(replica));
     deployed.up_again();
     clients.answered(ENOUGH).await;
     assert_eq!(each(&deployed.status(), "scheduler"), all("sequential"));
+    assert_eq!(each(&deployed.status(), "checkpoints"), all("quiescent"));
     clients.judge().await;
 }
