@@ -11,6 +11,7 @@ use futures_util::future::FusedFuture;
 use serde::Serialize;
 use smr_node::clock;
 use smr_plan::{Blueprint, PlaceName, ServiceName};
+use smr_replica::Version;
 use smr_wire::ReplicaId;
 use smr_wire::client::FaultModel;
 use tokio::time::{Instant, sleep};
@@ -206,6 +207,14 @@ pub async fn renew(
     interrupted: impl Future<Output = ()>,
 ) -> Result<Deployed, DeployError> {
     let began = Instant::now();
+    if renewal == Renewal::Shares {
+        let record = running_record(service)?;
+        let replicas = look(service, &record, provider, ASK_PATIENCE).await?;
+        let earlier = statuses(&replicas).filter(|of| of.version < Version::ERASURE);
+        if earlier.count() > record.blueprint.faults.into() {
+            return Err(DeployError::NoErasure { name: service.name().clone() });
+        }
+    }
     want(service, Wish::Anew(renewal)).await?;
     bring(service, options, provider, &mut on_progress, interrupted).await?;
     changed(service, began)
@@ -269,13 +278,8 @@ impl Wish<'_> {
     /// Notes the wish in the record.
     pub(crate) fn note(self, record: &mut Record) -> Result<(), DeployError> {
         let change = record.change.take();
-        let none = || Change {
-            blueprint: record.blueprint.clone(),
-            anew: BTreeSet::new(),
-            distrusts: false,
-            refresh: None,
-        };
-        let Change { blueprint, mut anew, distrusts, mut refresh } = change.unwrap_or_else(none);
+        let Change { blueprint, mut anew, distrusts, mut refresh, .. } =
+            change.unwrap_or_else(|| Change::to(record.blueprint.clone()));
         let blueprint = match self {
             Wish::Group(asked) => {
                 anew.extend(moved(&record.blueprint, asked));
@@ -295,7 +299,7 @@ impl Wish<'_> {
         anew.retain(|replica| replica.index() < blueprint.replicas.into());
         // Otherwise clients may believe the new replicas again before the next wish.
         let distrusts = distrusts && other_faults::distrusts(&record.blueprint, &blueprint);
-        record.change = Some(Change { blueprint, anew, distrusts, refresh });
+        record.change = Some(Change { anew, distrusts, refresh, ..Change::to(blueprint) });
         Ok(())
     }
 }
@@ -346,7 +350,10 @@ async fn bring(
             let record = changing.record;
             drop(lock);
             let (progress, waiting) = match advance {
-                Advance::Done => {
+                Advance::Done { keeping } => {
+                    if !keeping.is_empty() {
+                        on_progress(Progress::Unerased { replicas: keeping });
+                    }
                     on_progress(Progress::Regrouped { replicas: record.blueprint.replicas });
                     return Ok(());
                 }
@@ -419,7 +426,7 @@ mod tests {
         Wish::Anew(Renewal::Replicas([ReplicaId(1)].into())).note(&mut record).unwrap();
         Wish::Anew(Renewal::Shares).note(&mut record).unwrap();
         let anew = [ReplicaId(1), ReplicaId(3)].into();
-        let wanted = Change { blueprint: larger, anew, distrusts: false, refresh: Some(Refresh::Wanted) };
+        let wanted = Change { anew, refresh: Some(Refresh::Wanted), ..Change::to(larger) };
         assert_eq!(record.change, Some(wanted));
         let refused =
             Wish::Anew(Renewal::Replicas([ReplicaId(4)].into())).note(&mut record).unwrap_err().to_string();

@@ -5,7 +5,7 @@
 //!   record: wanted group --> which replicas join and leave next? (crate::group)
 //!     stop the ones that are replaced --> start the new ones --> they publish their keys
 //!     sign the order, and send it to all --> the next configuration begins, and reshares the service key
-//!     all members have the state, and have erased their earlier shares --> stop the ones that left --> next order
+//!     all members have the state and have erased earlier shares --> stop the ones that left --> next order
 //! ```
 //!
 //! A replica that is replaced ends before the other one joins. Both would use the same directory and address,
@@ -20,9 +20,9 @@ use smr_crypto::PublicKey;
 use smr_node::operator::{Client, Order};
 use smr_node::{Public, administrator, members};
 use smr_plan::Blueprint;
-use smr_replica::{Member, Membership, OldShares, Reconfiguration};
+use smr_replica::{Member, Membership, Reconfiguration};
 use smr_wire::client::{FaultModel, ProofKind};
-use smr_wire::{Epoch, ReplicaId, Timestamp};
+use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Timestamp};
 
 use crate::addresses::{addresses, follow};
 use crate::blueprint::proofs;
@@ -36,9 +36,10 @@ use crate::options::DeployOptions;
 use crate::present::Present;
 use crate::provider::{Handle, Provider, Remains, stop_all};
 use crate::record::{CoreKind, Record};
-use crate::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::replica_health::{Part, ReplicaHealth};
 use crate::service::ServiceDir;
 use crate::start::{spot, start, start_anew};
+use crate::stragglers::has_erased;
 use crate::words::names;
 
 pub(crate) const END_PATIENCE: Duration = Duration::from_secs(5);
@@ -57,6 +58,16 @@ pub struct Change {
     /// Whether the members deal new shares in the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh: Option<Refresh>,
+    /// Since when the change waits for single members, and in which configuration; see [`crate::stragglers`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits: Option<(ConfigurationNumber, Timestamp)>,
+}
+
+impl Change {
+    /// The change to this blueprint, without further wishes.
+    pub(crate) fn to(blueprint: Blueprint) -> Change {
+        Change { blueprint, anew: BTreeSet::new(), distrusts: false, refresh: None, waits: None }
+    }
 }
 
 /// Progress of a resharing among the same members.
@@ -81,8 +92,8 @@ pub struct Rejuvenation {
 /// What a step towards the wanted group did.
 #[derive(Debug)]
 pub(crate) enum Advance {
-    /// The group is the wanted one.
-    Done,
+    /// The group is the wanted one. These members have not confirmed that they erased their earlier shares.
+    Done { keeping: Vec<ReplicaId> },
     /// The next step has to wait, for a reason that follows "waiting until".
     Waits(String),
     /// The replicas have an order for this.
@@ -102,7 +113,9 @@ pub(crate) struct Changing<'a> {
 impl Changing<'_> {
     /// Does what is possible now.
     pub(crate) async fn advance(&mut self) -> Result<Advance, DeployError> {
-        let Some(change) = self.record.change.clone() else { return Ok(Advance::Done) };
+        let Some(change) = self.record.change.clone() else {
+            return Ok(Advance::Done { keeping: Vec::new() });
+        };
         follow(self.service, self.provider, &mut self.record).await?;
         let replicas = look(self.service, &self.record, self.provider, ASK_PATIENCE).await?;
         let Some(present) = Present::of(&replicas, &self.record.blueprint) else {
@@ -112,16 +125,8 @@ impl Changing<'_> {
         if present.reshares {
             return Ok(Advance::Waits("the members have their shares of the service key".to_owned()));
         }
-        // A replica that is to be replaced may be unable to.
-        let comes = |of: &ReplicaId| !change.anew.contains(of) && comes(&replicas[of.index()]);
-        let coming = self.members(&present).find(comes);
-        if let Some(comes) = coming {
-            return Ok(Advance::Waits(format!("replica {comes} has caught up with the others")));
-        }
-        let erases = |of: &ReplicaId| !change.anew.contains(of) && erases(&replicas[of.index()], &present);
-        let erasing = self.members(&present).find(erases);
-        if let Some(erases) = erasing {
-            return Ok(Advance::Waits(format!("replica {erases} has erased its earlier share")));
+        if let Some(until) = self.waits_for_member(&present, &replicas)? {
+            return Ok(Advance::Waits(until));
         }
         if let Some(advance) = self.prepare_protocol(&replicas).await? {
             return Ok(advance);
@@ -143,7 +148,8 @@ impl Changing<'_> {
         };
         let Some(stage) = stage else {
             self.finish(change).await?;
-            return Ok(Advance::Done);
+            let keeping = self.members(&present).filter(|of| !has_erased(&replicas[of.index()], &present));
+            return Ok(Advance::Done { keeping: keeping.collect() });
         };
         if let Some(why) = self.lacks(&present, &stage, &replicas) {
             return Ok(Advance::Waits(why));
@@ -192,7 +198,7 @@ impl Changing<'_> {
         identity.is_some() && present.voters.keys.get(replica.index()).copied() == identity
     }
 
-    fn members(&self, present: &Present) -> impl Iterator<Item = ReplicaId> {
+    pub(crate) fn members(&self, present: &Present) -> impl Iterator<Item = ReplicaId> {
         self.replicas().filter(|replica| self.is_member(present, *replica))
     }
 
@@ -374,7 +380,7 @@ impl Changing<'_> {
         administrator::write_later(&self.service.path(), &genesis, &signer.public())?;
         let order = Order::Reconfigure(Box::new(order));
         let send = move |mut client: Client| async move { client.order(order).await };
-        // A replica that does not answer hears it from the others.
+        // Up to f members may miss it. They learn it from the log.
         ask_all(self.service, &self.record, ASK_PATIENCE, |_| true, send).await?;
         Ok(())
     }
@@ -455,22 +461,4 @@ pub(crate) async fn introduce(
     let send = move |mut client: Client| async move { client.order(order).await };
     ask_all(service, record, ASK_PATIENCE, |of| of == replica, send).await?;
     Ok(())
-}
-
-/// Whether a member runs, and will soon take part fully.
-fn comes(replica: &ReplicaHealth) -> bool {
-    match &replica.state {
-        // Without its certificate, it serves no clients.
-        ReplicaState::Up { status } => {
-            status.halted.is_none() && (replica.part() != Part::Full || !status.certified)
-        }
-        ReplicaState::Down { is_away, .. } => !is_away,
-        ReplicaState::Ended { .. } => false,
-    }
-}
-
-/// Whether a member runs, and will soon erase its share of before the last resharing.
-fn erases(replica: &ReplicaHealth, present: &Present) -> bool {
-    let status = replica.status().filter(|status| status.halted.is_none());
-    status.is_some_and(|status| status.old_shares == OldShares::Erasing || status.epoch < present.epoch)
 }

@@ -81,6 +81,12 @@ pub enum DeployError {
          no failure (f = 0), or would be"
     )]
     Unchangeable { name: ServiceName },
+    /// The service has a version in which members keep their earlier shares.
+    #[error(
+        "`{name}` cannot erase earlier shares yet: all its replicas have to run this release. `smrcloud up` with the description \
+         changes the program"
+    )]
+    NoErasure { name: ServiceName },
     /// The description asks for more than another group.
     #[error(
         "these cannot change in a service that exists. Leave them as they are in the description of `{name}`:\n  {}",

@@ -67,6 +67,7 @@ mod settings;
 mod shares;
 mod start;
 pub mod status;
+mod stragglers;
 pub mod supervisor;
 mod targets;
 pub mod words;

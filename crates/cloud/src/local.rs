@@ -48,9 +48,9 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || record.blueprint.scheduler != asked.scheduler
 }
 
-/// Takes the clients, settings, checkpoints and scheduler that are `asked` for into the record, and the present addresses
-/// and limits of its places. A description without clients or settings changes nothing in them, so an old one
-/// does not open a service.
+/// Takes the clients, settings, checkpoints and scheduler that are `asked` for into the record, and the
+/// present addresses and limits of its places. A description without clients or settings changes nothing in
+/// them, so an old one does not open a service.
 pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     if is_other(&record.blueprint, asked) {
         record.untold = (0..record.replicas.len()).map(ReplicaId::at).collect();

@@ -63,6 +63,8 @@ pub enum Progress {
     GotCore { replica: ReplicaId },
     /// The next order has to wait.
     Waiting { until: String },
+    /// These members may still have earlier shares of the service key.
+    Unerased { replicas: Vec<ReplicaId> },
     /// The service has the wanted members.
     Regrouped { replicas: u16 },
     /// Enough replicas state the same service key.

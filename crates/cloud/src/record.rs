@@ -40,6 +40,9 @@ pub struct Record {
     /// When replicas were replaced upon a suspicion.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub suspected: BTreeMap<ReplicaId, Timestamp>,
+    /// When the supervisor last had new shares of the service key dealt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refreshed: Option<Timestamp>,
     /// The group that the service is being brought to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
@@ -128,6 +131,7 @@ impl Record {
             restart_certificates: Vec::new(),
             left_out: BTreeSet::new(),
             suspected: BTreeMap::new(),
+            refreshed: None,
             change: None,
             rejuvenation: None,
             has_other_checkpoints: false,

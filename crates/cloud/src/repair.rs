@@ -29,6 +29,9 @@ use crate::start::{settle, start};
 /// A replica that is suspected again within this time is not replaced again: the fault is in its machine.
 const SUSPECT_AGAIN_MS: u64 = 24 * 3_600_000;
 
+/// Pause between two refreshes. A faulty member could ask for them without end.
+const REFRESH_AGAIN_MS: u64 = 3_600_000;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(tag = "mend", rename_all = "snake_case")]
 pub enum Repair {
@@ -58,7 +61,7 @@ pub enum Repair {
     Replace { replica: ReplicaId },
     /// The same for one that lies or is often wrong, at most once a day.
     ReplaceSuspect { replica: ReplicaId },
-    /// Have the members deal new shares of the service key.
+    /// Have the members deal new shares of the service key, at most once an hour.
     Refresh,
     /// Take the next step towards the members that the administrator wants.
     Regroup,
@@ -140,6 +143,11 @@ impl Repair {
                 Ok(true)
             }
             Repair::Refresh => {
+                let now = clock();
+                if record.refreshed.is_some_and(|last| now.since(last) < REFRESH_AGAIN_MS) {
+                    return Ok(false);
+                }
+                record.refreshed = Some(now);
                 Wish::Anew(Renewal::Shares).note(&mut record)?;
                 service.keep(&record)?;
                 Ok(true)

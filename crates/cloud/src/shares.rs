@@ -1,8 +1,8 @@
-//! Problems with the shares of the service key: members that sent bad ones, lack theirs, or keep earlier ones.
+//! Members that sent bad shares of the service key, lack theirs, or keep earlier ones.
 
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
-use smr_replica::OldShares;
+use smr_replica::{OldShares, Version};
 use smr_wire::ReplicaId;
 
 use crate::diagnosis::statuses;
@@ -22,17 +22,19 @@ pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Probl
         (of.configuration, of.epoch, of.phase) == (present.configuration, present.epoch, NodePhase::Ready)
     };
     let current: Vec<&NodeStatus> = statuses(replicas).filter(is_current).collect();
+    // Earlier versions have no refresh.
+    let refreshable = || current.iter().filter(|of| of.version >= Version::ERASURE);
     // Among f+1 accusers, one is correct.
     let is_accused = |replica: &ReplicaId| {
         current.iter().filter(|by| by.accused.contains(replica)).count() > present.voters.faults.into()
     };
     let accused = replicas.iter().map(|of| of.replica).filter(is_accused);
     let those = |which: fn(&NodeStatus) -> bool| {
-        let those: Vec<ReplicaId> = current.iter().filter(|of| which(of)).map(|of| of.replica).collect();
+        let those: Vec<ReplicaId> = refreshable().filter(|of| which(of)).map(|of| of.replica).collect();
         (!those.is_empty()).then_some(those)
     };
     let lacking = those(|of| !of.share).map(Problem::NoShare);
-    let keeping = those(|of| of.share && of.old_shares == OldShares::Kept).map(Problem::OldShares);
+    let keeping = those(|of| of.share && of.old_shares != OldShares::Erased).map(Problem::OldShares);
     accused.map(|replica| Problem::Accused { replica }).chain(lacking).chain(keeping).collect()
 }
 

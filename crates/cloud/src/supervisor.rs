@@ -50,9 +50,6 @@ const SUSPECT_AFTER: Duration = Duration::from_secs(60);
 /// A member that lacks its share, or keeps an earlier one, gets a new share after this time.
 const REFRESH_AFTER: Duration = Duration::from_secs(60);
 
-/// Pause between two such repairs. A faulty member could ask for them without end.
-const REFRESH_AGAIN: Duration = Duration::from_secs(3600);
-
 /// Decides on repairs, and remembers how often each replica was restarted.
 #[derive(Clone, Debug, Default)]
 pub struct Supervisor {
@@ -63,8 +60,6 @@ pub struct Supervisor {
     dissenting: BTreeMap<ReplicaId, Duration>,
     /// Since when a member needs a new share.
     needs_shares: Option<Duration>,
-    /// When the last refresh was wanted.
-    refreshed: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -184,12 +179,8 @@ impl Supervisor {
     fn refresh(&mut self, diagnosis: &Diagnosis, now: Duration) -> Option<Repair> {
         let is_need = |problem: &Problem| matches!(problem, Problem::NoShare(_) | Problem::OldShares(_));
         self.needs_shares = diagnosis.problems.iter().any(is_need).then(|| self.needs_shares.unwrap_or(now));
-        let is_due = now.saturating_sub(self.needs_shares?) >= REFRESH_AFTER
-            && self.refreshed.is_none_or(|last| now.saturating_sub(last) >= REFRESH_AGAIN);
-        (is_due && diagnosis.verdict == Verdict::Healthy).then(|| {
-            self.refreshed = Some(now);
-            Repair::Refresh
-        })
+        let is_due = now.saturating_sub(self.needs_shares?) >= REFRESH_AFTER;
+        (is_due && diagnosis.verdict == Verdict::Healthy).then_some(Repair::Refresh)
     }
 
     /// Restarts a replica, or lets it wait.
@@ -502,12 +493,12 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_always_claims_to_lack_its_share_causes_one_refresh_an_hour() {
+    fn a_member_that_lacks_its_share_for_a_minute_gets_a_new_one() {
         let lacks =
             seen(&blueprint("kv", 1), four_with(|status| status.share = status.replica != ReplicaId(2)));
         let mut supervisor = Supervisor::default();
         let refreshes = |now: &u64| supervisor.decide(&lacks, Duration::from_secs(*now)) == [Repair::Refresh];
-        assert_eq!((0..7200).step_by(30).filter(refreshes).collect::<Vec<_>>(), [60, 3660]);
+        assert_eq!((0..100).find(refreshes), Some(60));
     }
 
     #[test]

@@ -166,7 +166,7 @@ pub fn stored_identity(dir: &Path) -> Option<PublicKey> {
     Some(IdentityKey::from_seed(&identity).public())
 }
 
-/// Changes the keys in `dir`, which are those of a running replica with these `secrets`. Returns its new ones.
+/// Changes the keys of the running replica in `dir`, which has these `secrets`. Returns its new ones.
 pub(crate) fn change_keys(
     dir: &Path,
     secrets: &Secrets,

@@ -4,7 +4,7 @@
 //! ```text
 //!   Reconfiguration accepted --> barrier --> configuration g+1 begins; the shares of before sign
 //!     its members reshare the key in its log, as in key generation
-//!     Close in slot s: the new shares sign the blocks after s, and the earlier ones are erased (crate::erasure)
+//!     Close in slot s: the new shares sign the blocks after s, and the earlier ones are erased
 //! ```
 //!
 //! The next change waits for that end. So at most f members have left since the last shares were made, and

@@ -197,7 +197,9 @@ impl SystemState {
                 let follows = self.rights.follow(*order, self.version, genesis.service(), &administrator);
                 return follows.then_some(Applied::Rights);
             }
-            SystemCommand::NextKey(next) => return self.announce(author, next).then_some(Applied::NextKey),
+            SystemCommand::NextKey(next) => {
+                return self.announce(author, next, genesis).then_some(Applied::NextKey);
+            }
             SystemCommand::Renew { .. } => {
                 // By agreed time: the author's clock may be wrong, or the certificate already renewed.
                 let valid_ms = self.configurations.current().config(genesis).endpoints_valid_ms;
@@ -212,6 +214,9 @@ impl SystemState {
                     || {
                         let number = self.configurations.number();
                         self.succession.opening.get_or_insert((number, None));
+                        if self.version < Version::ERASURE && upgrade.version >= Version::ERASURE {
+                            self.begin_erasure();
+                        }
                         self.version = upgrade.version;
                         Applied::Upgraded(upgrade.version)
                     },

@@ -232,7 +232,11 @@ fn encodings_are_those_of_before() {
     let snapshot = Snapshot::new(&latest, Section::of_all(&[Chunk::new(b"application".to_vec())]));
     pins.add("state-6.digest", &snapshot.digest(), hash);
     let key = DecryptionKey::from_seed(&[7; 32]).public();
-    pins.add("system.next-key", &SystemCommand::NextKey(NextKey { epoch: Epoch(2), key }), hash);
+    pins.add(
+        "system.next-key",
+        &SystemCommand::NextKey(NextKey { epoch: Epoch(2), key, at: Timestamp(7) }),
+        hash,
+    );
     let erasure = Erasure { announced: [(ReplicaId(1), key)].into(), reused: [ReplicaId(2)].into() };
     let latest = SystemState { version: Version::ERASURE, erasure, ..latest };
     let snapshot = Snapshot::new(&latest, Section::of_all(&[Chunk::new(b"application".to_vec())]));

@@ -80,7 +80,8 @@ verbs! {
     Rejuvenate: rejuvenate;
     /// Give the replicas new shares of the service key, and have them erase the earlier ones.
     ///
-    /// Copies of their files from before then no longer help to sign. The service key stays.
+    /// The service key stays. Copies of replicas from before do not fit together with later ones, but f+1 of
+    /// them still sign.
     Refresh: refresh;
     /// Change the administrator's key of a service, or divide it among several administrators.
     Administrator: administrator;

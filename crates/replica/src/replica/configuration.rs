@@ -41,7 +41,10 @@ pub(super) struct Transition {
     members: Option<Box<Reconfiguration>>,
     /// The order of a later configuration, from whose members this replica fetches the state.
     later: Option<Box<Reconfiguration>>,
-    /// Such an order, according to a peer. It counts once enough peers are in a later configuration.
+    /// The order with which the members began whom `later` changes. While `later` is pending, their only
+    /// certified state may be the one with which they began.
+    before_later: Option<Box<Reconfiguration>>,
+    /// An order like `later`, according to a peer. It counts once enough peers are in a later configuration.
     told: Option<Box<Reconfiguration>>,
     /// Whether the administrator has told it, so that it counts at once. No peer of before may be left.
     is_vouched: bool,
@@ -99,7 +102,7 @@ impl Transition {
 
     /// Accepts certificates of the members in `order`, to fetch their state.
     pub(super) fn follow(&mut self, order: Box<Reconfiguration>) {
-        self.later = Some(order);
+        (self.later, self.before_later) = (Some(order), None);
     }
 
     /// Whether this replica fetches the state of members that it knows from an order.
@@ -232,11 +235,21 @@ impl Replica {
         // A faulty peer may repeat an older order than the one that this replica follows.
         let followed = self.transition.later.as_ref().filter(|_| !self.transition.is_guess);
         let newest = followed.map_or(self.local.group.configuration, |order| order.configuration);
-        if order.configuration >= newest
-            && self.is_signed(&order)
-            && order.names(self.local.me, &self.secrets.identity.public())
+        let Transition { later, before_later, .. } = &self.transition;
+        let precedes = later.as_ref().is_some_and(|later| later.before == order.next.voters())
+            && before_later.as_ref().is_none_or(|known| known.configuration < order.configuration);
+        let is_new = order.configuration >= newest;
+        if !(is_new || precedes)
+            || !order.names(self.local.me, &self.secrets.identity.public())
+            || !self.is_signed(&order)
         {
+            return;
+        }
+        if is_new {
             self.transition.told = Some(order);
+        } else {
+            self.transition.before_later = Some(order);
+            self.regroup();
         }
     }
 
@@ -302,7 +315,7 @@ impl Replica {
 
     /// The replicas that this one talks to.
     pub fn known_replicas(&self) -> KnownReplicas {
-        let Transition { contacts, members, later, .. } = &self.transition;
+        let Transition { contacts, members, later, before_later, .. } = &self.transition;
         let (voters, administrator) = (self.local.group.clone(), self.administrator());
         match later {
             None => {
@@ -311,7 +324,11 @@ impl Replica {
             }
             Some(order) => KnownReplicas {
                 voters,
-                later: order.groups(self.service).into(),
+                later: [order]
+                    .into_iter()
+                    .chain(before_later)
+                    .flat_map(|of| of.groups(self.service))
+                    .collect(),
                 contacts: order.next.members.iter().map(Member::contact).collect(),
                 order: Some(order.clone()),
                 administrator,
@@ -440,10 +457,9 @@ impl Replica {
         if certificate.checkpoint.slot != self.system.slot || !self.is_at_the_end() {
             return false;
         }
-        let next = self.system.configurations.current();
-        if !next.names(self.local.me, &self.secrets.identity.public()) {
+        if self.leaves_with(certificate) {
             // The others may still need the state, and the last decisions.
-            let number = next.number;
+            let number = self.system.configurations.number();
             self.transition.opening = Some(certificate.clone());
             self.halt(Halt::Left(number));
             return true;
@@ -501,6 +517,13 @@ impl Replica {
         self.speak(false);
         self.change_host(certificate.checkpoint.slot);
         true
+    }
+
+    /// Whether the state after the certified slot begins a configuration without this replica.
+    pub(super) fn leaves_with(&self, certificate: &CheckpointCertificate) -> bool {
+        let is_named =
+            self.system.configurations.current().names(self.local.me, &self.secrets.identity.public());
+        certificate.checkpoint.slot == self.system.slot && self.is_at_the_end() && !is_named
     }
 
     /// Handles what the others sent for this configuration before this replica entered it.
@@ -704,17 +727,25 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_a_state_that_resumes_with_a_pending_order_counts_as_lagging() {
+    fn a_member_without_a_state_that_resumes_with_a_pending_order_can_fetch_the_present_state() {
         let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
         let mut present = Configuration::first(&genesis).membership();
+        let first = present.voters();
         present.members[2].identity = secrets(7).identity.public();
-        let number = ConfigurationNumber(1);
-        let order = Reconfiguration::sign(&key(99), genesis.service(), number, present.voters(), present);
+        let (service, number) = (genesis.service(), ConfigurationNumber(1));
+        let begun =
+            Reconfiguration::sign(&key(99), service, ConfigurationNumber(0), first.clone(), present.clone());
+        let order = Reconfiguration::sign(&key(99), service, number, present.voters(), present);
         let found = crate::Found { order: Some(Box::new(order)), ..Default::default() };
         let (incarnation, verifier) = (key(27).public(), Arc::new(Verifier::new(8)));
         let replica = Replica::resume(genesis, ReplicaId(2), secrets(7), incarnation, verifier, found);
-        let replica = replica.expect("its disk is empty");
-        assert!(replica.group().configuration < number && !replica.votes());
+        let mut replica = replica.expect("its disk is empty");
+        assert!(replica.group().configuration < number);
+        let certifiers =
+            |replica: &Replica| replica.known_replicas().later.iter().any(|of| of.keys == first.keys);
+        assert!(!certifiers(&replica));
+        replica.on_reconfigured(Box::new(begun));
+        assert!(certifiers(&replica), "they certified the state with which its configuration began");
     }
 
     #[test]

@@ -225,6 +225,10 @@ impl Replica {
         if self.keeping.under_way.is_none()
             && let Some((certificate, image)) = self.checkpoints.newest(last)
         {
+            // With this snapshot, the replica would end after a restart. The others may need its vote again.
+            if self.leaves_with(&certificate) {
+                return self.on_stable(certificate);
+            }
             self.keeping.under_way = Some(certificate.clone());
             self.effects.push(Effect::Keep { certificate, image });
         }

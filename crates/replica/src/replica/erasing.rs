@@ -1,7 +1,7 @@
 //! This replica announces its next decryption key, and erases the earlier one; see [`crate::erasure`].
 
 use smr_crypto::dkg::EncryptionKey;
-use smr_wire::ReplicaId;
+use smr_wire::{ReplicaId, Timestamp};
 
 use super::Replica;
 use crate::effect::Effect;
@@ -9,6 +9,7 @@ use crate::erasure::{NextKey, OldShares};
 use crate::reconfiguration::Reconfiguration;
 use crate::secrets::{KeyChange, Secrets};
 use crate::system::SystemCommand;
+use crate::version::Version;
 
 impl Replica {
     pub(super) fn on_secrets(&mut self, secrets: Secrets) {
@@ -23,15 +24,29 @@ impl Replica {
             if on_disk >= self.system.succession.since {
                 self.effects.push(Effect::ChangeKeys(KeyChange::EraseBefore(key)));
             }
-        } else if self.system.takes_next_keys() && self.expects_resharing() {
+        } else if self.system.takes_key_of(self.local.me) && self.needs_next_key() {
             match self.secrets.next_key() {
                 None => self.effects.push(Effect::ChangeKeys(KeyChange::MakeNext)),
                 Some(key) if self.system.erasure.announced.get(&self.local.me) == Some(&key) => {}
                 Some(key) => {
-                    self.offer_system(&SystemCommand::NextKey(NextKey { epoch: self.system.epoch(), key }));
+                    // Rounded, so that the pool knows a repeated offer.
+                    let at =
+                        Timestamp(self.clock.0 - self.clock.0 % self.config.consensus.skew_max_ms.max(1));
+                    self.offer_system(&SystemCommand::NextKey(NextKey {
+                        epoch: self.system.epoch(),
+                        key,
+                        at,
+                    }));
                 }
             }
         }
+    }
+
+    /// Whether a resharing is about to begin, or goes on with a key that this replica has lost.
+    fn needs_next_key(&self) -> bool {
+        let Some(pending) = &self.system.succession.pending else { return self.expects_resharing() };
+        let receiver = pending.ceremony().setup().encryption_keys.get(self.local.me.index());
+        receiver.is_some_and(|key| self.secrets.decrypting(*key).is_none())
     }
 
     /// The next decryption key, if the present share is encrypted to it.
@@ -43,15 +58,20 @@ impl Replica {
     pub(super) fn have_all_announced(&self, order: &Reconfiguration) -> bool {
         let members = (0..).map(ReplicaId::at).zip(&order.before.keys);
         let mut staying = members.filter(|(member, identity)| order.names(*member, identity));
-        !self.system.takes_next_keys()
+        self.system.version < Version::ERASURE
             || staying.all(|(member, _)| self.system.erasure.announced.contains_key(&member))
     }
 
     pub(super) fn old_shares(&self) -> OldShares {
         let is_present = self.system.receiver(self.local.me) == Some(self.secrets.decryption.public());
+        let is_reused = if self.system.version < Version::ERASURE {
+            self.system.succession.shares.is_some()
+        } else {
+            self.system.erasure.reused.contains(&self.local.me)
+        };
         if self.superseding_key().is_some() {
             OldShares::Erasing
-        } else if is_present && !self.system.erasure.reused.contains(&self.local.me) {
+        } else if is_present && !is_reused {
             OldShares::Erased
         } else {
             OldShares::Kept

@@ -33,12 +33,13 @@ impl World {
         self.machines[machine].secrets.clone()
     }
 
-    /// Checks that a replica which has erased a key would find its share after a restart.
+    /// Checks that a replica erases a key only after a state with the later shares is certified.
     fn keeps_present_key(&self, machine: usize) -> Result<(), Violation> {
         let Machine { replica, secrets, local, .. } = &self.machines[machine];
         let system = replica.system();
         let has_key = system.receiver(local.me) == Some(secrets.decryption.public());
-        let is_certified = replica.status().stable >= system.succession.since;
+        let is_certified =
+            self.machines.iter().any(|of| of.replica.status().stable >= system.succession.since);
         let wrong = Violation::Wronged { replica: machine, wrong: "erases a key that it may still need" };
         if (has_key && is_certified) || !self.is_correct(machine) { Ok(()) } else { Err(wrong) }
     }

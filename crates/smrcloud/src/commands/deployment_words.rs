@@ -108,6 +108,10 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             format!("replica {replica} has restarted, with a trusted core in a process of its own")
         }
         Progress::Waiting { until } => format!("waiting until {until}"),
+        Progress::Unerased { replicas } => format!(
+            "some replicas may keep earlier shares of the service key ({}); type `smrcloud refresh` when all replicas work",
+            listed(replicas)
+        ),
         Progress::Regrouped { replicas } => format!("the service has the wanted members ({replicas})"),
         Progress::Agreed { replicas, needed } => format!(
             "{replicas} replicas state the same service key under their signatures ({needed} are enough)"

@@ -119,6 +119,24 @@ async fn a_service_that_lost_two_of_four_replicas_continues_under_its_key_withou
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn replicas_whose_keys_come_from_an_old_backup_get_new_shares_in_a_rescue() {
+    let deployed = Deployed::up(PBFT.on_disk());
+    let seed = |of| replica(&deployed, of).join("decryption.seed");
+    let backup = [0, 2].map(|of| (of, fs::read(seed(of)).expect("a seed")));
+    succeeds(&deployed, &["refresh", "kv"]);
+    succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
+    let key = deployed.descriptor().service_key;
+    kill_all(&deployed).await;
+    for (of, old) in backup {
+        fs::remove_dir_all(replica(&deployed, of).join("store")).expect("it is there");
+        fs::write(seed(of), old).expect("an own file");
+    }
+    succeeds(&deployed, &["rescue", "kv", "--yes"]);
+    assert_eq!(deployed.descriptor().service_key, key);
+    assert_eq!(deployed.run(&["call", "kv", "get", "known"]).stdout, b"before\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_service_that_lost_three_of_four_replicas_continues_under_a_new_key_with_a_signed_statement() {
     let deployed = Deployed::up(PBFT.on_disk());
     succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
