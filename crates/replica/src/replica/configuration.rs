@@ -492,10 +492,12 @@ impl Replica {
         // include them.
         self.decided.clear();
         self.foresee_again();
-        self.inbox.push_front(EngineEvent::Installed(certificate.clone()));
+        // The new engine has nothing to vote for yet, so the state comes first. Otherwise its primary would
+        // fill the slots from 1 on.
         if let Some(barrier) = self.barrier() {
             self.inbox.push_front(barrier);
         }
+        self.inbox.push_front(EngineEvent::Installed(certificate.clone()));
         self.inbox.push_front(EngineEvent::Start);
         // While machines did not lie, members took requests on each other's word. Clients send them again.
         let is_on_word = before.model == FaultModel::Crash && self.local.group.model != FaultModel::Crash;
@@ -548,8 +550,8 @@ impl Replica {
         self.inbox.extend(barrier);
     }
 
-    /// The last slot of the configuration, as an event for the ordering. It must come before a state that
-    /// lies above the slot of the `Rejoin`. With that state, the window could reach beyond the barrier.
+    /// The last slot of the configuration, as an event for the ordering. An engine with entries or
+    /// votes must get it before a state above the slot that set it. The window could reach beyond it then.
     fn barrier(&self) -> Option<EngineEvent<smr_consensus::Message>> {
         self.system.configurations.barrier().map(EngineEvent::Barrier)
     }
@@ -696,27 +698,67 @@ mod tests {
         assert!(follows(&mut replica));
     }
 
+    /// Accepts an order that replaces the member `leaving`.
+    fn replace(system: &mut SystemState, leaving: u8, genesis: &Genesis) -> Box<Reconfiguration> {
+        let (number, mut next) =
+            (system.configurations.number(), system.configurations.current().membership());
+        let before = next.voters();
+        next.members[usize::from(leaving)].identity = key(70 + leaving).public();
+        let order = Box::new(Reconfiguration::sign(&key(99), genesis.service(), number, before, next));
+        system.accept(order.clone(), system.place(), genesis);
+        order
+    }
+
+    /// The state with which the second configuration begins, without the member `leaving`.
+    fn without(leaving: u8, genesis: &Genesis) -> (SystemState, Box<Reconfiguration>) {
+        let mut system = SystemState { version: Version::LATEST, ..SystemState::new(genesis) };
+        let order = replace(&mut system, leaving, genesis);
+        system.slot = system.configurations.barrier().expect("just accepted").slot;
+        assert!(system.end_configuration(system.slot, genesis));
+        (system, order)
+    }
+
+    #[test]
+    fn a_primary_that_enters_a_configuration_with_a_barrier_proposes_only_above_the_state() {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
+        let (mut system, _) = without(1, &genesis);
+        replace(&mut system, 3, &genesis);
+        let (slot, verifier) = (system.slot.next(), Arc::new(Verifier::new(8)));
+        let incarnation = genesis.members[0].incarnation;
+        let mut primary = Replica::new(genesis, ReplicaId(0), secrets(0), incarnation, verifier);
+        let proposed = take_over(&mut primary, slot, system).into_iter().find_map(|effect| match effect {
+            Effect::Broadcast(Message::Consensus(smr_consensus::Message::Pbft(message))) => match message {
+                pbft::Message::Proposal { slot, .. } => Some(slot),
+                _ => None,
+            },
+            _ => None,
+        });
+        assert_eq!(proposed, Some(slot.next()));
+    }
+
+    #[test]
+    fn a_member_that_leaves_does_not_store_the_state_that_excludes_it() {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
+        for (leaving, stores) in [(1, true), (2, false)] {
+            let mut replica = waiting(&genesis);
+            replica.system = without(leaving, &genesis).0;
+            let (slot, image) = (replica.system.slot, crate::Snapshot::new(&replica.system, Vec::new()));
+            let checkpoint = Checkpoint { slot, digest: image.digest() };
+            replica.checkpoints.keep(slot, image);
+            replica.settle_checkpoint(CheckpointCertificate { checkpoint, votes: Vec::new() });
+            assert_eq!(replica.effects.iter().any(|effect| matches!(effect, Effect::Keep { .. })), stores);
+            assert_eq!(replica.halted.is_none(), stores);
+        }
+    }
+
     #[test]
     fn a_lagging_member_learns_the_present_group_while_the_next_change_is_pending() {
         let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
-        let mut system = SystemState { version: Version::LATEST, ..SystemState::new(&genesis) };
-        let order_after = |system: &mut SystemState, leaving: usize| {
-            let (number, mut next) =
-                (system.configurations.number(), system.configurations.current().membership());
-            let before = next.voters();
-            next.members[leaving].identity = key(70 + u8::try_from(leaving).expect("small")).public();
-            let order = Box::new(Reconfiguration::sign(&key(99), genesis.service(), number, before, next));
-            system.accept(order.clone(), system.place(), &genesis);
-            order
-        };
-        let present = order_after(&mut system, 0);
-        let end = system.configurations.barrier().expect("just accepted").slot;
-        assert!(system.end_configuration(end, &genesis));
-        system.slot = end;
-        order_after(&mut system, 1);
+        let (mut system, present) = without(0, &genesis);
+        replace(&mut system, 1, &genesis);
         let mut replica = waiting(&genesis);
         let stored = SystemState::read(&smr_wire::encode(&system), &genesis).expect("just written");
-        take_over(&mut replica, end.next(), stored);
+        take_over(&mut replica, stored.slot.next(), stored);
         let status = SyncMessage::Status { view: View(0), installed: true, decided: Slot(0) };
         let status = smr_consensus::Message::Pbft(pbft::Message::SyncMessage(status));
         replica.on_elsewhere(ReplicaId(3), genesis.members[3].channel, ConfigurationNumber(0), status);
