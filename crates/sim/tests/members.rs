@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use smr_consensus::ProtocolName;
 use smr_replica::system::SystemState;
+use smr_replica::{Effect, Event, Input, Timer};
 use smr_sim::Campaign;
 use smr_sim::changes::Changes;
 use smr_sim::check::linear;
@@ -14,7 +15,7 @@ use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::members::Seat::{self, New, Present};
 use smr_sim::world::{Setting, World};
-use smr_wire::ReplicaId;
+use smr_wire::{ReplicaId, Timestamp};
 
 /// Interval of the checks, in microseconds.
 const LOOK_US: u64 = 5_000;
@@ -158,6 +159,25 @@ fn the_disks_of_all_members_that_ever_were_give_too_few_earlier_shares_to_sign()
     };
     // The disk of each member that left has its last share.
     assert_eq!(states.iter().map(shares).collect::<Vec<_>>(), [1, 1, 1, 1, 4]);
+}
+
+#[test]
+fn a_replica_plans_to_repeat_the_dealing_of_its_core_because_a_full_pool_may_drop_it() {
+    let world = World::new(Setting::calm(ProtocolName::Minbft), 1, Trace::off());
+    let (mut replica, mut core) = (world.replica(1).clone(), world.core(1).expect("it has one").clone());
+    let mut step = |event| {
+        let mut effects = Vec::new();
+        replica.step(Input { clock: Timestamp(1), event }, &mut effects);
+        effects
+    };
+    let dealt = step(Event::Start).into_iter().find_map(|effect| match effect {
+        Effect::Deal(attempt) => Some(core.deal(&attempt).map(Box::new)),
+        _ => None,
+    });
+    for event in [Event::Dealt(dealt.expect("it asks its core")), Event::Timer(Timer::Ceremony)] {
+        let is_planned = |effect: &Effect| matches!(effect, Effect::Arm { timer: Timer::Ceremony, .. });
+        assert!(step(event).iter().any(is_planned), "no repeat is planned");
+    }
 }
 
 const THERE: [Seat; 4] = [Present; 4];
