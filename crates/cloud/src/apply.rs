@@ -174,14 +174,17 @@ pub async fn apply(
         Err(DeployError::Running { .. }) => None,
         deployed => Some(deployed?),
     };
+    let mut unerased = Vec::new();
     if !interrupted.is_terminated() {
         want(&service, Wish::Group(&asked)).await?;
-        bring(&service, options, provider, &mut on_progress, interrupted).await?;
+        unerased = bring(&service, options, provider, &mut on_progress, interrupted).await?;
     }
     let changed = changed(&service, began)?;
     Ok(match deployed {
-        Some(deployed) => Deployed { descriptor: changed.descriptor, took_ms: changed.took_ms, ..deployed },
-        None => changed,
+        Some(deployed) => {
+            Deployed { descriptor: changed.descriptor, took_ms: changed.took_ms, unerased, ..deployed }
+        }
+        None => Deployed { unerased, ..changed },
     })
 }
 
@@ -216,8 +219,8 @@ pub async fn renew(
         }
     }
     want(service, Wish::Anew(renewal)).await?;
-    bring(service, options, provider, &mut on_progress, interrupted).await?;
-    changed(service, began)
+    let unerased = bring(service, options, provider, &mut on_progress, interrupted).await?;
+    Ok(Deployed { unerased, ..changed(service, began)? })
 }
 
 /// Has the supervisor replace a replica each time that `every` has passed, in turn. `None` ends that.
@@ -248,6 +251,7 @@ fn changed(service: &ServiceDir, began: Instant) -> Result<Deployed, DeployError
         left_out: BTreeSet::new(),
         unchanged: None,
         not_told: Vec::new(),
+        unerased: Vec::new(),
         started: 0,
         took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
     })
@@ -286,7 +290,9 @@ impl Wish<'_> {
                 asked.clone()
             }
             Wish::Anew(Renewal::Shares) => {
-                replaceable(record, &BTreeSet::new())?;
+                if record.blueprint.faults == 0 {
+                    return Err(DeployError::NoShares { name: record.blueprint.name.clone() });
+                }
                 refresh = Some(Refresh::Wanted);
                 blueprint
             }
@@ -331,14 +337,14 @@ pub(crate) async fn locked(service: &ServiceDir) -> Result<ServiceLock, DeployEr
     Ok(service.lock()?)
 }
 
-/// Takes steps until the service has the wanted group.
+/// Takes steps until the service has the wanted group. Returns the members that may keep earlier shares.
 async fn bring(
     service: &ServiceDir,
     options: &DeployOptions,
     provider: &dyn Provider,
     on_progress: &mut dyn FnMut(Progress),
     interrupted: impl Future<Output = ()>,
-) -> Result<(), DeployError> {
+) -> Result<Vec<ReplicaId>, DeployError> {
     let (began, mut supervisor) = (Instant::now(), Supervisor::default());
     let (mut last, mut since) = (None, Instant::now());
     let steps = async {
@@ -351,11 +357,14 @@ async fn bring(
             drop(lock);
             let (progress, waiting) = match advance {
                 Advance::Done { keeping } => {
-                    if !keeping.is_empty() {
-                        on_progress(Progress::Unerased { replicas: keeping });
-                    }
                     on_progress(Progress::Regrouped { replicas: record.blueprint.replicas });
-                    return Ok(());
+                    if !keeping.is_empty() {
+                        on_progress(Progress::Unerased {
+                            name: service.name().clone(),
+                            replicas: keeping.clone(),
+                        });
+                    }
+                    return Ok(keeping);
                 }
                 Advance::Ordered(stage) => {
                     (Progress::Regrouping(stage), "the replicas have followed the order".to_owned())

@@ -68,6 +68,11 @@ impl Change {
     pub(crate) fn to(blueprint: Blueprint) -> Change {
         Change { blueprint, anew: BTreeSet::new(), distrusts: false, refresh: None, waits: None }
     }
+
+    /// Whether new shares are all that a service with the `present` blueprint is to get.
+    pub(crate) fn only_refreshes(&self, present: &Blueprint) -> bool {
+        self.refresh.is_some() && self.anew.is_empty() && self.blueprint == *present
+    }
 }
 
 /// Progress of a resharing among the same members.

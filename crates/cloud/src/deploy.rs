@@ -63,6 +63,9 @@ pub struct Deployed {
     pub unchanged: Option<String>,
     /// Replicas that may still let in clients that the description does not list.
     pub not_told: Vec<NotTold>,
+    /// Members that may keep earlier shares of the service key after a change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unerased: Vec<ReplicaId>,
     /// The number of replicas that were started. If it is 0, the service ran before, and does not end with
     /// this command.
     pub started: usize,
@@ -85,7 +88,7 @@ pub async fn deploy(
     interrupted: impl Future<Output = ()>,
 ) -> Result<Deployed, DeployError> {
     let service = home.service(&blueprint.name);
-    let _lock = service.lock()?;
+    let _lock = service.lock_between_repairs().await?;
     if options.initial.is_none()
         && let Some(aside) = rescue::interrupted(&service)
     {
@@ -147,6 +150,7 @@ pub async fn deploy(
             left_out: without,
             unchanged,
             not_told,
+            unerased: Vec::new(),
             started: started.len(),
             took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
         }),

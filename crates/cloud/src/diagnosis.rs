@@ -234,9 +234,11 @@ fn problems(
     problems.extend(some(Problem::LacksAddresses, &|of| {
         record.lacks_addresses.contains(&of.replica) && !of.has_ended()
     }));
-    problems.extend(record.change.as_ref().map(|change| Problem::Changing {
-        replicas: change.blueprint.replicas,
-        anew: change.anew.iter().copied().collect(),
+    problems.extend(record.change.as_ref().map(|change| {
+        if change.only_refreshes(blueprint) {
+            return Problem::Refreshing;
+        }
+        Problem::Changing { replicas: change.blueprint.replicas, anew: change.anew.iter().copied().collect() }
     }));
     problems.extend(clocks.iter().map(|&(replica, ahead_ms)| Problem::WrongClock { replica, ahead_ms }));
     problems.extend(some(Problem::LeftOut, &|of| {

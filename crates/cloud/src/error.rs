@@ -81,6 +81,10 @@ pub enum DeployError {
          no failure (f = 0), or would be"
     )]
     Unchangeable { name: ServiceName },
+    #[error(
+        "`{name}` has `faults = 0`, so its one replica has the whole key, and there are no shares to refresh"
+    )]
+    NoShares { name: ServiceName },
     /// The service has a version in which members keep their earlier shares.
     #[error(
         "`{name}` cannot erase earlier shares yet: all its replicas have to run this release. `smrcloud up` with the description \

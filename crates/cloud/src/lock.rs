@@ -17,6 +17,9 @@ const HOLDER_BYTES_MAX: usize = 32;
 /// A process that is being started holds the locks of its parent for a moment.
 const LOCK_PATIENCE: Duration = Duration::from_millis(100);
 
+/// Longest wait for a repair of the supervisor.
+const REPAIR_PATIENCE: Duration = Duration::from_secs(30);
+
 const LOCK_POLL: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
@@ -66,6 +69,22 @@ impl ServiceDir {
         }
     }
 
+    /// As [`ServiceDir::lock`], but waits while the supervisor holds the lock for a repair.
+    pub(crate) async fn lock_between_repairs(&self) -> Result<ServiceLock, ServiceError> {
+        let began = Instant::now();
+        let supervisor = || Some(self.record().ok()??.watcher?.pid());
+        loop {
+            match self.lock() {
+                Err(ServiceError::Busy { holder: holder @ Some(_), .. })
+                    if holder == supervisor() && began.elapsed() < REPAIR_PATIENCE =>
+                {
+                    tokio::time::sleep(LOCK_POLL).await;
+                }
+                locked => return locked,
+            }
+        }
+    }
+
     /// As [`ServiceDir::lock`]; `None` while another command changes the service.
     pub(crate) fn try_lock(&self) -> Result<Option<ServiceLock>, ServiceError> {
         match self.lock() {
@@ -81,7 +100,25 @@ mod tests {
     use smr_plan::ServiceName;
 
     use super::*;
+    use crate::provider::process::this;
+    use crate::record::Record;
     use crate::service::Home;
+    use crate::service::tests::blueprint;
+
+    #[tokio::test]
+    async fn a_command_waits_for_the_supervisor_but_not_for_another_command() {
+        let (dir, mut record) = (tempfile::tempdir().unwrap(), Record::new(blueprint("kv", 1)));
+        let service = Home::at(dir.path().join("home")).service(&record.blueprint.name);
+        service.create().unwrap();
+        service.keep(&record).unwrap();
+        let held = service.lock().unwrap();
+        assert!(matches!(service.lock_between_repairs().await, Err(ServiceError::Busy { .. })));
+        record.watcher = Some(this());
+        service.keep(&record).unwrap();
+        // The first future is polled first, so it finds the lock taken.
+        let (locked, ()) = tokio::join!(service.lock_between_repairs(), async { drop(held) });
+        locked.unwrap();
+    }
 
     #[test]
     fn two_do_not_change_a_service_at_the_same_time() {

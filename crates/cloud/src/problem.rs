@@ -57,6 +57,8 @@ pub enum Problem {
     LacksAddresses(Vec<ReplicaId>),
     /// The service does not have its wanted members yet. New ones take the places of those in `anew`.
     Changing { replicas: u16, anew: Vec<ReplicaId> },
+    /// The members deal new shares of the service key.
+    Refreshing,
     /// The clock of the replica differs too much from the others, so it never votes.
     WrongClock { replica: ReplicaId, ahead_ms: i64 },
     /// A rescue left out these replicas, and they do not vote again yet.
@@ -302,13 +304,10 @@ impl Problem {
             }
             Problem::Changing { replicas, anew } => {
                 let anew = names(anew).map(|names| format!(", with new ones for {}", names.to_lowercase()));
-                let then = match watch {
-                    Watch::Kept => "The supervisor goes on with that.".to_owned(),
-                    Watch::Left => format!("`smrcloud apply {name}` goes on with that."),
-                };
-                let anew = anew.unwrap_or_default();
+                let (anew, then) = (anew.unwrap_or_default(), goes_on_with(blueprint, watch));
                 format!("Its members are being changed: it is to have {replicas} replicas{anew}. {then}")
             }
+            Problem::Refreshing => format!("Its replicas get new shares of the service key. {}", goes_on_with(blueprint, watch)),
             Problem::LeftOut(replicas) => rescued_without(replicas)?,
             Problem::Stalled => "Enough replicas run, but they do not agree on anything: are they cut off from each other, or very busy? If it \
                                  lasts, `replica.log` in the directory of each replica tells more."
@@ -331,6 +330,14 @@ fn sends_again(watch: Watch) -> &'static str {
     match watch {
         Watch::Kept => "The supervisor sends them again after the next answer.",
         Watch::Left => "`smrcloud up` with the service's description sends them again.",
+    }
+}
+
+/// How an unfinished change continues.
+fn goes_on_with(blueprint: &Blueprint, watch: Watch) -> String {
+    match watch {
+        Watch::Kept => "The supervisor goes on with that.".to_owned(),
+        Watch::Left => format!("`smrcloud apply {}` goes on with that.", blueprint.name),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use smr_plan::ServiceName;
 use smr_replica::Settings;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
 
@@ -64,7 +65,7 @@ pub enum Progress {
     /// The next order has to wait.
     Waiting { until: String },
     /// These members may still have earlier shares of the service key.
-    Unerased { replicas: Vec<ReplicaId> },
+    Unerased { name: ServiceName, replicas: Vec<ReplicaId> },
     /// The service has the wanted members.
     Regrouped { replicas: u16 },
     /// Enough replicas state the same service key.

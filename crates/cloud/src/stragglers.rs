@@ -27,9 +27,7 @@ impl Changing<'_> {
             self.members(present).find(|of| !change.anew.contains(of) && is_behind(&replicas[of.index()]))
         };
         let coming = first(&comes).map(|of| format!("replica {of} has caught up with the others"));
-        let only_refreshes =
-            change.refresh.is_some() && change.anew.is_empty() && change.blueprint == self.record.blueprint;
-        if coming.is_some() && !only_refreshes {
+        if coming.is_some() && !change.only_refreshes(&self.record.blueprint) {
             return Ok(coming);
         }
         let erasing =

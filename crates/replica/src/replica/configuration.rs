@@ -727,10 +727,9 @@ mod tests {
         let incarnation = genesis.members[0].incarnation;
         let mut primary = Replica::new(genesis, ReplicaId(0), secrets(0), incarnation, verifier);
         let proposed = take_over(&mut primary, slot, system).into_iter().find_map(|effect| match effect {
-            Effect::Broadcast(Message::Consensus(smr_consensus::Message::Pbft(message))) => match message {
-                pbft::Message::Proposal { slot, .. } => Some(slot),
-                _ => None,
-            },
+            Effect::Broadcast(Message::Consensus(smr_consensus::Message::Pbft(
+                pbft::Message::Proposal { slot, .. },
+            ))) => Some(slot),
             _ => None,
         });
         assert_eq!(proposed, Some(slot.next()));

@@ -22,7 +22,7 @@ pub(super) fn of_stage(stage: &Stage) -> String {
     ];
     let changes: Vec<String> = changes.into_iter().flatten().collect();
     if changes.is_empty() {
-        return format!("keeps its {} replicas, which get new shares ({})", stage.replicas, stage.protocol);
+        return format!("the same {} replicas get new shares ({})", stage.replicas, stage.protocol);
     }
     let Stage { replicas, faults, protocol, .. } = stage;
     format!("{}; then {replicas} replicas, {faults} may fail ({protocol})", changes.join(", "))

@@ -40,7 +40,7 @@ fn of_repair(repair: Repair) -> String {
         Repair::Replace { replica } => format!("a new replica is to take the place of replica {replica}"),
         Repair::Introduce { replica } => format!("replica {replica} hears of the members of now"),
         Repair::Refresh => "the replicas are to deal new shares of the service key".to_owned(),
-        Repair::Regroup => "the replicas have an order for other members".to_owned(),
+        Repair::Regroup => "the replicas have an order for other members or new shares".to_owned(),
         Repair::Upgrade { version } => format!("the service follows version {version} from now on"),
         Repair::Revive => "too few trusted cores were left; the service continues with new ones".to_owned(),
     }
@@ -108,8 +108,8 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             format!("replica {replica} has restarted, with a trusted core in a process of its own")
         }
         Progress::Waiting { until } => format!("waiting until {until}"),
-        Progress::Unerased { replicas } => format!(
-            "some replicas may keep earlier shares of the service key ({}); type `smrcloud refresh` when all replicas work",
+        Progress::Unerased { name, replicas } => format!(
+            "warning: these replicas may keep earlier shares of the service key: {}. Type `smrcloud refresh {name}` when all work",
             listed(replicas)
         ),
         Progress::Regrouped { replicas } => format!("the service has the wanted members ({replicas})"),
