@@ -4,11 +4,14 @@ use std::fs::File;
 use std::future::pending;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
+use std::time::Instant;
 
 use rustix::process::{Pid, Signal, kill_process};
 use smr_cloud::{DeployOptions, Home, Processes, deploy};
 use smr_plan::Blueprint;
 use smr_wire::Descriptor;
+
+use crate::{DEADLINE, POLL};
 
 /// The protocols, each with a description that chooses it and its number of replicas.
 pub(crate) const PBFT: Kind =
@@ -167,8 +170,14 @@ impl Deployed {
         u32::try_from(pid).expect("a process's number")
     }
 
+    /// Kills a replica and waits for its end. Until then `up` sees it as running.
     pub(crate) fn kill(&self, replica: usize) {
-        signal(self.pid(replica), Signal::KILL);
+        let (pid, began) = (self.pid(replica), Instant::now());
+        signal(pid, Signal::KILL);
+        while !has_ended(pid) {
+            assert!(began.elapsed() < DEADLINE, "process {pid} does not end");
+            std::thread::sleep(POLL);
+        }
     }
 }
 
@@ -193,6 +202,12 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
 
 pub(crate) fn is_stopped(pid: u32) -> bool {
     proc_field(pid, "State").is_some_and(|state| state.starts_with('T'))
+}
+
+/// The first thread becomes a zombie while others may still hold the files of the process.
+fn has_ended(pid: u32) -> bool {
+    proc_field(pid, "State").is_none_or(|state| state.starts_with('Z'))
+        && proc_field(pid, "Threads").is_none_or(|threads| threads == "1")
 }
 
 /// Resident memory of a process.
