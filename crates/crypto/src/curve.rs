@@ -10,11 +10,12 @@
 
 use std::collections::BTreeSet;
 
-use blst::BLST_ERROR;
-use blst::min_pk::{PublicKey, SecretKey, Signature};
-use blstrs::{G1Projective, G2Affine, G2Projective};
+use blst::blst_fp12;
+use blst::min_pk::SecretKey;
+use blstrs::{G1Affine, G1Projective, G2Affine, G2Projective};
 use group::Group;
 use group::ff::Field;
+use group::prime::PrimeCurveAffine;
 use zeroize::Zeroizing;
 
 use crate::digest::Hasher;
@@ -100,8 +101,7 @@ impl Point {
     /// Decodes a point. `None` unless the bytes are canonical and the point is in
     /// the group of prime order. 70 us.
     pub(crate) fn decode(bytes: &[u8; 48]) -> Option<Point> {
-        Option::from(blstrs::G1Affine::from_compressed(bytes))
-            .map(|point: blstrs::G1Affine| Point(point.into()))
+        Option::from(G1Affine::from_compressed(bytes)).map(|point: G1Affine| Point(point.into()))
     }
 
     /// Like [`Point::decode`], but refuses the identity, under which every secret would be known.
@@ -138,6 +138,23 @@ impl Point {
         Point(self.0 * scalar.0)
     }
 
+    /// Whether `signature` is a signature of this key over `message`: `CoreVerify` of the suite. Both
+    /// pairings share one Miller loop, for which the verification of blst takes two.
+    pub(crate) fn has_signed(&self, message: &[u8], signature: &[u8; 96]) -> bool {
+        // Decoding checks that the point is in the group of prime order.
+        let Some(signature) = Option::<G2Affine>::from(G2Affine::from_compressed(signature)) else {
+            return false;
+        };
+        if self.is_identity() || bool::from(signature.is_identity()) {
+            return false;
+        }
+        let hashed = G2Affine::from(G2Projective::hash_to_curve(message, SUITE, &[]));
+        let (key, generator) = (G1Affine::from(self.0), -G1Affine::generator());
+        let (in_g2, in_g1) = ([*hashed.as_ref(), *signature.as_ref()], [*key.as_ref(), *generator.as_ref()]);
+        // The default is the neutral element.
+        blst_fp12::miller_loop_n(&in_g2, &in_g1).final_exp() == blst_fp12::default()
+    }
+
     /// `factor * self` by double and add. Not constant in time, so only for public values.
     fn times_small(&self, factor: u32) -> Point {
         let bits = (0..32 - factor.leading_zeros()).rev();
@@ -159,10 +176,7 @@ pub(crate) fn public_share_of(coefficients: &[Point], participant: u16) -> Point
 /// Whether `signature` is a signature of `key` over `message`. False for invalid
 /// points and for the identity. 1.3 ms.
 pub(crate) fn verify(key: &[u8; 48], message: &[u8], signature: &[u8; 96]) -> bool {
-    let (Ok(key), Ok(signature)) = (PublicKey::uncompress(key), Signature::uncompress(signature)) else {
-        return false;
-    };
-    signature.verify(true, message, SUITE, &[], &key, true) == BLST_ERROR::BLST_SUCCESS
+    Point::decode_key(key).is_some_and(|key| key.has_signed(message, signature))
 }
 
 /// A decoded signature share: a point of the curve of G2, not the identity. Its order is not checked: a point
@@ -259,6 +273,34 @@ mod tests {
         let public = Point::generator().times(&key).encode();
         assert!(verify(&public, &[0xab; 32], &expected));
         assert!(!verify(&public, &[0xac; 32], &expected));
+    }
+
+    #[test]
+    fn verification_agrees_with_that_of_blst() {
+        let of_blst = |key: &[u8; 48], signature: &[u8; 96]| {
+            let key = blst::min_pk::PublicKey::uncompress(key).ok()?;
+            let signature = blst::min_pk::Signature::uncompress(signature).ok()?;
+            Some(signature.verify(true, b"x", SUITE, &[], &key, true) == blst::BLST_ERROR::BLST_SUCCESS)
+        };
+        let secret = Scalar::derive("TEST", &[]);
+        let (key, signature) = (Point::generator().times(&secret).encode(), secret.sign(b"x").unwrap());
+        // The negated point, the identity, and other bytes, of which half are points of a wrong order.
+        fn variants<const N: usize>(good: [u8; N]) -> Vec<[u8; N]> {
+            let flip =
+                |(at, bits): (usize, u8)| std::array::from_fn(|i| good[i] ^ if i == at { bits } else { 0 });
+            let mut all: Vec<_> =
+                (0..8).map(|bits| (N - 1, bits)).chain([(0, 0x20), (0, 0x80)]).map(flip).collect();
+            all.push(std::array::from_fn(|i| if i == 0 { 0xc0 } else { 0 }));
+            all
+        }
+        let mut valid = 0;
+        for key in variants(key) {
+            for signature in variants(signature) {
+                assert_eq!(verify(&key, b"x", &signature), of_blst(&key, &signature) == Some(true));
+                valid += u32::from(verify(&key, b"x", &signature));
+            }
+        }
+        assert_eq!(valid, 2, "the good pair, and the pair of their negations");
     }
 
     #[test]

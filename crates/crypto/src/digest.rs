@@ -8,7 +8,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use ring::digest::{Context, SHA256};
 
 /// 32 bytes of SHA-256, or of BLAKE3 from [`Digest::of_bulk`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, BorshSerialize, BorshDeserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, BorshSerialize, BorshDeserialize)]
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {

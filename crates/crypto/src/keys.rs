@@ -55,7 +55,7 @@ impl std::fmt::Debug for IdentityKey {
 }
 
 /// An Ed25519 public key. The 32 bytes may be no valid point.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, BorshSerialize, BorshDeserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, BorshSerialize, BorshDeserialize)]
 pub struct PublicKey(pub [u8; 32]);
 
 impl PublicKey {

@@ -19,6 +19,7 @@ pub mod dkg;
 mod hex;
 pub mod keys;
 pub mod merkle;
+mod order;
 pub mod threshold;
 pub mod verifier;
 
