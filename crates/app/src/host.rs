@@ -5,10 +5,12 @@ mod activity;
 mod kept;
 mod pending;
 mod queue;
+mod recent;
 mod rulings;
 pub mod timers;
 mod times;
 
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
@@ -430,7 +432,7 @@ impl<A: Application> Inner<A> {
 
     fn act(self: &Arc<Self>, act: Act) {
         match act {
-            Act::Admit { ticket } => self.admit(ticket),
+            Act::Admit { tickets } => self.admit(tickets),
             Act::Timers { ticket } => self.admit_timers(ticket),
             Act::Correct { ticket, corrections } => self.admit_corrections(ticket, corrections),
             Act::Fill => self.scheduler.fill().expect(ROOM),
@@ -497,27 +499,16 @@ impl<A: Application> Inner<A> {
         Ok(kept.take_over(&self.timers))
     }
 
-    fn admit(self: &Arc<Self>, ticket: Ticket) {
-        // Weak, because the scheduler owns this closure: a strong reference would keep a dropped host alive.
-        let (application, host) = (Arc::clone(&self.application), Arc::downgrade(self));
-        let make = move || {
-            let application = Arc::clone(&application);
-            let begins = host.upgrade().and_then(|host| host.begins(ticket));
-            async move {
-                let Some((context, activity)) = begins else { return Ok(Vec::new()) };
-                let PendingCommand { command, times, reads_only, .. } = activity.pending();
-                times.map_or(Ok(()), |times| times.begin(context.now()))?;
-                let mut is_refused = false;
-                let run = async {
-                    is_refused = *reads_only && !application.only_reads(command);
-                    if is_refused { Vec::new() } else { application.execute(&context, command).await }
-                };
-                let reply = watched(&activity, run).await;
-                if is_refused { Err(CommandFault::ReadsOnly) } else { Ok(reply) }
-            }
+    fn admit(self: &Arc<Self>, tickets: Range<u64>) {
+        let task = |ticket| {
+            // Weak, because the scheduler owns this closure: a strong reference would keep a dropped host
+            // alive.
+            let (application, host) = (Arc::clone(&self.application), Arc::downgrade(self));
+            let begins = move || host.upgrade().and_then(|host| host.begins(ticket));
+            (move || run(Arc::clone(&application), begins()), self.follow(ticket))
         };
-        let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
-        assert!(admitted.expect(ROOM) == ticket.0, "scheduler and execution queue number tasks differently");
+        let admitted = self.scheduler.admit_all_restartable(tickets.clone().map(Ticket).map(task));
+        assert!(admitted.expect(ROOM) == tickets, "scheduler and execution queue number tasks differently");
     }
 
     /// Admits a task that starts the due delayed commands.
@@ -618,6 +609,20 @@ impl<A: Application> Inner<A> {
             (self.sink)(event);
         }
     }
+}
+
+/// Executes a command from the top, unless a restore has dropped it.
+async fn run<A: Application>(application: Arc<A>, begins: Option<(Context, Arc<Activity>)>) -> Reply {
+    let Some((context, activity)) = begins else { return Ok(Vec::new()) };
+    let PendingCommand { command, times, reads_only, .. } = activity.pending();
+    times.map_or(Ok(()), |times| times.begin(context.now()))?;
+    let mut is_refused = false;
+    let run = async {
+        is_refused = *reads_only && !application.only_reads(command);
+        if is_refused { Vec::new() } else { application.execute(&context, command).await }
+    };
+    let reply = watched(&activity, run).await;
+    if is_refused { Err(CommandFault::ReadsOnly) } else { Ok(reply) }
 }
 
 const ROOM: &str = "the execution queue keeps within the backlog of the scheduler";

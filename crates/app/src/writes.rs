@@ -4,8 +4,10 @@ use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use borsh::{BorshDeserialize, BorshSerialize};
+
 /// A write of a command to an entry of a table.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Write {
     /// The name of the table or cell.
     pub table: Arc<str>,
@@ -45,13 +47,12 @@ impl Writes {
     pub(crate) fn met_differing(&self) -> bool {
         self.0.met_differing.load(Ordering::Relaxed)
     }
+}
 
-    /// The last value that the command gave to this entry.
-    pub(crate) fn last(&self, table: &str, key: &[u8]) -> Option<Option<Vec<u8>>> {
-        let all = self.all();
-        let last = all.iter().rev().find(|write| &*write.table == table && write.key == key);
-        last.map(|write| write.value.clone())
-    }
+/// The last value that a command with these writes gave to an entry.
+pub(crate) fn last(writes: &[Write], table: &str, key: &[u8]) -> Option<Option<Vec<u8>>> {
+    let last = writes.iter().rev().find(|write| &*write.table == table && write.key == key);
+    last.map(|write| write.value.clone())
 }
 
 #[derive(Debug)]
@@ -118,7 +119,7 @@ mod tests {
         drop(recording);
         note(&table, b"k", Some(vec![3]));
         assert_eq!(writes.all().len(), 2);
-        assert_eq!(writes.last("t", b"k"), Some(Some(vec![2])));
-        assert_eq!(writes.last("other", b"k"), None);
+        assert_eq!(last(&writes.all(), "t", b"k"), Some(Some(vec![2])));
+        assert_eq!(last(&writes.all(), "other", b"k"), None);
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod stand;
 mod workers;
 
 use std::future::Future;
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::config::{BadConfig, Config};
@@ -92,6 +93,25 @@ impl Scheduler {
         F::Output: Send + 'static,
     {
         self.0.admit(Admission::Task(Kind::Restartable, Box::new(Job::again(make, sink)))).map_err(|_| Full)
+    }
+
+    /// Like [`Scheduler::admit_restartable`] for each pair of `make` and sink, and returns their numbers.
+    /// Workers are woken once, instead of once for each short task.
+    ///
+    /// # Errors
+    /// [`Full`]; no task was admitted.
+    pub fn admit_all_restartable<F, M, S>(
+        &self,
+        tasks: impl IntoIterator<Item = (M, S)>,
+    ) -> Result<Range<u64>, Full>
+    where
+        F: Future + Send + 'static,
+        F::Output: Send + 'static,
+        M: Fn() -> F + Send + 'static,
+        S: Sink<F::Output> + 'static,
+    {
+        let task = |(make, sink)| Admission::Task(Kind::Restartable, Box::new(Job::again(make, sink)));
+        self.0.admit_all(tasks.into_iter().map(task).collect::<Vec<_>>()).map_err(|_| Full)
     }
 
     /// Admits a fill marker: the tasks before it wait for no newcomers to fill their rounds. The caller

@@ -1,13 +1,13 @@
 //! What a command does while it belongs to a block: how often it was polled, and what it wrote. Replicas
 //! compare the results of commands, and the log can end a command that computes without end.
 
-use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 
+use borsh::BorshDeserialize;
 use smr_wire::Slot;
 
 use super::pending::PendingCommand;
@@ -29,7 +29,7 @@ pub struct Computing {
 }
 
 /// What a command did, as far as another replica can compare it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, BorshDeserialize)]
 pub struct CommandResult {
     /// The command.
     pub place: Place,
@@ -118,7 +118,7 @@ impl Activity {
     }
 
     pub(super) fn computing(&self, operations: u64) -> Computing {
-        Computing { block: self.block, place: self.place().clone(), operations, word: self.word() }
+        Computing { block: self.block, place: self.place().clone(), operations, word: self.word().to_owned() }
     }
 
     /// The fault that the log or differing entries have caused.
@@ -150,23 +150,24 @@ impl Activity {
         })
     }
 
-    pub(super) fn result(&self) -> CommandResult {
-        CommandResult { place: self.place().clone(), word: self.word(), writes: self.writes.all().clone() }
+    /// Its result, in the encoding of a [`CommandResult`].
+    pub(super) fn encode_result(&self, bytes: &mut Vec<u8>) {
+        smr_wire::encode_onto(bytes, &(self.place(), self.word(), &*self.writes.all()));
+    }
+
+    /// Length of that encoding.
+    pub(super) fn result_bytes(&self) -> usize {
+        smr_wire::encoded_len(&(self.place(), self.word(), &*self.writes.all()))
     }
 
     /// The first word, if the command is text. The rest may be confidential.
-    fn word(&self) -> String {
+    fn word(&self) -> &str {
         let command = &self.pending.command;
+        let command = &command[..command.len().min(WORD_BYTES_MAX + 1)];
         let end = command.iter().position(u8::is_ascii_whitespace).unwrap_or(command.len());
         let word = str::from_utf8(&command[..end]).unwrap_or_default();
         let is_plain = word.len() <= WORD_BYTES_MAX && word.chars().all(|char| char.is_ascii_graphic());
-        if is_plain { word.to_owned() } else { String::new() }
-    }
-
-    fn bytes(&self) -> usize {
-        let of =
-            |write: &Write| write.key.len() + write.value.as_ref().map_or(0, Vec::len) + size_of::<Write>();
-        size_of::<Activity>() + self.pending.command.len() + self.writes.all().iter().map(of).sum::<usize>()
+        if is_plain { word } else { "" }
     }
 }
 
@@ -195,42 +196,5 @@ struct Polled<'a>(&'a AtomicBool);
 impl Drop for Polled<'_> {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Relaxed);
-    }
-}
-
-/// Maximum bytes of results that a host remembers. Replicas compare them within a second.
-const RECENT_BYTES_MAX: usize = 32 << 20;
-
-/// The commands that ended in the last slots, sorted by their places.
-#[derive(Debug, Default)]
-pub(super) struct Recent {
-    slots: VecDeque<(Slot, Vec<Arc<Activity>>, usize)>,
-    bytes: usize,
-}
-
-impl Recent {
-    /// Adds the commands of a block, and returns the hashes of their results.
-    pub(super) fn add(&mut self, block: Slot, mut all: Vec<Arc<Activity>>) -> Vec<u64> {
-        all.sort_unstable_by(|one, other| one.place().cmp(other.place()));
-        let bytes = all.iter().map(|activity| activity.bytes()).sum();
-        let hashes = all.iter().map(|activity| activity.hash()).collect();
-        self.slots.push_back((block, all, bytes));
-        self.bytes += bytes;
-        while self.bytes > RECENT_BYTES_MAX
-            && self.slots.len() > 1
-            && let Some((_, _, bytes)) = self.slots.pop_front()
-        {
-            self.bytes -= bytes;
-        }
-        hashes
-    }
-
-    pub(super) fn of(&self, block: Slot) -> &[Arc<Activity>] {
-        let found = self.slots.binary_search_by_key(&block, |(slot, ..)| *slot);
-        found.map_or(&[], |index| &self.slots[index].1)
-    }
-
-    pub(super) fn clear(&mut self) {
-        *self = Recent::default();
     }
 }

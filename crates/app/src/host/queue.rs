@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   passed --> waiting --> entering --> open --> reported, in slot order
-//!                             |  commands one by one, while fewer than commands_max run
+//!                             |  commands in order, while fewer than commands_max run
 //!                             checkpoint, restore: suspend the scheduler, resume it with the next slot
 //! ```
 //!
@@ -17,13 +17,15 @@
 mod open;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use smr_uds::{Suspension, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use super::activity::{Activity, CommandResult, Computing, May, Recent};
+use super::activity::{Activity, CommandResult, Computing, May};
 use super::pending::PendingCommand;
+use super::recent::Recent;
 use super::times::Times;
 use super::{
     CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, Rulings, SlotWork, Strategy,
@@ -31,6 +33,7 @@ use super::{
 };
 use crate::application::Place;
 use crate::state::Chunk;
+use crate::writes::last;
 use open::{OpenSlot, Part};
 
 /// Operations in their order, from the call until their report.
@@ -172,22 +175,24 @@ impl ExecutionQueue {
 
     /// What a command did in the block of `slot`, if that slot was reported lately.
     pub(super) fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
-        let all = self.recent.of(slot);
-        let found = match which {
-            WhichCommand::Nth(index) => all.get(*index),
-            WhichCommand::At(place) => all.iter().find(|activity| activity.place() == place),
-        };
-        found.map(|activity| activity.result())
+        let mut all = self.recent.of(slot);
+        match which {
+            WhichCommand::Nth(index) => all.nth(*index),
+            WhichCommand::At(place) => all.find(|result| result.place == *place),
+        }
     }
 
     /// The value that a command last wrote to the entry of `correction`.
     pub(super) fn own_write(
-        &self,
+        &mut self,
         Correction { block, place, table, key, .. }: &Correction,
     ) -> Option<Option<Vec<u8>>> {
-        let recent = self.recent.of(*block).iter();
-        let mut all = recent.chain(self.activities().filter(|activity| activity.block() == *block));
-        all.find(|activity| activity.place() == place)?.writes().last(table, key)
+        if let Some(result) = self.recent.at(*block, place) {
+            return last(&result.writes, table, key);
+        }
+        let running =
+            self.activities().find(|activity| activity.block() == *block && activity.place() == place);
+        last(&running?.writes().all(), table, key)
     }
 
     /// The commands that run, and those that ended or were spawned in open slots.
@@ -450,7 +455,15 @@ impl ExecutionQueue {
                 if last { Entered::Nothing } else { Entered::Act(Act::Fill) }
             }
             Some(Entry::Command(pending, part)) => {
-                Entered::Act(Act::Admit { ticket: self.ticket(pending, part) })
+                let Ticket(first) = self.ticket(pending, part);
+                let is_command = |entry: &mut Entry| matches!(entry, Entry::Command(..));
+                while self.busy < self.commands_max
+                    && self.tickets - first < TOGETHER_MAX
+                    && let Some(Entry::Command(pending, part)) = self.entering.pop_front_if(is_command)
+                {
+                    self.ticket(pending, part);
+                }
+                Entered::Act(Act::Admit { tickets: first..self.tickets })
             }
             Some(Entry::Corrections(pending, corrections)) => {
                 let ticket = self.ticket(pending, Part::Inner);
@@ -510,6 +523,9 @@ impl ExecutionQueue {
     }
 }
 
+/// Most commands that enter the scheduler together. Workers wait for its mutex meanwhile.
+const TOGETHER_MAX: u64 = 256;
+
 const KNOWN: &str = "a command has a ticket until it and all that it spawned have ended";
 
 /// The client of the host's own tasks.
@@ -518,8 +534,8 @@ const NOBODY: ClientId = ClientId(smr_crypto::PublicKey([0; 32]));
 /// An action of the host.
 #[derive(Debug)]
 pub(super) enum Act {
-    /// Admit a command to the scheduler, and report its progress.
-    Admit { ticket: Ticket },
+    /// Admit the commands with these tickets to the scheduler, and report their progress.
+    Admit { tickets: Range<u64> },
     /// Admit a task that starts the due delayed commands, and call [`ExecutionQueue::ended`] when it has
     /// ended.
     Timers { ticket: Ticket },

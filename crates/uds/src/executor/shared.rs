@@ -5,6 +5,7 @@
 //! are one critical section. No code of a task runs inside.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use crate::config::{BadConfig, Config};
 use crate::core::{Core, Denial, Effect, LockId, Misuse, NotSuspended, Op, Resume, Share, TaskId, Then};
@@ -94,16 +95,30 @@ impl Shared {
     /// # Errors
     /// The entry, if the backlog is full.
     pub(crate) fn admit(&self, admission: Admission) -> Result<u64, Admission> {
+        self.admit_all([admission]).map(|numbers| numbers.start).map_err(|[admission]| admission)
+    }
+
+    /// Appends entries to the order. Returns the numbers of their tasks.
+    ///
+    /// # Errors
+    /// The entries, if the backlog has no room for all. The caller drops them without the mutex.
+    pub(crate) fn admit_all<E>(&self, entries: E) -> Result<Range<u64>, E>
+    where
+        E: AsRef<[Admission]> + IntoIterator<Item = Admission>,
+    {
         let mut state = self.lock();
-        if state.backlog.len() >= state.backlog_max as usize {
-            return Err(admission);
+        if state.backlog.len() + entries.as_ref().len() > state.backlog_max as usize {
+            return Err(entries);
         }
-        let number = state.admitted;
-        state.admitted += u64::from(matches!(admission, Admission::Task(..)));
-        state.backlog.push_back(admission);
-        state.settle(None);
+        let first = state.admitted;
+        for admission in entries {
+            state.admitted += u64::from(matches!(admission, Admission::Task(..)));
+            state.backlog.push_back(admission);
+            state.settle(None);
+        }
+        let numbers = first..state.admitted;
         self.publish(self.deliver(state));
-        Ok(number)
+        Ok(numbers)
     }
 
     /// Continues after a suspension; see [`Core::resume`].

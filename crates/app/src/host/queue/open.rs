@@ -33,7 +33,8 @@ pub(super) struct OpenSlot {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Whose {
     Own(usize),
-    Late(Place),
+    /// Boxed, because each reply has a key, and few are late.
+    Late(Box<Place>),
 }
 
 /// The relation of an outcome to its block.
@@ -96,7 +97,7 @@ impl OpenSlot {
     pub(super) fn note(&mut self, part: Part, place: Place, outcome: CommandOutcome) {
         let whose = match part {
             Part::Own(position) => Whose::Own(position),
-            Part::Late => Whose::Late(place),
+            Part::Late => Whose::Late(Box::new(place)),
             Part::Inner => return,
         };
         let bytes = match &outcome {
@@ -112,7 +113,7 @@ impl OpenSlot {
                 (Whose::Own(position), place) => {
                     (place.slot, place.position as usize) == (self.slot, *position) && place.path.is_empty()
                 }
-                (Whose::Late(late), place) => late == place,
+                (Whose::Late(late), place) => **late == *place,
             };
             self.activities.iter().filter(is_it).for_each(|activity| activity.note_outcome(&fault));
             self.put(crowded_out, fault);
@@ -123,7 +124,7 @@ impl OpenSlot {
         match whose {
             Whose::Own(position) => self.outcomes[position] = Some(outcome),
             Whose::Late(place) => {
-                self.late.insert(place, outcome);
+                self.late.insert(*place, outcome);
             }
         }
     }
