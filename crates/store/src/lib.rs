@@ -28,9 +28,9 @@
 //!   before the segment gets its name.
 //!
 //! Two cases remain undetected:
-//! - The machine stops after a sync, before the marker has reached the disk, *and* the records of that last
-//!   group are damaged. The group then looks as if it had never been synced. This needs a log without later
-//!   appends. [`Store::close`] syncs the marker too.
+//! - The machine or the process stops after a sync, before the marker has reached the disk, *and* the records
+//!   of that last group are damaged. The group then looks as if it had never been synced. This needs a log
+//!   without later appends. [`Store::close`] syncs the marker too.
 //! - A directory that was emptied looks like a new one. A caller that knows of an
 //!   earlier log uses [`Store::reopen`].
 //!

@@ -26,6 +26,8 @@ pub struct Store<D> {
     next: u64,
     /// The first record that no sync has covered.
     unsynced_from: u64,
+    /// The last durable record, until the disk is marked with it.
+    unmarked: Option<u64>,
     /// Records up to this slot were removed.
     pruned: u64,
     /// Checkpoints that were found when the store was opened.
@@ -86,10 +88,28 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// The disk fails. Any of the unsynced records may be lost then.
     pub fn sync(&mut self) -> Result<u64, StoreError> {
+        let last = self.sync_and_tell(|| {})?;
+        self.mark();
+        Ok(last)
+    }
+
+    /// As [`Store::sync`], and calls `tell` as soon as the records are durable. It leaves [`Store::mark`] to
+    /// the caller, because that takes about as much processor time as the sync.
+    ///
+    /// # Errors
+    /// As for [`Store::sync`].
+    pub fn sync_and_tell(&mut self, tell: impl FnOnce()) -> Result<u64, StoreError> {
         self.check_running()?;
-        let synced = self.commit();
+        let synced = self.commit(tell);
         self.guard(synced)?;
         Ok(self.next - 1)
+    }
+
+    /// Passes the last durable record to [`Disk::mark`], unless the disk has it.
+    pub fn mark(&mut self) {
+        if let Some(last) = self.unmarked.take() {
+            self.disk.mark(last);
+        }
     }
 
     /// Removes whole segments, from the oldest on, whose records all have slots up to `slot`. The records in
@@ -179,14 +199,16 @@ impl<D: Disk> Store<D> {
         self.disk.sync(&name).map_err(|e| StoreError::io(&name, "syncing", e))
     }
 
-    fn commit(&mut self) -> Result<(), StoreError> {
+    fn commit(&mut self, tell: impl FnOnce()) -> Result<(), StoreError> {
         self.write_buffer()?;
         if self.unsynced_from == self.next {
+            tell();
             return Ok(());
         }
         self.sync_current()?;
+        tell();
         self.unsynced_from = self.next;
-        self.disk.mark(self.next - 1);
+        self.unmarked = Some(self.next - 1);
         let (end, bytes) = (self.current.end, self.current.bytes);
         assert!(end + HEAD_BYTES as u64 <= bytes, "no room for a marker: {end} of {bytes}");
         // The marker needs no sync of its own, since it only proves what is durable already. It becomes
@@ -208,7 +230,8 @@ impl<D: Disk> Store<D> {
     /// the segment that covers `oldest`.
     fn begin_segment<R: AsRef<[u8]>>(&mut self, oldest: u64, head: &[R]) -> Result<(), StoreError> {
         // The header of the new segment will prove that all earlier records were durable.
-        self.commit()?;
+        self.commit(|| {})?;
+        self.mark();
         let number = self.current.number + 1;
         let first = self.next;
         let seed = Seed::new(number, self.config.salt);
@@ -282,6 +305,7 @@ impl<D> From<Recovered<D>> for Store<D> {
             buffer: Vec::new(),
             next,
             unsynced_from: next,
+            unmarked: None,
             pruned,
             checkpoints,
             stopped: None,

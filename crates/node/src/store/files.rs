@@ -21,7 +21,7 @@ use crate::locks;
 const LOCK: &str = "lock";
 
 /// Begins the name of an empty file that states its own creation time and the last record, as [`Mark::name`]
-/// writes them. Each sync of the log renames it. A tool that puts files back cannot set a creation time. So
+/// writes them. It is renamed as the log grows. A tool that puts files back cannot set a creation time. So
 /// it either leaves a mark that names more records than the log has, or one that was created at another time.
 ///
 /// Modes, owners and the names of directories do not matter. After a power cut the mark may have an earlier

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use smr_store::{CheckpointWriter, Chunks, Disk, Kept, Store, StoreConfig, StoreError, make_spare};
 
@@ -29,6 +29,10 @@ const QUEUED_BYTES_MAX: usize = 64 << 20;
 /// How long the log thread waits after a group for a record that is urgent. A sync for the decision of one
 /// slot would delay the vote for the next.
 const LINGER: Duration = Duration::from_millis(5);
+
+/// A busy log is marked ([`Store::mark`]) this often. Otherwise it is marked when it rests. So a backup that
+/// is put back can pass for the newest log only if it was taken this shortly before a crash.
+const MARK_EVERY: Duration = Duration::from_millis(20);
 
 /// Progress of the threads. The reports of each thread are in order.
 #[derive(Debug)]
@@ -206,13 +210,19 @@ impl Queue {
         }
     }
 
-    /// Waits for jobs and takes all of them; empty once the queue is closed.
-    fn take(&self) -> VecDeque<Job> {
+    /// Waits for jobs and takes all of them; empty once the queue is closed. Calls `rests` if no urgent job
+    /// comes soon.
+    fn take(&self, rests: impl FnOnce()) -> VecDeque<Job> {
         let mut waiting = self.lock();
         waiting.wakes_for = Some(Due::Now);
         let lingers = |waiting: &mut Waiting| waiting.due < Some(Due::Now) && !waiting.closed;
         (waiting, _) =
             self.came.wait_timeout_while(waiting, LINGER, lingers).unwrap_or_else(PoisonError::into_inner);
+        if lingers(&mut waiting) {
+            drop(waiting);
+            rests();
+            waiting = self.lock();
+        }
         while waiting.jobs.is_empty() && !waiting.closed {
             waiting.wakes_for = Some(Due::Soon);
             waiting = self.came.wait(waiting).unwrap_or_else(PoisonError::into_inner);
@@ -252,8 +262,9 @@ impl<D: Disk> Log<D> {
     fn run(mut self) {
         let _closing = Closing(self.queue.clone());
         self.ask_for_a_spare();
+        let mut marked = Instant::now();
         loop {
-            let jobs = self.queue.take();
+            let jobs = self.queue.take(|| self.store.mark());
             if jobs.is_empty() {
                 break;
             }
@@ -261,6 +272,10 @@ impl<D: Disk> Log<D> {
             if let Err(error) = self.write(jobs) {
                 (self.tell)(Report::Failed(error));
                 return;
+            }
+            if marked.elapsed() >= MARK_EVERY {
+                self.store.mark();
+                marked = Instant::now();
             }
             if self.store.segments() > segments {
                 self.ask_for_a_spare();
@@ -288,8 +303,7 @@ impl<D: Disk> Log<D> {
             }
         }
         if let Some(ticket) = last {
-            self.store.sync()?;
-            (self.tell)(Report::Durable(ticket));
+            self.store.sync_and_tell(|| (self.tell)(Report::Durable(ticket)))?;
         }
         Ok(())
     }
@@ -389,6 +403,25 @@ mod tests {
         for slot in 1..=3 {
             let ticket = writer.append_soon(slot, vec![1]);
             assert!(matches!(reports.recv_timeout(PATIENCE), Ok(Report::Durable(told)) if told == ticket));
+        }
+        writer.stop();
+    }
+
+    #[test]
+    fn a_log_that_rests_is_marked_with_its_last_record() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = dir.path().join("store");
+        let (mut writer, _, reports) = start(&Files::open(&store).unwrap());
+        for slot in 1..=9 {
+            writer.append(slot, vec![1]);
+            reports.recv_timeout(PATIENCE).unwrap();
+            let (began, end) = (Instant::now(), format!("-{slot}"));
+            let is_it = |name: &str| name.starts_with("mark-") && name.ends_with(&end);
+            let names = || std::fs::read_dir(&store).unwrap().map(|file| file.unwrap().file_name());
+            while !names().any(|name| name.to_str().is_some_and(is_it)) {
+                assert!(began.elapsed() < PATIENCE, "no mark names record {slot}");
+                thread::yield_now();
+            }
         }
         writer.stop();
     }
