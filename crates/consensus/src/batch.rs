@@ -91,9 +91,9 @@ impl Entry {
         let believes = group.model == FaultModel::Crash;
         let mut claims = Vec::with_capacity(entries.len());
         for entry in entries {
-            let claim = entry.claim(group)?;
-            if !believes || matches!(entry.body(), EntryBody::System(_)) {
-                claims.push(claim);
+            match entry.body() {
+                EntryBody::Client(_) if believes => entry.check_form(group)?,
+                _ => claims.push(entry.claim(group)?),
             }
         }
         if verifier.verify_all(&claims) { Ok(()) } else { Err(Refused::Signature) }
@@ -104,13 +104,19 @@ impl Entry {
         if verifier.verify_all(&[self.claim(group)?]) { Ok(()) } else { Err(self.unsigned()) }
     }
 
+    /// All checks of a request except that of its signature, for which it would be hashed again.
+    pub fn check_form(&self, group: &Group) -> Result<(), Refused> {
+        match self.body() {
+            EntryBody::Client(request) => request.check_form(group.service).map_err(Refused::Request),
+            EntryBody::System(_) => Ok(()),
+        }
+    }
+
     /// The signature of the entry, after all other checks.
     pub fn claim(&self, group: &Group) -> Result<Claim, Refused> {
+        self.check_form(group)?;
         match self.body() {
-            EntryBody::Client(request) => {
-                request.check_form(group.service).map_err(Refused::Request)?;
-                Ok(request.claim())
-            }
+            EntryBody::Client(request) => Ok(request.claim()),
             EntryBody::System(SystemEntry { author, payload, signature }) => {
                 let key = *group.keys.get(author.index()).ok_or(Refused::Signature)?;
                 let statement = group.lasting_statement("SMRCLOUD-SYSTEM-V1", payload);

@@ -118,11 +118,11 @@ pub fn replica_with(
     }
 }
 
-/// Links verify signatures on the threads of the runtime. One thread more than processor cores keeps the
-/// event loop from waiting for them.
+/// The runtime has a thread for each processor core of this replica (`--workers`). Further threads would only
+/// wake each other for each message.
 fn run_in_runtime(options: NodeOptions, applications: &Applications) -> Result<Stopped, NodeError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(options.workers.get() + 1)
+        .worker_threads(options.workers.get())
         .thread_name("runtime")
         .enable_all()
         .build()

@@ -19,10 +19,10 @@ use smr_consensus::batch::EntryBody;
 use smr_consensus::{Entry, Refused};
 use smr_crypto::Signature;
 use smr_replica::{ConnectionId, Event};
-use smr_transport::frame::write_frame;
+use smr_transport::frame::add_frame;
 use smr_wire::client::{CommandId, FaultModel, WIRE_VERSION, channel_statement};
 use smr_wire::{Call, ClientId, FromContact, Hint, Request, ServiceId, ToContact};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
@@ -294,11 +294,8 @@ async fn take_request(
     if entry.bytes() > bytes_max as usize {
         return say(Hint::TooLarge { bytes_max });
     }
-    let checked = match entry.claim(&voters) {
-        Ok(claim) if is_known || runtime.checking.check(claim).await => Ok(()),
-        Ok(_) => Err(entry.unsigned()),
-        Err(refused) => Err(refused),
-    };
+    let checked =
+        if is_known { entry.check_form(&voters) } else { runtime.checking.entry(&entry, &voters).await };
     if let Err(refused) = checked {
         runtime.metrics.counters.clients_refused.one();
         let why = match refused {
@@ -337,11 +334,10 @@ async fn queue(runtime: &Runtime, request: Event, bytes: usize) -> Result<(), En
     if runtime.sources.requests.put(request, bytes, None).await { Ok(()) } else { Err(Ended::Closed) }
 }
 
-/// Bytes that are combined into one write. Low, because each client has such a buffer.
+/// Bytes that are combined into one write. Low, because each client may have such a buffer.
 const WRITE_BYTES: usize = 16 << 10;
 
-async fn write_all<W: AsyncWrite + Unpin>(outbox: &Outbox<FromContact>, writer: W) -> Ended {
-    let mut writer = BufWriter::with_capacity(WRITE_BYTES, writer);
+async fn write_all<W: AsyncWrite + Unpin>(outbox: &Outbox<FromContact>, mut writer: W) -> Ended {
     while let Some(messages) = outbox.take(WRITE_BYTES).await {
         let written = tokio::select! {
             biased;
@@ -357,9 +353,12 @@ async fn write_all<W: AsyncWrite + Unpin>(outbox: &Outbox<FromContact>, writer: 
 }
 
 async fn write<W: AsyncWrite + Unpin>(writer: &mut W, messages: &[FromContact]) -> io::Result<()> {
+    let mut bytes =
+        Vec::with_capacity(messages.iter().map(|message| 4 + smr_wire::encoded_len(message)).sum());
     for message in messages {
-        write_frame(writer, &smr_wire::encode(message)).await?;
+        add_frame(&mut bytes, |bytes| smr_wire::encode_onto(bytes, message));
     }
+    writer.write_all(&bytes).await?;
     writer.flush().await
 }
 
@@ -368,7 +367,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use smr_crypto::IdentityKey;
-    use smr_transport::frame::read_frame;
+    use smr_transport::frame::{read_frame, write_frame};
     use smr_wire::SessionId;
 
     use super::*;

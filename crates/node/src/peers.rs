@@ -7,6 +7,7 @@
 //! ```
 
 use std::io;
+use std::panic::resume_unwind;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use smr_wire::client::{Contact, WIRE_VERSION};
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::Notify;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinSet, spawn_blocking, yield_now};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
@@ -252,7 +253,7 @@ impl Incomings {
 
 /// Receives from a peer that has proved its channel key, until the link ends or is replaced.
 pub(crate) async fn receive<S>(
-    runtime: &Runtime,
+    runtime: &Arc<Runtime>,
     incomings: &Incomings,
     (from, key): (ReplicaId, PublicKey),
     stream: S,
@@ -271,7 +272,19 @@ pub(crate) async fn receive<S>(
     }
 }
 
-async fn receive_all<S: AsyncRead + Unpin>(runtime: &Runtime, from: ReplicaId, key: PublicKey, stream: S) {
+/// Longer messages are checked on another thread, since the event loop may share this one. A message of this
+/// length has at most about 200 signatures of clients.
+const IN_TASK_BYTES_MAX: usize = 32 << 10;
+
+/// Time for checks after which a link lets other tasks run.
+const YIELD_AFTER: Duration = Duration::from_millis(1);
+
+async fn receive_all<S: AsyncRead + Unpin>(
+    runtime: &Arc<Runtime>,
+    from: ReplicaId,
+    key: PublicKey,
+    stream: S,
+) {
     let metrics = runtime.metrics.peer(from);
     let mut reader = BufReader::with_capacity(runtime.limits.write_bytes, stream);
     let hello = timeout(runtime.limits.handshake, read_frame(&mut reader, HELLO_BYTES_MAX)).await;
@@ -283,7 +296,7 @@ async fn receive_all<S: AsyncRead + Unpin>(runtime: &Runtime, from: ReplicaId, k
     }
     let Some(queue) = runtime.sources.peer(from) else { return };
     let bytes_max = runtime.limits.peer_frame_bytes_max;
-    let mut bytes = Vec::new();
+    let (mut bytes, mut computed) = (Vec::new(), Duration::ZERO);
     loop {
         bytes.clear();
         bytes.shrink_to(2 * runtime.limits.write_bytes);
@@ -302,18 +315,23 @@ async fn receive_all<S: AsyncRead + Unpin>(runtime: &Runtime, from: ReplicaId, k
         if known.contacts.get(from.index()).is_none_or(|contact| contact.key != key) {
             return;
         }
-        let checked = smr_wire::decode::<(ConfigurationNumber, Message)>(&bytes, bytes_max)
-            .map_err(|_| RefusalKind::Malformed)
-            .and_then(|said| {
-                let asker = said.1.asks_for_much().then_some(from);
-                let rules = runtime.rules(&known.voters);
-                let incoming = Incoming::check(from, key, said, &rules, &known.later);
-                incoming.map(|incoming| (incoming, asker)).map_err(RefusalKind::Message)
-            });
+        let length = bytes.len();
+        let checked = if length <= IN_TASK_BYTES_MAX {
+            let began = Instant::now();
+            let checked = check(runtime, &known, (from, key), &bytes);
+            computed += began.elapsed();
+            checked
+        } else {
+            let (runtime, bytes) = (runtime.clone(), std::mem::take(&mut bytes));
+            match spawn_blocking(move || check(&runtime, &known, (from, key), &bytes)).await {
+                Ok(checked) => checked,
+                Err(error) => return error.try_into_panic().map_or((), |panic| resume_unwind(panic)),
+            }
+        };
         match checked {
             Ok((incoming, asker)) => {
                 metrics.received.one();
-                if !queue.put(Event::Peer(incoming), bytes.len(), asker).await {
+                if !queue.put(Event::Peer(incoming), length, asker).await {
                     return;
                 }
             }
@@ -322,5 +340,23 @@ async fn receive_all<S: AsyncRead + Unpin>(runtime: &Runtime, from: ReplicaId, k
                 metrics.refuse(kind);
             }
         }
+        if computed >= YIELD_AFTER {
+            computed = Duration::ZERO;
+            yield_now().await;
+        }
     }
+}
+
+/// A message of a peer, and the peer if the answer may be much larger.
+fn check(
+    runtime: &Runtime,
+    known: &KnownReplicas,
+    (from, key): (ReplicaId, PublicKey),
+    bytes: &[u8],
+) -> Result<(Incoming, Option<ReplicaId>), RefusalKind> {
+    let said: (ConfigurationNumber, Message) =
+        smr_wire::decode(bytes, runtime.limits.peer_frame_bytes_max).map_err(|_| RefusalKind::Malformed)?;
+    let asker = said.1.asks_for_much().then_some(from);
+    let incoming = Incoming::check(from, key, said, &runtime.rules(&known.voters), &known.later);
+    incoming.map(|incoming| (incoming, asker)).map_err(RefusalKind::Message)
 }

@@ -4,6 +4,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
+use smr_consensus::{Entry, Group, Refused};
 use smr_crypto::{Claim, Verifier};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -39,8 +40,13 @@ impl Checking {
         Checking(queue)
     }
 
+    /// Checks the form and the signature of an entry.
+    pub(crate) async fn entry(&self, entry: &Entry, voters: &Group) -> Result<(), Refused> {
+        if self.check(entry.claim(voters)?).await { Ok(()) } else { Err(entry.unsigned()) }
+    }
+
     /// Whether a signature is valid.
-    pub(crate) async fn check(&self, claim: Claim) -> bool {
+    async fn check(&self, claim: Claim) -> bool {
         let (answer, told) = oneshot::channel();
         // Both fail only if the replica ends.
         self.0.send((claim, answer)).await.is_ok() && told.await.unwrap_or(false)

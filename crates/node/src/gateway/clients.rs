@@ -206,7 +206,7 @@ impl Clients {
             self.openings.answered(client, reply.about, &reply.outcome);
         }
         let askers = table.settle((client, reply.about));
-        table.tell(askers, &FromContact::Reply(reply))
+        table.tell(askers, FromContact::Reply(reply))
     }
 
     /// Sends a hint about a request, or about all requests of a client, to all connections that wait for the
@@ -221,7 +221,7 @@ impl Clients {
             Some(about) => table.take_back((client, about)),
             None => table.take_back_all(client),
         };
-        table.tell(askers, &FromContact::Hint { about, hint })
+        table.tell(askers, FromContact::Hint { about, hint })
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -318,9 +318,11 @@ impl Table {
     }
 
     /// Sends a message on these connections. Returns the number of those that it closed.
-    fn tell(&self, sockets: impl IntoIterator<Item = SocketId>, message: &FromContact) -> usize {
-        let sockets = sockets.into_iter().filter_map(|id| self.sockets.get(&id));
-        sockets.filter(|socket| say(&socket.outbox, message.clone()) == Put::Overflowed).count()
+    fn tell(&self, sockets: Vec<SocketId>, message: FromContact) -> usize {
+        // The last connection, which usually is the only one, gets the message without a copy.
+        let told = std::iter::repeat_n(message, sockets.len()).zip(sockets);
+        let puts = told.filter_map(|(message, id)| Some(say(&self.sockets.get(&id)?.outbox, message)));
+        puts.filter(|put| *put == Put::Overflowed).count()
     }
 
     /// Notes the reply to `key`. Returns the connections that waited for it.

@@ -1,9 +1,11 @@
 //! `smrcloud bench`: runs a YCSB workload and verifies every answer.
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -14,6 +16,7 @@ use smr_plan::words::{WIDTH, wrap};
 use smr_transport::untrusted::one_line;
 use smr_wire::Descriptor;
 use smr_wire::client::SESSION_WINDOW_MAX;
+use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
 use crate::bench::cost::{Counted, own_cpu};
@@ -70,7 +73,7 @@ impl Bench {
             output.progress(&wrap(&ignored, WIDTH).join("\n"))?;
         }
         let descriptor = Callee::that_answers(&self.service)?.descriptor;
-        let report = services::runtime()?.block_on(self.measure(&workload, &descriptor, output))?;
+        let report = self.runtime()?.block_on(self.measure(&workload, &descriptor, output))?;
         let written = output.result(&report, Report::render);
         if report.is_clean() {
             written.map_err(|lost| lost.but(BEEN_WORKING))?;
@@ -78,6 +81,13 @@ impl Bench {
         }
         let help = format!("`smrcloud status {}` tells how the service is", descriptor.name);
         Err(Trouble::new(report.trouble()).help(help).code(report.code()))
+    }
+
+    /// Threads beyond the number of clients would only wake each other.
+    fn runtime(&self) -> Result<Runtime, Trouble> {
+        let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let threads = cores.min(self.clients as usize);
+        Builder::new_multi_thread().worker_threads(threads).enable_all().build().map_err(Trouble::new)
     }
 
     fn workload(&self) -> Result<Workload, Trouble> {
