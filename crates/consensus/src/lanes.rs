@@ -19,6 +19,9 @@
 //! 2. Upon f+1 votes of one view, the slot is decided. Replicas vote for a window of slots at the same time.
 //! 3. A proposer without entries proposes an empty batch as soon as a later slot is proposed.
 //!
+//! With three replicas of `paxos`, a backup sends its vote only to the primary: the primary's vote and its own
+//! are a quorum. On disk, that primary sends its proposal before its vote; see `ahead`.
+//!
 //! View change:
 //!
 //! 1. Upon f+1 view-change votes (`ViewChangeVotes`), a replica has its core leave the view. `ViewChange`
@@ -40,6 +43,7 @@
 //! - The replicas without turns are part of a view's beginning, which all compute from the same quorum.
 //! - Several slots are decided at the same time.
 
+mod ahead;
 pub mod beginning;
 mod message;
 mod ordering;
@@ -58,6 +62,7 @@ use smr_crypto::{Digest, Signature};
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot, Timestamp, View};
 
+use self::ahead::Ahead;
 use self::beginning::{Beginning, Ground, NewView, ViewCertificate, ViewChange};
 pub use self::message::Message;
 pub use self::outline::{AskedOutline, ChangeOutline, Outline, PlaceOutline};
@@ -141,6 +146,7 @@ pub struct Lanes {
     new_view: Option<(NewView, Beginning)>,
     acknowledgements: BTreeMap<ReplicaId, (View, Digest, Signature)>,
     pace: Pace,
+    ahead: Ahead,
 }
 
 /// A request to the core, with the data that its answer completes.
@@ -224,6 +230,7 @@ impl Lanes {
             new_view: None,
             acknowledgements: BTreeMap::new(),
             pace: Pace::default(),
+            ahead: Ahead::default(),
             schedule,
             state: EngineState::new(local, config),
         }
@@ -321,6 +328,7 @@ impl VotingEngine for Lanes {
                 self.on_acknowledge(from, view, digest, signature);
             }
             Message::Begun(certificate) => self.on_begun(certificate),
+            Message::Propose { view, batches } => self.on_propose(from, view, batches),
             Message::Nudge { slot } => self.on_nudge(slot),
             Message::SyncMessage(message) => on_sync(self, from, message),
         }
@@ -382,6 +390,14 @@ impl VotingEngine for Lanes {
         self.schedule == Schedule::Stable
     }
 
+    fn propose_ahead(&mut self) {
+        self.ahead.allow();
+    }
+
+    fn must_resign(&self) -> bool {
+        self.state.installed && self.ahead.has_forgotten(self.state.view)
+    }
+
     fn leave(&mut self, to: View) {
         self.new_view = None;
         self.state.leave(to);
@@ -437,6 +453,7 @@ impl VotingEngine for Lanes {
         let mut records: Vec<_> = self.begun.values().cloned().map(Record::Began).collect();
         records.extend((floor > View(0) && !self.state.installed).then(|| self.state.entered()));
         records.extend((begun > View(0) && begun == floor).then_some(Record::Begins(begun)));
+        records.extend(self.ahead.stored().map(Record::ProposesAhead));
         records
     }
 }

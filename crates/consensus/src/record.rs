@@ -46,6 +46,9 @@ pub enum Record<B, G, D> {
     /// The replica votes for the checkpoint at this slot. Others may then prune their logs. So all decisions
     /// up to it are on disk first, although the disks of a quorum have them too.
     Reached(Slot),
+    /// The replica, as primary of this view, sends proposals that are not on its disk yet. After a restart
+    /// it proposes nothing more in the view.
+    ProposesAhead(View),
 }
 
 /// A seal: the replica votes no more in a configuration that the administrator is about to end.
@@ -72,7 +75,11 @@ impl<B, G, D> Record<B, G, D> {
     /// are replaced by those of [`crate::Protocol::standing`].
     pub fn slot(&self) -> Option<Slot> {
         match self {
-            Record::Entered { .. } | Record::Begins(_) | Record::Began(_) | Record::Sealed(_) => None,
+            Record::Entered { .. }
+            | Record::Begins(_)
+            | Record::Began(_)
+            | Record::Sealed(_)
+            | Record::ProposesAhead(_) => None,
             Record::Voted(vote) => Some(vote.ballot.slot),
             Record::Prepared(certificate) => Some(certificate.ballot.slot),
             Record::Held { slot, .. } | Record::Decided { slot, .. } | Record::Reached(slot) => Some(*slot),
@@ -105,6 +112,7 @@ impl<B, G, D> Record<B, G, D> {
             }
             Record::Sealed(seal) => Record::Sealed(seal),
             Record::Reached(slot) => Record::Reached(slot),
+            Record::ProposesAhead(view) => Record::ProposesAhead(view),
         })
     }
 }

@@ -86,6 +86,14 @@ pub trait VotingEngine: Sized {
         true
     }
 
+    /// See [`crate::EngineEvent::ProposeAhead`].
+    fn propose_ahead(&mut self) {}
+
+    /// Whether this replica is the primary of the view, but may propose nothing more in it.
+    fn must_resign(&self) -> bool {
+        false
+    }
+
     /// Leaves for a later view.
     fn leave(&mut self, to: View);
 

@@ -124,6 +124,7 @@ fn encodings_are_those_of_before() {
                 order: Some(batch.digest()),
             }),
         ),
+        ("proposes-ahead", Record::ProposesAhead(View(4))),
         ("reached", Record::Reached(Slot(3))),
         ("decided", decided(Proof::Pbft(certificate(Phase::Commit)), None)),
         ("decided.alone", decided(Proof::Solo(()), Some(&batch))),
@@ -201,6 +202,7 @@ fn lanes(pins: &mut Pins, local: &LocalReplica, batch: Batch, stable: Checkpoint
         ("new-view", Lanes::NewView(new_view)),
         ("acknowledge", Lanes::Acknowledge { view: View(4), digest, signature }),
         ("begun", Lanes::Begun(begun)),
+        ("propose", Lanes::Propose { view: View(2), batches: vec![(Slot(3), batch.clone())] }),
         ("nudge", Lanes::Nudge { slot: Slot(3) }),
         (
             "status",

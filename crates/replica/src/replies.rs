@@ -8,6 +8,8 @@
 //! The contact does not check the signature: the client does, and says so if it is wrong. Then the contact
 //! checks the shares, finds the bad one, and sends the reply again.
 
+mod places;
+
 use std::collections::BTreeMap;
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -16,7 +18,9 @@ use smr_crypto::{Digest, merkle};
 use smr_wire::client::CommandId;
 use smr_wire::{ClientId, Epoch, Outcome, Refusal, ReplicaId, Reply, ReplyProof, ServiceId, Slot, Timestamp};
 
+use self::places::Places;
 use crate::sessions::bytes_of;
+use crate::waiting::Waiting;
 
 /// A statement for the service to sign. Statements of one kind are ordered by age.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
@@ -140,7 +144,7 @@ pub struct Blocks {
     bytes_max: u64,
     bytes: u64,
     blocks: BTreeMap<Slot, Block>,
-    places: BTreeMap<Key, (Slot, usize)>,
+    places: Places,
     last: Slot,
     /// Highest slot whose block was dropped.
     gone: Slot,
@@ -155,7 +159,7 @@ impl Blocks {
             bytes_max,
             bytes: 0,
             blocks: BTreeMap::new(),
-            places: BTreeMap::new(),
+            places: Places::default(),
             last: Slot(0),
             gone: Slot(0),
         }
@@ -173,8 +177,8 @@ impl Blocks {
             // `Stale` means that the session no longer stores the reply. An earlier block may still have it.
             let is_less = *member.outcome() == Outcome::Refused(Refusal::Stale);
             let key = (member.client, member.about);
-            if !(is_less && self.places.contains_key(&key)) {
-                self.places.insert(key, (slot, index));
+            if !(is_less && self.places.get(&key).is_some()) {
+                self.places.insert(&key, (slot, index));
             }
         }
         self.bytes += block.bytes;
@@ -188,13 +192,8 @@ impl Blocks {
             let (slot, block) = oldest.remove_entry();
             self.bytes -= block.bytes;
             self.gone = slot;
-            for member in &block.members {
-                let key = (member.client, member.about);
-                if self.places.get(&key).is_some_and(|(kept, _)| *kept == slot) {
-                    self.places.remove(&key);
-                    lost.push(key);
-                }
-            }
+            let keys = block.members.iter().map(|member| (member.client, member.about));
+            lost.extend(keys.filter(|key| self.places.remove(key, slot)));
         }
         lost
     }
@@ -210,7 +209,7 @@ impl Blocks {
 
     /// Slot and index of the reply to a command.
     pub fn find(&self, key: &Key) -> Option<(Slot, usize)> {
-        self.places.get(key).copied()
+        self.places.get(key)
     }
 
     /// The reply to a command, if it is stored and has a proof.
@@ -219,12 +218,12 @@ impl Blocks {
         self.blocks.get(&slot)?.reply(slot, index)
     }
 
-    /// The commands whose latest reply is in the block of `slot`.
-    pub fn answered_by(&self, slot: Slot) -> impl Iterator<Item = Key> + '_ {
+    /// The `waiting` commands whose latest reply is in the block of `slot`.
+    pub fn answered_by<'a>(&'a self, slot: Slot, waiting: &'a Waiting) -> impl Iterator<Item = Key> + 'a {
         let members = self.blocks.get(&slot).map_or(&[][..], Block::members);
         members.iter().enumerate().filter_map(move |(index, member)| {
             let key = (member.client, member.about);
-            (self.find(&key) == Some((slot, index))).then_some(key)
+            (waiting.contains(&key) && self.find(&key) == Some((slot, index))).then_some(key)
         })
     }
 
@@ -297,7 +296,7 @@ impl Blocks {
     /// Drops all blocks, since another state is installed after `slot`.
     pub fn restart(&mut self, slot: Slot) {
         self.blocks.clear();
-        self.places.clear();
+        self.places = Places::default();
         self.bytes = 0;
         self.last = slot;
         self.gone = slot;
@@ -533,7 +532,8 @@ mod tests {
             assert_eq!(lost.as_slice(), if slot > 3 { vec![key(slot - 3)] } else { vec![] });
             assert!(blocks.bytes <= 4 << 20);
         }
-        assert_eq!((blocks.blocks.len(), blocks.places.len(), blocks.oldest()), (3, 3, Slot(97)));
+        let found = (1..=100).filter_map(|number| blocks.find(&key(number))).count();
+        assert_eq!((blocks.blocks.len(), found, blocks.oldest()), (3, 3, Slot(97)));
         assert!(!blocks.wants(Slot(97)) && blocks.wants(Slot(98)));
         let huge = with(101, Outcome::Answer(vec![0; 8 << 20]));
         assert_eq!(blocks.add(Slot(101), Block::close(vec![huge])).len(), 3);
@@ -555,7 +555,9 @@ mod tests {
         blocks.add(Slot(1), Block::close(vec![member(1)]));
         blocks.add(Slot(2), Block::close(vec![stale(), member(2)]));
         assert_eq!(blocks.find(&key(1)), Some((Slot(1), 0)));
-        assert_eq!(blocks.answered_by(Slot(2)).collect::<Vec<_>>(), [key(2)]);
+        let mut waiting = Waiting::default();
+        [1, 2].into_iter().for_each(|number| waiting.add(key(number), crate::ConnectionId(1)));
+        assert_eq!(blocks.answered_by(Slot(2), &waiting).collect::<Vec<_>>(), [key(2)]);
         blocks.add(Slot(17), Block::close(vec![stale()]));
         assert_eq!(blocks.add(Slot(18), Block::close(vec![])), [key(2)]);
     }

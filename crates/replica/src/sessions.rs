@@ -166,8 +166,12 @@ impl Sessions {
         session.highest = session.highest.max(number);
         session.admitted.insert(number);
         let floor = floor(session.highest, session.window);
-        session.admitted = session.admitted.split_off(&floor.next());
-        self.note_use(id, last_use);
+        while session.admitted.first().is_some_and(|oldest| *oldest <= floor) {
+            session.admitted.pop_first();
+        }
+        if last_use != session.last_use {
+            self.note_use(id, last_use);
+        }
         Verdict::Run
     }
 

@@ -62,8 +62,11 @@ impl Version {
     /// Members receive new shares under new keys, and erase the earlier ones ([`crate::erasure`]).
     pub const ERASURE: Version = Version(7);
 
+    /// A primary of `paxos` sends a proposal while it writes it to disk.
+    pub const PROPOSALS_AHEAD: Version = Version(8);
+
     /// The latest version that this program follows.
-    pub const LATEST: Version = Version::ERASURE;
+    pub const LATEST: Version = Version::PROPOSALS_AHEAD;
 
     /// This version, if this program follows it.
     pub fn followed(self) -> Result<Version, Outdated> {

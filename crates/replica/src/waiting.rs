@@ -21,8 +21,9 @@ impl Waiting {
 
     /// Sends the reply of a command to `connection`, and no longer to an earlier one.
     pub fn add(&mut self, key: Key, connection: ConnectionId) {
-        self.take(&key);
-        self.commands.insert(key, connection);
+        if let Some(earlier) = self.commands.insert(key, connection) {
+            self.leave(earlier, &key);
+        }
         self.connections.entry(connection).or_default().insert(key);
     }
 
@@ -44,13 +45,17 @@ impl Waiting {
     /// Removes a command, and returns the connection that waited for it.
     pub fn take(&mut self, key: &Key) -> Option<ConnectionId> {
         let connection = self.commands.remove(key)?;
+        self.leave(connection, key);
+        Some(connection)
+    }
+
+    fn leave(&mut self, connection: ConnectionId, key: &Key) {
         if let Some(keys) = self.connections.get_mut(&connection) {
             keys.remove(key);
             if keys.is_empty() {
                 self.connections.remove(&connection);
             }
         }
-        Some(connection)
     }
 
     /// Removes all commands of a connection.

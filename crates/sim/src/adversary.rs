@@ -249,7 +249,9 @@ impl Adversary {
     pub fn late_us(&self, message: &Message) -> u64 {
         let proposes = match message {
             Message::Consensus(Ordering::Pbft(message)) => matches!(message, pbft::Message::Proposal { .. }),
-            Message::Consensus(Ordering::Lanes(Lanes::Endorse { batches, .. })) => !batches.is_empty(),
+            Message::Consensus(Ordering::Lanes(
+                Lanes::Endorse { batches, .. } | Lanes::Propose { batches, .. },
+            )) => !batches.is_empty(),
             _ => false,
         };
         if proposes && self.misdeed == Misdeed::Dawdle { self.late_us } else { 0 }

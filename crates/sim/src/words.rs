@@ -250,6 +250,10 @@ impl Words {
                     .collect();
                 format!("{word} v{} {}", endorsement.view, items.join(", "))
             }
+            Lanes::Propose { view, batches } => {
+                let words = |(slot, batch): &(Slot, Batch)| format!("s{slot} {}", self.batch(batch));
+                format!("Proposal v{view} ahead {}", batches.iter().map(words).collect::<Vec<_>>().join(", "))
+            }
             Lanes::ViewChange(change) => format!("ViewChange v{}: {}", change.to, self.lanes_change(change)),
             Lanes::NewView(new_view) => {
                 let changes: Vec<String> = new_view.changes.iter().map(|c| self.lanes_change(c)).collect();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::{Digest, Signature};
+use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot, View};
 
 use super::beginning::{NewView, ViewCertificate, ViewChange};
@@ -42,6 +43,13 @@ pub enum Message {
         slot: Slot,
     },
     SyncMessage(SyncMessage<Certificate>),
+    /// Proposals without the sender's votes, which follow once they are on its disk. Only if machines do not
+    /// lie.
+    Propose {
+        view: View,
+        /// In order of slots.
+        batches: Vec<(Slot, Batch)>,
+    },
 }
 
 impl From<SyncMessage<Certificate>> for Message {
@@ -54,16 +62,14 @@ impl Verify for Message {
     fn verify(&self, from: ReplicaId, rules: &Rules<'_>) -> Result<(), Refused> {
         match self {
             Message::Endorse { endorsement, batches } => {
-                let ascending = batches.windows(2).all(|pair| pair[0].0 < pair[1].0);
-                let covered = batches.iter().all(|(slot, batch)| endorsement.covers(*slot, &batch.digest()));
-                if !ascending || !covered {
+                if !batches.iter().all(|(slot, batch)| endorsement.covers(*slot, &batch.digest())) {
                     return Err(Refused::Shape);
                 }
                 endorsement.check(from, rules)?;
-                batches
-                    .iter()
-                    .try_for_each(|(_, batch)| batch.check(rules.group, rules.batch_limits(), rules.verifier))
+                check_proposals(batches, rules)
             }
+            Message::Propose { .. } if rules.group.model != FaultModel::Crash => Err(Refused::Signature),
+            Message::Propose { batches, .. } => check_proposals(batches, rules),
             Message::ViewChange(change) => change.check(rules),
             Message::NewView(new_view) => new_view.check(rules),
             Message::Acknowledge { view, digest, signature } => {
@@ -78,4 +84,11 @@ impl Verify for Message {
     fn asks_for_much(&self) -> bool {
         matches!(self, Message::SyncMessage(sync) if sync.asks_for_much())
     }
+}
+
+fn check_proposals(batches: &[(Slot, Batch)], rules: &Rules<'_>) -> Result<(), Refused> {
+    if !batches.windows(2).all(|pair| pair[0].0 < pair[1].0) {
+        return Err(Refused::Shape);
+    }
+    batches.iter().try_for_each(|(_, batch)| batch.check(rules.group, rules.batch_limits(), rules.verifier))
 }

@@ -58,6 +58,9 @@ impl Lanes {
 
     /// Proposes in this replica's slots: waiting entries, or an empty batch if a later slot is proposed.
     fn propose(&mut self) {
+        if self.must_resign() {
+            return;
+        }
         let mut slot = self.proposed.max(self.decided()).max(self.beginning.bound()).next();
         while self.state.ledger.may_propose(slot) {
             if self.leader(slot) == self.state.local.me {
@@ -131,7 +134,7 @@ impl Lanes {
         let view = self.state.view;
         let endorsement = Endorsement { view, items: items.clone(), signature: None };
         let (own, is_kept) = (Arc::new(endorsement.clone()), self.state.local.group.is_bound_by_disk());
-        let mut batches = Vec::new();
+        let (mut batches, mut votes) = (Vec::new(), Vec::new());
         for Item { slot, digest } in items.iter().copied() {
             let place = self.state.ledger.window.entry(slot).expect("the caller found the slot open");
             let (_, batch) = place.proposal.clone().expect("the caller found a batch in the slot");
@@ -141,12 +144,17 @@ impl Lanes {
                 let by_us = || Some((self.state.local.me, own.clone())).filter(|_| is_ours);
                 let ground = Ground::of(place.proposer.clone().or_else(by_us));
                 let ballot = Ballot { phase: Phase::Commit, view, slot, digest };
-                let vote = Vote { ballot, batch: batch.clone(), ground };
-                self.state.effects.persist(Record::Voted(Box::new(vote)));
+                votes.push(Vote { ballot, batch: batch.clone(), ground });
             }
             if is_ours {
                 batches.push((slot, batch));
             }
+        }
+        if self.proposes_ahead() && !batches.is_empty() {
+            self.send_ahead(batches.clone());
+        }
+        for vote in votes {
+            self.state.effects.persist(Record::Voted(Box::new(vote)));
         }
         let asked = Asked::Endorse { endorsement, batches };
         self.ask(Operation::Endorse { view, items }, asked);
@@ -171,8 +179,23 @@ impl Lanes {
                 place.sent = Some(self.state.clock);
             }
         }
-        self.state.effects.broadcast(Message::Endorse { endorsement: endorsement.clone(), batches });
+        // Without a core, the answer comes in the step that has sent the batches.
+        let batches = if self.proposes_ahead() { Vec::new() } else { batches };
+        let message = Message::Endorse { endorsement: endorsement.clone(), batches };
+        match self.only_reader(&endorsement) {
+            Some(primary) => self.state.effects.send(primary, message),
+            None => self.state.effects.broadcast(message),
+        }
         self.count(me, &endorsement);
+    }
+
+    /// The primary, if no other replica needs these votes. The other backup has a quorum with the primary's
+    /// vote and its own. A backup with a trusted core may have to wait for its own, so it gets all votes.
+    fn only_reader(&self, endorsement: &Endorsement) -> Option<ReplicaId> {
+        let (group, me) = (&self.state.local.group, self.state.local.me);
+        let are_proposed = endorsement.items.iter().all(|item| item.slot > self.beginning.bound());
+        let primary = group.primary_of(endorsement.view);
+        (self.is_paxos() && group.quorum() == 2 && are_proposed && primary != me).then_some(primary)
     }
 
     /// Handles checked votes and proposals of `from`.
@@ -188,7 +211,13 @@ impl Lanes {
         self.count(from, endorsement);
     }
 
-    fn on_proposal(&mut self, from: ReplicaId, endorsement: &Arc<Endorsement>, slot: Slot, batch: Batch) {
+    pub(super) fn on_proposal(
+        &mut self,
+        from: ReplicaId,
+        endorsement: &Arc<Endorsement>,
+        slot: Slot,
+        batch: Batch,
+    ) {
         let view = self.state.view;
         if !self.state.installed || endorsement.view != view || !self.state.ledger.window.contains(slot) {
             return;

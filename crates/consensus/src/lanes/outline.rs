@@ -9,7 +9,7 @@ use smr_crypto::Digest;
 use smr_wire::{ReplicaId, Slot, View};
 
 use super::beginning::{Beginning, Ground, ViewChange};
-use super::{Asked, Certificate, Endorsement, Lanes, PrefixProof, Proposer, SlotState};
+use super::{Ahead, Asked, Certificate, Endorsement, Lanes, PrefixProof, Proposer, SlotState};
 use crate::state::BasisOutline;
 use crate::trusted_core::{Item, Register, Registers};
 
@@ -28,6 +28,7 @@ pub struct Outline {
     /// The slow proposer for which it left or will leave.
     pub blames: Option<ReplicaId>,
     pub acknowledgements: Vec<(ReplicaId, View, Digest)>,
+    pub ahead: Ahead,
 }
 
 /// A request to the core, with the data that its answer completes.
@@ -98,6 +99,7 @@ impl Lanes {
             new_view,
             acknowledgements,
             pace,
+            ahead,
         } = self;
         Outline {
             state: state.outline(SlotState::outline, Certificate::decided),
@@ -111,6 +113,7 @@ impl Lanes {
             changes: changes.values().map(ViewChange::outline).collect(),
             new_view: new_view.as_ref().map(|(_, beginning)| beginning.clone()),
             blames: pace.slow(),
+            ahead: *ahead,
             acknowledgements: acknowledgements
                 .iter()
                 .map(|(id, (view, digest, _))| (*id, *view, *digest))

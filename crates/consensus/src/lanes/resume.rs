@@ -33,6 +33,7 @@ impl Lanes {
                 let digest = smr_crypto::Digest::default();
                 self.registers.apply(&Operation::Begin { view, digest }).map_err(|_| CORE)?;
             }
+            Record::ProposesAhead(view) => self.ahead.resume(view),
             Record::Began(certificate) => self.resume_in(certificate),
             Record::Voted(vote) => return self.resume_voted(*vote),
             Record::Held { slot, batch } => {

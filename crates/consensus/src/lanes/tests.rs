@@ -1,3 +1,5 @@
+mod ahead;
+
 use std::sync::Arc;
 
 use smr_crypto::dkg::DealingSeed;
@@ -53,6 +55,7 @@ struct Net {
     queue: VecDeque<(ReplicaId, ReplicaId, Message)>,
     timers: BTreeMap<(ReplicaId, EngineTimer), u64>,
     decided: Vec<Vec<(Slot, Batch)>>,
+    records: Vec<Vec<RecordOf<Lanes>>>,
     reports: Vec<(ReplicaId, EngineObservation)>,
     cut: Vec<ReplicaId>,
     /// A replica whose proposals are this many ms late, and its proposals on the way.
@@ -95,6 +98,7 @@ impl Net {
             queue: VecDeque::new(),
             timers: BTreeMap::new(),
             decided: vec![Vec::new(); 3],
+            records: vec![Vec::new(); 3],
             reports: Vec::new(),
             cut: Vec::new(),
             slow: None,
@@ -138,9 +142,8 @@ impl Net {
                         self.timers.remove(&(me, timer));
                     }
                     EngineEffect::Report(observation) => self.reports.push((me, observation)),
-                    EngineEffect::Persist(_)
-                    | EngineEffect::Offered { .. }
-                    | EngineEffect::NeedState { .. } => {}
+                    EngineEffect::Persist(record) => self.records[me.index()].push(record),
+                    EngineEffect::Offered { .. } | EngineEffect::NeedState { .. } => {}
                 }
             }
         }

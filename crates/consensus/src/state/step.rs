@@ -77,6 +77,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
             if !state.installed {
                 engine.start();
             }
+            resign_if_due(engine);
         }
         EngineEvent::Offer(entry) => {
             if state.offer(&entry) {
@@ -90,6 +91,9 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
             // Entries that it was sent before are lost, if it entered this configuration later than others.
             if is_first && from == engine.primary() && engine.state().installed && !engine.has_a_turn() {
                 engine.state_mut().forward_all(from);
+            }
+            if is_first {
+                resign_if_due(engine);
             }
         }
         EngineEvent::Attested(answer) => engine.on_attested(answer),
@@ -105,6 +109,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
             state.turnaround.period_passed(state.clock, &state.config);
             let stalled = state.on_status_timer();
             engine.repeat(stalled);
+            resign_if_due(engine);
         }
         EngineEvent::Executed(slot) => state.ledger.note_executed(slot),
         EngineEvent::Settled(slot) => state.ledger.note_settled(slot),
@@ -123,10 +128,11 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
         EngineEvent::Hurry(hurries) => state.pool.hurry(hurries),
         EngineEvent::Resign => {
             if engine.has_one_proposer() && engine.primary() == engine.state().local.me {
-                let to = engine.state_mut().resign();
+                let to = engine.state_mut().resign("this primary is about to end");
                 leave_for(engine, to);
             }
         }
+        EngineEvent::ProposeAhead => engine.propose_ahead(),
         EngineEvent::Seal(_) => unreachable!("a replica that has sealed its configuration only follows"),
     }
     engine.act();
@@ -192,6 +198,14 @@ fn tell_primary<E: VotingEngine>(engine: &mut E, entries: Vec<Entry>) {
     }
 }
 
+/// Asks the others for the next view if this primary may not propose. Repeated, since they may start later.
+fn resign_if_due<E: VotingEngine>(engine: &mut E) {
+    if engine.must_resign() {
+        let to = engine.state_mut().resign("this primary has restarted");
+        leave_for(engine, to);
+    }
+}
+
 /// Leaves for `to`, if enough replicas want another view.
 fn leave_for<E: VotingEngine>(engine: &mut E, to: Option<View>) {
     to.into_iter().for_each(|to| engine.leave(to));
@@ -241,6 +255,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Seal(seal) => self.seal(seal),
             EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::ProposeAhead
             | EngineEvent::Timer(EngineTimer::Patience | EngineTimer::NewView)
             | EngineEvent::Barrier(_) => {}
         }

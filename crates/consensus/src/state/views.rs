@@ -71,23 +71,19 @@ impl<E: VotingEngine> EngineState<E> {
     }
 
     /// As the primary, has the next replica take over. Returns the view to leave for.
-    pub(super) fn resign(&mut self) -> Option<View> {
+    pub(super) fn resign(&mut self, why: &'static str) -> Option<View> {
         if !self.installed {
             return None;
         }
         self.effects.broadcast(SyncMessage::Resigns(self.view));
-        self.vote_for_next_view("this primary is about to end")
+        self.vote_for_next_view(why)
     }
 
-    /// Votes against a primary that is about to end, without waiting until it is missed. Returns the view to
+    /// Votes against a primary that resigns, without waiting until it is missed. Returns the view to
     /// leave for.
     pub(super) fn on_resigned(&mut self, from: ReplicaId, view: View) -> Option<View> {
         let is_primary = view == self.view && self.local.group.primary_of(view) == from;
-        if self.installed && is_primary {
-            self.vote_for_next_view("the primary is about to end")
-        } else {
-            None
-        }
+        if self.installed && is_primary { self.vote_for_next_view("the primary resigns") } else { None }
     }
 
     /// The next view has not begun in time, so this replica votes for the one after it. Returns the view to

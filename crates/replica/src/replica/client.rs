@@ -316,7 +316,9 @@ impl Replica {
                 self.note_shares(slot);
                 let relies =
                     |key: Key| self.waiting.connection(&key).is_some_and(|of| self.relying.contains(&of));
-                if self.system.version < Version::CHANGES || self.blocks.answered_by(slot).any(relies) {
+                if self.system.version < Version::CHANGES
+                    || self.blocks.answered_by(slot, &self.waiting).any(relies)
+                {
                     self.blocks.check(slot);
                 }
                 self.blocks.is_checked(slot)
@@ -341,7 +343,7 @@ impl Replica {
     }
 
     pub(super) fn is_awaited(&self, slot: Slot) -> bool {
-        self.blocks.answered_by(slot).any(|key| self.waiting.contains(&key))
+        self.blocks.answered_by(slot, &self.waiting).next().is_some()
     }
 
     /// Handles the result of [`Effect::Combine`].
@@ -402,8 +404,7 @@ impl Replica {
 
     /// Sends the replies of a proven block to the clients that wait for them.
     pub(super) fn reply(&mut self, slot: Slot) {
-        let answered: Vec<Key> =
-            self.blocks.answered_by(slot).filter(|key| self.waiting.contains(key)).collect();
+        let answered: Vec<Key> = self.blocks.answered_by(slot, &self.waiting).collect();
         for key in answered {
             if let Some(reply) = self.blocks.reply(&key)
                 && let Some(connection) = self.waiting.take(&key)
@@ -418,6 +419,9 @@ impl Replica {
         self.quota.restart();
         if self.system.version >= Version::CHANGES {
             self.local.verifier.verify_together();
+        }
+        if self.system.version >= Version::PROPOSALS_AHEAD && self.genesis.durable {
+            self.inbox.push_back(EngineEvent::ProposeAhead);
         }
         self.checkpoints.period_passed();
         self.mind_results();

@@ -12,7 +12,7 @@
 //! | | | checked in |
 //! | --- | --- | --- |
 //! | I1 | agreement | [`Watch::votes`], [`Watch::knows`] |
-//! | I2 | unique proposal | [`Watch::votes`]; correct replicas vote for valid proposals only |
+//! | I2 | unique proposal | [`Watch::votes`], [`Watch::says`]; correct replicas vote for valid proposals only |
 //! | I3 | lock | at each decision, and at each proposal that becomes valid |
 //! | I4 | window | [`Watch::votes`]; I1 and the proofs of prefixes in I5 replace `hist` |
 //! | I5 | complete registers | [`Watch::answers`], and [`Watch::says`] for view changes |
@@ -52,6 +52,8 @@ pub struct Watch {
     /// All votes, including those of faulty replicas: any replica may receive a vote that a trusted core has
     /// signed.
     votes: BTreeMap<(Slot, View), BTreeMap<ReplicaId, Digest>>,
+    /// Proposals that left before the vote of their proposer was on disk.
+    ahead: BTreeMap<(Slot, View), Digest>,
     /// The batch with a quorum of votes, and the first view in which it had one.
     decided: BTreeMap<Slot, (View, Digest)>,
     /// The beginnings of views that correct replicas have computed.
@@ -95,6 +97,7 @@ impl Watch {
             group,
             config,
             votes: BTreeMap::new(),
+            ahead: BTreeMap::new(),
             decided: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
             lanes: BTreeMap::new(),
@@ -177,7 +180,19 @@ impl Watch {
             return begun.at(slot);
         }
         let leader = begun.leader(self.schedule, &self.group, slot);
-        self.votes.get(&(slot, view))?.get(&leader).copied()
+        self.ahead.get(&(slot, view)).or_else(|| self.votes.get(&(slot, view))?.get(&leader)).copied()
+    }
+
+    /// Checks a proposal without a vote.
+    fn proposes(&mut self, who: ReplicaId, view: View, Item { slot, digest }: Item) -> Verdict {
+        let leads = |begun: &Beginning| begun.leader(self.schedule, &self.group, slot) == who;
+        let has_right = self.begun.get(&view).is_some_and(|begun| slot > begun.bound() && leads(begun));
+        holds(Invariant::Proposal, has_right, || format!("{who} proposes in slot {slot} without the right"))?;
+        holds(Invariant::Proposal, self.rightful(view, slot).is_none_or(|first| first == digest), || {
+            format!("{who} proposes two batches in slot {slot} of view {view}")
+        })?;
+        self.ahead.insert((slot, view), digest);
+        self.is_bound(view, slot)
     }
 
     /// Checks that the valid batch of `slot` in `view` is the one that an earlier view has decided.
@@ -334,6 +349,9 @@ impl Watch {
                 })
             }
             Message::Acknowledge { view, digest, .. } => self.acknowledges(who, *view, *digest),
+            Message::Propose { view, batches } => batches.iter().try_for_each(|(slot, batch)| {
+                self.proposes(who, *view, Item { slot: *slot, digest: batch.digest() })
+            }),
             _ => Ok(()),
         }
     }

@@ -309,6 +309,7 @@ impl Replica {
                 said.acknowledged.insert((view, digest));
             }
             Message::SyncMessage(SyncMessage::FetchBody { slot, digest }) => self.wanted.push((slot, digest)),
+            Message::Propose { .. } => unreachable!("the model has no disks"),
             Message::SyncMessage(SyncMessage::Forward(_))
             | Message::Begun(_)
             | Message::Nudge { .. }
