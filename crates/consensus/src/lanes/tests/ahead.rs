@@ -100,7 +100,7 @@ fn a_restarted_primary_resigns_again_when_it_first_hears_a_peer_and_in_each_peri
 fn only_paxos_proposes_ahead_and_trusted_cores_must_sign_each_proposal() {
     for kind in &FAMILY[1..] {
         let mut net = net(*kind);
-        (0..3).for_each(|me| net.offer(me, entry(1, me.into())));
+        (0..3).for_each(|me| net.offer(me, entry(1, u64::from(me) + 1)));
         assert_eq!(net.entries(0).len(), 3);
         assert!(!net.records.concat().iter().any(|record| matches!(record, Record::ProposesAhead(_))));
         let rules = Rules { group: &net.group, config: &net.config, verifier: &net.verifier };
