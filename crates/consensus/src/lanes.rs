@@ -19,8 +19,8 @@
 //! 2. Upon f+1 votes of one view, the slot is decided. Replicas vote for a window of slots at the same time.
 //! 3. A proposer without entries proposes an empty batch as soon as a later slot is proposed.
 //!
-//! With three replicas of `paxos`, a backup sends its vote only to the primary: the primary's vote and its own
-//! are a quorum. On disk, that primary sends its proposal before its vote; see `ahead`.
+//! With three replicas of `paxos`, a backup sends its vote only to the primary: the primary's vote and its
+//! own are a quorum. On disk, that primary sends its proposal before its vote; see `ahead`.
 //!
 //! View change:
 //!

@@ -12,7 +12,7 @@
 //! | | | checked in |
 //! | --- | --- | --- |
 //! | I1 | agreement | [`Watch::votes`], [`Watch::knows`] |
-//! | I2 | unique proposal | [`Watch::votes`], [`Watch::says`]; correct replicas vote for valid proposals only |
+//! | I2 | unique proposal | [`Watch::votes`], [`Watch::says`]; correct votes need a valid proposal |
 //! | I3 | lock | at each decision, and at each proposal that becomes valid |
 //! | I4 | window | [`Watch::votes`]; I1 and the proofs of prefixes in I5 replace `hist` |
 //! | I5 | complete registers | [`Watch::answers`], and [`Watch::says`] for view changes |
