@@ -195,6 +195,17 @@ impl Watch {
         self.is_bound(view, slot)
     }
 
+    /// Checks that the decision on a proposal without a vote rests on a quorum of stored votes.
+    fn is_on_disks(&self, who: ReplicaId, Register { view, item }: Register) -> Verdict {
+        let votes = self.votes.get(&(item.slot, view)).into_iter().flat_map(BTreeMap::values);
+        let stored = votes.filter(|digest| **digest == item.digest).count();
+        holds(
+            Invariant::Agreement,
+            stored >= self.quorum || !self.ahead.contains_key(&(item.slot, view)),
+            || format!("{who} decides slot {} with {stored} votes on disk", item.slot),
+        )
+    }
+
     /// Checks that the valid batch of `slot` in `view` is the one that an earlier view has decided.
     fn is_bound(&self, view: View, slot: Slot) -> Verdict {
         let Some((earlier, digest)) = self.decided.get(&slot).filter(|(earlier, _)| *earlier < view) else {
@@ -281,7 +292,10 @@ impl Watch {
         })?;
         let fresh =
             usize::try_from(decided.since(before)).expect("a log fits in memory").min(state.log.len());
-        state.log[state.log.len() - fresh..].iter().try_for_each(|what| self.decides(*what))?;
+        for what in &state.log[state.log.len() - fresh..] {
+            self.is_on_disks(who, *what)?;
+            self.decides(*what)?;
+        }
         state
             .places
             .iter()
