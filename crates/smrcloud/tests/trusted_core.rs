@@ -195,7 +195,7 @@ fn serves_and_survives_the_loss_of_a_core(service: Deployed, protocol: &str) {
     kill(replica);
     until("the core ends with its replica", || is_gone(core).then_some(()));
     drop(service);
-    until("the core ends with the service", || is_gone(cores[2].1).then_some(()));
+    assert!(is_gone(cores[2].1), "a core outlives the service");
 }
 
 /// The memory of a replica contains its keys and the data of clients, so a crash must not write it to disk.

@@ -71,13 +71,13 @@ impl Unjoined {
         }
         set_socket_timeout(&*self.link.0, Timeout::Recv, None).map_err(talk)?;
         let Unjoined { link, child } = self;
-        let process = Process(link.clone());
+        let sending = link.clone();
         let listen = move || {
             // The receiver may be gone already.
             let _ = loses.send(listen(&link, child, &*deliver));
         };
-        thread::Builder::new().name("trusted-core".to_owned()).spawn(listen).map_err(CoreError::Talk)?;
-        Ok(process)
+        let listener = thread::Builder::new().name("trusted-core".to_owned()).spawn(listen);
+        Ok(Process { link: sending, listener: Some(listener.map_err(CoreError::Talk)?) })
     }
 
     fn ask(&self, ask: &Ask) -> Result<Said, NoAnswer> {
@@ -117,22 +117,28 @@ enum NoAnswer {
     Strange(String),
 }
 
-/// A process in its place. Dropping this ends it.
-pub(super) struct Process(Link);
+/// A process in its place. Dropping this ends it, and waits for its end.
+pub(super) struct Process {
+    link: Link,
+    /// Ends after the process.
+    listener: Option<thread::JoinHandle<()>>,
+}
 
 impl Process {
     /// Sends a request; the receiving thread delivers the answer.
     pub(super) fn send(&self, ask: &Ask) {
-        if self.0.send(ask).is_err() {
+        if self.link.send(ask).is_err() {
             // The process has ended or does not read. The receiving thread reports it.
-            self.0.close();
+            self.link.close();
         }
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.0.close();
+        self.link.close();
+        // The event loop has reported a panic of the thread.
+        let _ = self.listener.take().map(thread::JoinHandle::join);
     }
 }
 
