@@ -104,8 +104,8 @@ pub enum EngineEvent<M> {
     /// This replica is about to end. If it is the primary, it votes for the next view, and the others follow
     /// at once. Replicas that propose in turn have no such role to hand over.
     Resign,
-    /// Votes wait for a disk, and all replicas know proposals that leave before that. An engine may send such
-    /// proposals from now on.
+    /// From now on, the engine may send a proposal before it is on disk. The service is durable, and all its
+    /// replicas can read such a proposal.
     ProposeAhead,
     /// Whether execution waits for a decision of the log on a command. Then system commands may open slots of
     /// their own, however many are open.

@@ -138,23 +138,6 @@ impl Point {
         Point(self.0 * scalar.0)
     }
 
-    /// Whether `signature` is a signature of this key over `message`: `CoreVerify` of the suite. Both
-    /// pairings share one Miller loop, for which the verification of blst takes two.
-    pub(crate) fn has_signed(&self, message: &[u8], signature: &[u8; 96]) -> bool {
-        // Decoding checks that the point is in the group of prime order.
-        let Some(signature) = Option::<G2Affine>::from(G2Affine::from_compressed(signature)) else {
-            return false;
-        };
-        if self.is_identity() || bool::from(signature.is_identity()) {
-            return false;
-        }
-        let hashed = G2Affine::from(G2Projective::hash_to_curve(message, SUITE, &[]));
-        let (key, generator) = (G1Affine::from(self.0), -G1Affine::generator());
-        let (in_g2, in_g1) = ([*hashed.as_ref(), *signature.as_ref()], [*key.as_ref(), *generator.as_ref()]);
-        // The default is the neutral element.
-        blst_fp12::miller_loop_n(&in_g2, &in_g1).final_exp() == blst_fp12::default()
-    }
-
     /// `factor * self` by double and add. Not constant in time, so only for public values.
     fn times_small(&self, factor: u32) -> Point {
         let bits = (0..32 - factor.leading_zeros()).rev();
@@ -174,9 +157,18 @@ pub(crate) fn public_share_of(coefficients: &[Point], participant: u16) -> Point
 }
 
 /// Whether `signature` is a signature of `key` over `message`. False for invalid
-/// points and for the identity. 1.3 ms.
+/// points and for the identity. This is `CoreVerify` of the suite, with one Miller loop for both pairings.
+/// The verification of blst runs two.
 pub(crate) fn verify(key: &[u8; 48], message: &[u8], signature: &[u8; 96]) -> bool {
-    Point::decode_key(key).is_some_and(|key| key.has_signed(message, signature))
+    // Decoding checks that a point is in the group of prime order.
+    let signature = Option::<G2Affine>::from(G2Affine::from_compressed(signature));
+    let signature = signature.filter(|point| !bool::from(point.is_identity()));
+    let (Some(key), Some(signature)) = (Point::decode_key(key), signature) else { return false };
+    let hashed = G2Affine::from(G2Projective::hash_to_curve(message, SUITE, &[]));
+    let (key, generator) = (G1Affine::from(key.0), -G1Affine::generator());
+    let (in_g2, in_g1) = ([*hashed.as_ref(), *signature.as_ref()], [*key.as_ref(), *generator.as_ref()]);
+    // The default is the neutral element.
+    blst_fp12::miller_loop_n(&in_g2, &in_g1).final_exp() == blst_fp12::default()
 }
 
 /// A decoded signature share: a point of the curve of G2, not the identity. Its order is not checked: a point

@@ -273,7 +273,7 @@ pub(crate) async fn receive<S>(
 }
 
 /// Longer messages are checked on another thread, since the event loop may share this one. A message of this
-/// length has at most about 200 signatures of clients.
+/// length has a few hundred signatures of clients at most.
 const IN_TASK_BYTES_MAX: usize = 32 << 10;
 
 /// Time for checks after which a link lets other tasks run.

@@ -174,11 +174,10 @@ impl ExecutionQueue {
     }
 
     /// What a command did in the block of `slot`, if that slot was reported lately.
-    pub(super) fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
-        let mut all = self.recent.of(slot);
+    pub(super) fn result(&mut self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
         match which {
-            WhichCommand::Nth(index) => all.nth(*index),
-            WhichCommand::At(place) => all.find(|result| result.place == *place),
+            WhichCommand::Nth(index) => self.recent.of(slot).nth(*index),
+            WhichCommand::At(place) => self.recent.at(slot, place).cloned(),
         }
     }
 

@@ -12,7 +12,7 @@ use super::activity::{Activity, CommandResult};
 use crate::application::Place;
 
 /// Maximum bytes of results that a host remembers. Replicas compare them within a second.
-const RECENT_BYTES_MAX: usize = 24 << 20;
+const RECENT_BYTES_MAX: usize = 32 << 20;
 
 /// The encoded results of each block, sorted by the places of their commands.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@
 //!   backup                       sync --Endorse--> primary
 //! ```
 //!
-//! `Propose` is no vote, so each vote of a quorum is on a disk as before. But after a crash, the primary may
+//! `Propose` is no vote, so each vote of a quorum is on a disk. But after a crash, the primary may
 //! not know its last proposals, and could make another one for the same slot and view. So:
 //!
 //! 1. Before its first such proposal in a view, the primary stores [`Record::ProposesAhead`].
@@ -30,9 +30,9 @@ use crate::trusted_core::Item;
 pub struct Ahead {
     /// Whether all replicas know `Propose`, and votes wait for a disk.
     is_allowed: bool,
-    /// The last view with a record.
+    /// The last view for which [`Record::ProposesAhead`] is stored.
     stored: Option<View>,
-    /// The last view with a record of before the start.
+    /// The last view whose record the replica found when it resumed.
     forgotten: Option<View>,
 }
 

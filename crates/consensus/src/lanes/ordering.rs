@@ -179,7 +179,7 @@ impl Lanes {
                 place.sent = Some(self.state.clock);
             }
         }
-        // Without a core, the answer comes in the step that has sent the batches.
+        // `endorse` has sent these batches in this same step, since `paxos` waits for no core.
         let batches = if self.proposes_ahead() { Vec::new() } else { batches };
         let message = Message::Endorse { endorsement: endorsement.clone(), batches };
         match self.only_reader(&endorsement) {
