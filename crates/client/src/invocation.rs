@@ -29,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use smr_crypto::IdentityKey;
+use smr_crypto::merkle::Climber;
 use smr_wire::client::{CommandId, EXPIRED_WITHIN_MS, REQUEST_COMMANDS_MAX, TimedCommand, ToContact};
 use smr_wire::{
     Call, ClientId, Command, ReplyProof, Request, RequestNumber, ServiceId, SessionId, Timestamp,
@@ -78,6 +79,7 @@ pub struct Invocation {
     effects: Vec<Effect>,
     /// Sessions and proofs of the answers of the last step.
     proven: BTreeMap<Ticket, (SessionId, ReplyProof)>,
+    climber: Climber,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -175,6 +177,7 @@ impl Invocation {
             clock: Timestamp(0),
             effects: Vec::new(),
             proven: BTreeMap::new(),
+            climber: Climber::default(),
             config,
             service,
             key,

@@ -10,6 +10,8 @@
 //! determines the shape of a tree. So a path is valid only with exactly the siblings that its index and count
 //! require. The root does not cover the count, so a signed statement must contain both.
 
+use std::collections::BTreeMap;
+
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 
@@ -122,21 +124,50 @@ impl Path {
     /// root together with this count.
     #[must_use]
     pub fn root_from(&self, leaf: Digest) -> Option<Digest> {
+        self.climb(leaf, |_, left, right| inner(left, right))
+    }
+
+    /// `parent` gives the node above two others, at a height.
+    fn climb(&self, leaf: Digest, mut parent: impl FnMut(u32, &Digest, &Digest) -> Digest) -> Option<Digest> {
         if self.index >= self.count {
             return None;
         }
         let mut siblings = self.siblings.iter();
         let (mut node, mut index, mut width) = (leaf, self.index, self.count);
+        let mut height = 0;
         while width > 1 {
             if index % 2 == 1 {
-                node = inner(siblings.next()?, &node);
+                node = parent(height, siblings.next()?, &node);
             } else if index + 1 < width {
-                node = inner(&node, siblings.next()?);
+                node = parent(height, &node, siblings.next()?);
             }
+            height += 1;
             index /= 2;
             width = width.div_ceil(2);
         }
         siblings.next().is_none().then_some(node)
+    }
+}
+
+/// Follows paths, and remembers the last hash at each height. Neighbouring leaves share most of their way, so
+/// each takes one hash on average.
+#[derive(Clone, Debug, Default)]
+pub struct Climber {
+    /// The left and the right node, and the one above them.
+    last: BTreeMap<u32, [Digest; 3]>,
+}
+
+impl Climber {
+    /// The same as [`Path::root_from`].
+    pub fn root_from(&mut self, path: &Path, leaf: Digest) -> Option<Digest> {
+        path.climb(leaf, |height, left, right| match self.last.get(&height) {
+            Some([of_left, of_right, parent]) if (of_left, of_right) == (left, right) => *parent,
+            _ => {
+                let parent = inner(left, right);
+                self.last.insert(height, [*left, *right, parent]);
+                parent
+            }
+        })
     }
 }
 
@@ -156,6 +187,24 @@ mod tests {
 
     fn leaves(count: u8) -> Vec<Digest> {
         (0..count).map(|index| leaf(&[index])).collect()
+    }
+
+    #[test]
+    fn a_climber_finds_the_root_that_the_path_alone_gives_whatever_it_has_seen() {
+        let mut climber = Climber::default();
+        for count in [7, 8, 13] {
+            let tree = Tree::new(leaves(count));
+            for index in 0..usize::from(count) {
+                let (path, leaf) = (tree.path(index), tree.leaf(index));
+                for wrong in 0..path.siblings.len() {
+                    assert_eq!(climber.root_from(&path, leaf), Some(tree.root()));
+                    let mut forged = path.clone();
+                    forged.siblings[wrong].0[0] ^= 1;
+                    assert_eq!(climber.root_from(&forged, leaf), forged.root_from(leaf));
+                }
+                assert_eq!(climber.root_from(&path, tree.root()), path.root_from(tree.root()));
+            }
+        }
     }
 
     #[test]

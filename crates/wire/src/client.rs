@@ -382,8 +382,18 @@ impl Reply {
     /// check. `None` if the proof has no signature, or a path of impossible shape.
     #[must_use]
     pub fn statement(&self, service: &ServiceId, client: &ClientId) -> Option<(Digest, ServiceSignature)> {
+        self.statement_with(service, client, &mut merkle::Climber::default())
+    }
+
+    /// The same as [`Reply::statement`], and quicker if `climber` has seen another reply of the block.
+    pub fn statement_with(
+        &self,
+        service: &ServiceId,
+        client: &ClientId,
+        climber: &mut merkle::Climber,
+    ) -> Option<(Digest, ServiceSignature)> {
         let ReplyProof::Certified { slot, path, signature } = &self.proof else { return None };
-        let root = path.root_from(Reply::leaf(client, &self.about, &self.outcome))?;
+        let root = climber.root_from(path, Reply::leaf(client, &self.about, &self.outcome))?;
         Some((Reply::block_statement(service, *slot, &root, path.count), *signature))
     }
 }

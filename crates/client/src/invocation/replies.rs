@@ -81,12 +81,13 @@ impl Invocation {
             && exchange.is_some_and(|exchange| exchange.doubted.insert((contact, about)))
     }
 
-    fn judge(&self, contact: ContactId, reply: &Reply, asked: Asked) -> Result<(), Lie> {
+    fn judge(&mut self, contact: ContactId, reply: &Reply, asked: Asked) -> Result<(), Lie> {
         match &reply.proof {
             ReplyProof::Channel { .. } if self.contacts.is_believed(contact) => {}
             ReplyProof::Channel { .. } => return Err(Lie::Unproven),
             ReplyProof::Certified { .. } => {
-                let (statement, signature) = reply.statement(&self.service, &self.client).ok_or(Lie::Path)?;
+                let signed = reply.statement_with(&self.service, &self.client, &mut self.climber);
+                let (statement, signature) = signed.ok_or(Lie::Path)?;
                 if !self.proofs.verify(&statement, &signature) {
                     return Err(Lie::Signature);
                 }
