@@ -76,6 +76,14 @@ impl Entry {
         self.0.bytes
     }
 
+    /// Number of commands of a client in it.
+    pub fn commands(&self) -> u64 {
+        match self.body() {
+            EntryBody::Client(request) => request.call.commands().count() as u64,
+            EntryBody::System(_) => 0,
+        }
+    }
+
     /// Checks the size limit for this kind of entry.
     pub fn check_size(&self, limits: BatchLimits) -> Result<(), Refused> {
         let bytes_max = match self.body() {

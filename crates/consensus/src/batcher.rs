@@ -1,5 +1,5 @@
 //! When to propose, and how much. A lone entry is proposed at once. While enough slots are open, entries
-//! gather. So batches grow and shrink with the load, without a timer.
+//! gather. So batches grow and shrink with the load.
 
 use smr_wire::Timestamp;
 

@@ -50,6 +50,8 @@ pub struct Pool {
     passed_max: Load,
     limits: BatchLimits,
     arrivals: u64,
+    /// Number of commands in the entries that have arrived.
+    commands_arrived: u64,
     waiting: BTreeMap<Digest, Waiting>,
     queues: BTreeMap<Source, Queue>,
     authors: BTreeMap<ReplicaId, Author>,
@@ -163,6 +165,7 @@ impl Pool {
             passed_max,
             limits: config.batch_limits(),
             arrivals: 0,
+            commands_arrived: 0,
             waiting: BTreeMap::new(),
             queues: BTreeMap::new(),
             authors: BTreeMap::new(),
@@ -208,7 +211,10 @@ impl Pool {
         }
         let (arrival, strikes) = match self.take_out(&digest) {
             Some(known) => (known.arrival, known.strikes),
-            None => (self.arrivals + 1, 0),
+            None => {
+                self.commands_arrived += entry.commands();
+                (self.arrivals + 1, 0)
+            }
         };
         self.arrivals = self.arrivals.max(arrival);
         let bytes = entry.bytes();
@@ -324,6 +330,18 @@ impl Pool {
         let first = |(source, queue): (&Source, &Queue)| Some((*source, *queue.unproposed.first()?));
         let later = self.queues.iter().filter(|(source, _)| **source > self.turn).find_map(first);
         later.or_else(|| self.queues.iter().find_map(first))
+    }
+
+    pub fn commands_arrived(&self) -> u64 {
+        self.commands_arrived
+    }
+
+    /// Whether the waiting requests would fill half of a batch. A larger one would gain little.
+    pub fn fills_half_a_batch(&self) -> bool {
+        let sum =
+            |part: fn(&Load) -> usize| self.queues.values().map(|queue| part(&queue.load)).sum::<usize>();
+        2 * sum(|load| load.entries) >= self.limits.entries_max
+            || 2 * sum(|load| load.bytes) >= self.limits.bytes_max
     }
 
     pub fn has_unproposed(&self) -> bool {

@@ -161,6 +161,8 @@ pub enum EngineTimer {
     NewView,
     /// Ends a status period: the replica reports its position to the others.
     Status,
+    /// Ends the wait of a proposer for the clients of its last slot.
+    Gathering,
 }
 
 /// Facts for operators and tests.

@@ -2,8 +2,10 @@
 //! engine adds how slots are proposed and decided, and how views begin.
 
 mod distance;
+mod gathering;
 mod outline;
 mod patience;
+mod proposing;
 mod step;
 mod views;
 
@@ -13,6 +15,7 @@ use smr_crypto::{Digest, Signature};
 use smr_wire::{ReplicaId, Slot, Timestamp, View};
 
 use self::distance::Distance;
+use self::gathering::Gathering;
 pub use self::outline::BasisOutline;
 use self::patience::Patience;
 pub(crate) use self::step::on_sync;
@@ -142,6 +145,7 @@ pub struct EngineState<E: VotingEngine> {
     pub catch_up: CatchUp,
     patience: Patience,
     distance: Distance,
+    gathering: Gathering,
     pub presence: Presence,
     pub turnaround: Turnaround,
     decided_at_tick: Slot,
@@ -184,6 +188,7 @@ impl<E: VotingEngine> EngineState<E> {
             catch_up: CatchUp::default(),
             patience: Patience::default(),
             distance: Distance::default(),
+            gathering: Gathering::default(),
             presence: Presence::default(),
             turnaround: Turnaround::default(),
             decided_at_tick: Slot(0),

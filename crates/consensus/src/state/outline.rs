@@ -47,6 +47,7 @@ impl<E: VotingEngine> EngineState<E> {
             catch_up: _,
             patience: _,
             distance: _,
+            gathering: _,
             presence: _,
             turnaround: _,
             gathered: _,

@@ -4,8 +4,6 @@
 use smr_wire::{Slot, View};
 
 use super::{EngineState, OpenSlot as _, VotingEngine};
-use crate::batch::Batch;
-use crate::batcher;
 use crate::config::Config;
 use crate::pool::{Period, parcels};
 use crate::protocol::EngineTimer;
@@ -110,27 +108,6 @@ impl<E: VotingEngine> EngineState<E> {
         self.ledger.may_fill(slot)
             && !self.pool.is_in_hurry()
             && behind <= self.config.backlog_slots_max.div_ceil(2)
-    }
-
-    /// The batch to propose in `slot` now, if it is time for one, given how many slots are open.
-    pub(crate) fn cut(&mut self, slot: Slot, open_slots: u64) -> Option<Batch> {
-        let slots_left = self.ledger.slots_left(slot);
-        if self.ledger.is_reserved(slot) {
-            let commands = self.pool.take_system(self.clock, slots_left, &self.config)?;
-            return Some(Batch::new(self.clock, commands));
-        }
-        self.distance.decided(self.decided(), self.clock);
-        let open_slots = match open_slots {
-            // Without a command, the slot would be proposed empty.
-            _ if self.fills(slot) => 0,
-            1.. if self.distance.is_short() => open_slots.max(self.config.pipeline_slots),
-            _ => open_slots,
-        };
-        let batch = batcher::cut(&mut self.pool, (open_slots, slots_left), self.clock, &self.config);
-        if batch.is_some() {
-            self.distance.proposed(slot, self.clock);
-        }
-        batch
     }
 
     /// Whether a slot above the decided prefix is proposed or decided.

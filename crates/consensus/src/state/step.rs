@@ -111,6 +111,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
             engine.repeat(stalled);
             resign_if_due(engine);
         }
+        EngineEvent::Timer(EngineTimer::Gathering) => state.gathering.time_is_up(),
         EngineEvent::Executed(slot) => state.ledger.note_executed(slot),
         EngineEvent::Settled(slot) => state.ledger.note_settled(slot),
         EngineEvent::Stable(certificate) => {
@@ -256,7 +257,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Attested(_)
             | EngineEvent::Resign
             | EngineEvent::ProposeAhead
-            | EngineEvent::Timer(EngineTimer::Patience | EngineTimer::NewView)
+            | EngineEvent::Timer(EngineTimer::Patience | EngineTimer::NewView | EngineTimer::Gathering)
             | EngineEvent::Barrier(_) => {}
         }
         while self.advance().is_some() {}

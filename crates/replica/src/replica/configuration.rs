@@ -474,7 +474,9 @@ impl Replica {
         let new: BTreeSet<ReplicaId> = self.local.group.members().filter(is_new).collect();
         new.iter().for_each(|member| self.shares.replace(*member));
         self.accused.retain(|member| self.local.group.contains(*member) && !new.contains(member));
-        for timer in [EngineTimer::Patience, EngineTimer::NewView, EngineTimer::Status] {
+        for timer in
+            [EngineTimer::Patience, EngineTimer::NewView, EngineTimer::Status, EngineTimer::Gathering]
+        {
             self.effects.push(Effect::Disarm(Timer::Consensus(timer)));
         }
         self.restarting = Restarting::default();

@@ -1,0 +1,58 @@
+//! When a proposer opens its next slot.
+
+use smr_wire::Slot;
+
+use super::gathering::{Seen, Wait};
+use super::{EngineState, VotingEngine};
+use crate::batch::{Batch, Entry};
+use crate::batcher;
+use crate::protocol::EngineTimer;
+
+/// A proposal waits for clients for at most `slow_turn_ms` divided by this. No replica finds that slow.
+const GATHERING_SHARE: u64 = 5;
+
+impl<E: VotingEngine> EngineState<E> {
+    /// The batch to propose in `slot` now, if it is time for one, given how many slots are open.
+    pub(crate) fn cut(&mut self, slot: Slot, open_slots: u64) -> Option<Batch> {
+        let slots_left = self.ledger.slots_left(slot);
+        if self.ledger.is_reserved(slot) {
+            let commands = self.pool.take_system(self.clock, slots_left, &self.config)?;
+            return Some(Batch::new(self.clock, commands));
+        }
+        self.distance.decided(self.decided(), self.clock);
+        let open_slots = match open_slots {
+            // Without a command, the slot would be proposed empty.
+            _ if self.fills(slot) => 0,
+            1.. if self.distance.is_short() => open_slots.max(self.config.pipeline_slots),
+            _ => open_slots,
+        };
+        if self.gathers(slot, open_slots) {
+            return None;
+        }
+        let batch = batcher::cut(&mut self.pool, (open_slots, slots_left), self.clock, &self.config)?;
+        self.distance.proposed(slot, self.clock);
+        self.gathering.proposed(slot, self.clock, batch.entries().iter().map(Entry::commands).sum());
+        Some(batch)
+    }
+
+    /// Whether the proposal in `slot` waits for more commands.
+    fn gathers(&mut self, slot: Slot, open_slots: u64) -> bool {
+        let pool = &self.pool;
+        let may_grow = pool.has_unproposed() && !pool.is_urgent() && !pool.fills_half_a_batch();
+        let seen = Seen {
+            clock: self.clock,
+            decided: self.decided(),
+            is_settled: open_slots == 0,
+            arrived: pool.commands_arrived(),
+            may_wait: may_grow && self.distance.is_short() && !self.fills(slot),
+        };
+        let wait_max_ms = self.config.slow_turn_ms.min(self.config.patience_ms) / GATHERING_SHARE;
+        let wait = self.gathering.wait(seen, wait_max_ms);
+        match wait {
+            Wait::Begins(ms) => self.effects.arm(EngineTimer::Gathering, ms),
+            Wait::Ends => self.effects.disarm(EngineTimer::Gathering),
+            Wait::No | Wait::Lasts => {}
+        }
+        matches!(wait, Wait::Begins(_) | Wait::Lasts)
+    }
+}
