@@ -16,6 +16,8 @@ mod semaphore;
 mod task;
 pub(crate) mod time;
 
+use std::sync::TryLockError;
+
 pub use barrier::{Barrier, BarrierWaitResult};
 pub use condvar::Condvar;
 pub use mutex::{Mutex, MutexGuard};
@@ -28,3 +30,14 @@ pub use time::{set_time, wake_due};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("a task holds the lock, or this is inside a task; await `lock` there")]
 pub struct NotAtRest;
+
+/// The cell of a lock, from outside of all tasks. A panic during an earlier look has left the value in place.
+fn cell_at_rest<T>(cell: &std::sync::Mutex<T>) -> Result<std::sync::MutexGuard<'_, T>, NotAtRest> {
+    if crate::executor::current::is_inside() {
+        return Err(NotAtRest);
+    }
+    cell.try_lock().or_else(|error| match error {
+        TryLockError::Poisoned(cell) => Ok(cell.into_inner()),
+        TryLockError::WouldBlock => Err(NotAtRest),
+    })
+}

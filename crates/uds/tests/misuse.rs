@@ -223,6 +223,15 @@ fn locking_outside_of_a_task_is_a_mistake_of_the_program() {
 }
 
 #[test]
+fn a_panic_during_a_look_at_rest_does_not_prevent_the_next_one() {
+    let (mutex, shared) = (Mutex::new(1), smr_uds::RwLock::new(2));
+    let panics = |look: &dyn Fn()| std::panic::catch_unwind(std::panic::AssertUnwindSafe(look)).is_err();
+    assert!(panics(&|| mutex.at_rest(|_| panic!("on purpose")).unwrap()));
+    assert!(panics(&|| shared.at_rest(|_| panic!("on purpose")).unwrap()));
+    assert_eq!((mutex.at_rest(|value| *value), shared.at_rest(|value| *value)), (Ok(1), Ok(2)));
+}
+
+#[test]
 fn a_task_cannot_look_around_its_locks() {
     let end = end_of(|locks| async move {
         assert!(locks[0].at_rest(|value| *value).is_err());

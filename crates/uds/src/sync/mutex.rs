@@ -4,10 +4,10 @@ use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::PoisonError;
 
-use super::NotAtRest;
 use super::binding::Binding;
 use super::lock::{acquire, give_back};
 use super::request::fail;
+use super::{NotAtRest, cell_at_rest};
 use crate::core::{LockId, Share, TaskId};
 use crate::executor::current;
 use crate::task::Fault;
@@ -45,10 +45,7 @@ impl<T> Mutex<T> {
     /// [`NotAtRest`]: a task holds the value, or the call comes from inside a task,
     /// which must use [`Mutex::lock`].
     pub fn at_rest<R>(&self, look: impl FnOnce(&mut T) -> R) -> Result<R, NotAtRest> {
-        if current::is_inside() {
-            return Err(NotAtRest);
-        }
-        self.cell.try_lock().ok().as_mut().and_then(|cell| cell.as_deref_mut()).map(look).ok_or(NotAtRest)
+        cell_at_rest(&self.cell)?.as_deref_mut().map(look).ok_or(NotAtRest)
     }
 
     /// The guard of a task that holds the lock.

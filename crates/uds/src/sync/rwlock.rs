@@ -4,12 +4,11 @@ use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, PoisonError};
 
-use super::NotAtRest;
 use super::binding::Binding;
 use super::lock::{acquire, give_back};
 use super::request::fail;
+use super::{NotAtRest, cell_at_rest};
 use crate::core::{LockId, Share, TaskId};
-use crate::executor::current;
 use crate::task::Fault;
 
 /// A value that many tasks may read, or one may write. Requests are granted strictly in the order of
@@ -59,11 +58,7 @@ impl<T> RwLock<T> {
     /// # Errors
     /// [`NotAtRest`]: a task holds the value, or the call comes from inside a task.
     pub fn at_rest<R>(&self, look: impl FnOnce(&mut T) -> R) -> Result<R, NotAtRest> {
-        if current::is_inside() {
-            return Err(NotAtRest);
-        }
-        let mut cell = self.cell.try_lock().map_err(|_| NotAtRest)?;
-        cell.as_mut().and_then(Arc::get_mut).map(look).ok_or(NotAtRest)
+        cell_at_rest(&self.cell)?.as_mut().and_then(Arc::get_mut).map(look).ok_or(NotAtRest)
     }
 
     fn cell(&self) -> std::sync::MutexGuard<'_, Option<Arc<T>>> {
