@@ -45,6 +45,35 @@ pub trait Application: Send + Sync + 'static {
         false
     }
 
+    /// A function that answers `command` for a client while no command runs, if the command
+    /// [only reads](Application::only_reads) and takes microseconds. A service that tolerates only crashes
+    /// then needs no slot and no disk for it. The answer is as current as one through the log.
+    ///
+    /// This method is called at any time, so it may look only at the bytes. The function that it returns
+    /// reads the state.
+    ///
+    /// The function must return what [`Application::execute`] would, since any such command may still go
+    /// through the log. It runs on one replica only, and that replica does nothing else meanwhile. So it must
+    /// change nothing, and cannot use the time or random numbers. After a panic, the command goes through the
+    /// log. By default, all commands do.
+    ///
+    /// ```
+    /// # use smr_app::{Application, Context, state::Table};
+    /// # use smr_wire::ClientId;
+    /// # struct Stock { items: Table<String, u64> }
+    /// # impl Application for Stock {
+    /// # async fn execute(&self, _: &Context, _: &[u8]) -> Vec<u8> { Vec::new() }
+    /// fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
+    ///     let item = str::from_utf8(command).ok()?.strip_prefix("count ")?;
+    ///     Some(move |_| self.items.get_at_rest(item).unwrap_or(0).to_string().into_bytes())
+    /// }
+    /// # }
+    /// ```
+    fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
+        let _ = command;
+        None::<fn(ClientId) -> Vec<u8>>
+    }
+
     /// The containers that hold the whole state, if the application uses them. It then needs neither
     /// [`Application::snapshot`] nor [`Application::restore`]. See [`crate::state`].
     fn state(&self) -> Option<&State> {

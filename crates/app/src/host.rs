@@ -99,6 +99,20 @@ pub trait AnyHost: Send + Sync {
     /// What a command did in the block of `slot`. `None` if the host does not know it any more.
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult>;
 
+    /// Whether the application can answer `command` [at rest](Application::read_at_rest).
+    fn reads_at_rest(&self, command: &[u8]) -> bool {
+        let _ = command;
+        false
+    }
+
+    /// Answers such commands from the state after `slot`, on this thread. Gives no answer unless that is the
+    /// present state and no command runs. Stops at the first command that fails or whose reply is too long,
+    /// and when the replies are as long as those of a slot may be.
+    fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
+        let _ = (slot, commands);
+        Vec::new()
+    }
+
     /// The scheduler of the commands. The owner of the host must poll it.
     fn scheduler(&self) -> &Scheduler;
 }
@@ -146,6 +160,28 @@ impl<A: Application> AnyHost for Host<A> {
 
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
         self.0.queue().result(slot, which)
+    }
+
+    fn reads_at_rest(&self, command: &[u8]) -> bool {
+        let application = &self.0.application;
+        let reads = || application.read_at_rest(command).is_some() && application.only_reads(command);
+        catch_unwind(AssertUnwindSafe(reads)).unwrap_or(false)
+    }
+
+    fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
+        // It stays at rest, because operations come from one thread at a time.
+        if !self.0.queue().rests_after(slot) {
+            return Vec::new();
+        }
+        let Inner { application, config, .. } = &*self.0;
+        let mut room = config.slot_reply_bytes_max as usize;
+        let answer = |HostCommand { caller, command }: &HostCommand| {
+            let read = || application.read_at_rest(command).map(|read| read(*caller));
+            let reply = catch_unwind(AssertUnwindSafe(read)).ok()??;
+            room = room.checked_sub(reply.len())?;
+            (reply.len() <= config.reply_bytes_max as usize).then_some(reply)
+        };
+        commands.iter().map_while(answer).collect()
     }
 
     fn scheduler(&self) -> &Scheduler {

@@ -26,6 +26,7 @@ mod portions;
 mod text_value;
 
 use smr_uds::Mutex;
+use smr_wire::ClientId;
 
 use crate::application::{Application, Context, RestoreError};
 use crate::state::{Entry, Load, State, Table};
@@ -209,6 +210,11 @@ impl Application for Kv {
             )
             | Err(_) => true,
         }
+    }
+
+    fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
+        let Ok(Command::Get { key }) = Command::parse(command, &self.limits) else { return None };
+        Some(move |_| self.entries.get_at_rest(&key).map_or_else(none, |Text(value)| value))
     }
 
     fn state(&self) -> Option<&State> {

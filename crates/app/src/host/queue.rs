@@ -277,6 +277,12 @@ impl ExecutionQueue {
         true
     }
 
+    /// Whether the application has the state after `slot`, and nothing works on it.
+    pub(super) fn rests_after(&self, slot: Slot) -> bool {
+        let is_idle = self.waiting.is_empty() && self.open.is_empty() && self.busy == 0;
+        is_idle && self.next_slot == Some(slot.next()) && !matches!(self.rest, Rest::Busy(_))
+    }
+
     /// Whether restored commands wait for the next slot, which lets them wait until their times.
     pub(super) fn has_carried_times(&self) -> bool {
         self.carried.iter().any(|pending| pending.times.is_some())

@@ -35,6 +35,13 @@ pub(super) struct Stripe {
     pub(super) changed: Condvar,
 }
 
+impl Stripe {
+    /// Looks at the entries, while no command runs.
+    pub(super) fn at_rest<R>(&self, look: impl FnOnce(&Tree) -> R) -> R {
+        self.tree.at_rest(|tree| look(tree)).expect(AT_REST)
+    }
+}
+
 impl Stripes {
     pub(super) fn new(name: &str, count: u32, fits: fn(&[u8], &[u8]) -> bool) -> Stripes {
         assert!((1..=STRIPES_MAX).contains(&count), "table {name} has {count} stripes; 1..={STRIPES_MAX}");
@@ -87,7 +94,7 @@ impl Stripes {
 
     /// All entries, while no command runs.
     pub(super) fn at_rest(&self) -> Vec<Tree> {
-        self.stripes.iter().map(|stripe| stripe.tree.at_rest(|tree| tree.clone()).expect(AT_REST)).collect()
+        self.stripes.iter().map(|stripe| stripe.at_rest(Tree::clone)).collect()
     }
 
     /// Checks the pages of a checkpoint and builds the tree of each stripe. `blocks` has the number of pages

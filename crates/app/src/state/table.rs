@@ -139,6 +139,13 @@ impl<K: Key, V: Value> Table<K, V> {
         Whole::new(&self.stripes, self.stripes.lock_all().await)
     }
 
+    /// The value of `key`, while no command runs.
+    #[must_use]
+    pub fn get_at_rest<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
+        let key = key.key_bytes();
+        self.stripes.of(&key).at_rest(|tree| tree.get(&key).map(decode))
+    }
+
     /// All entries, while no command runs.
     #[must_use]
     pub fn view_at_rest(&self) -> View<K, V> {
