@@ -254,7 +254,7 @@ impl Engine {
         self.name
     }
 
-    /// The inner value, for tests, if the protocol is one of `lanes`.
+    /// The inner value, if the protocol is one of `lanes`.
     pub fn lanes(&self) -> Option<&lanes::Lanes> {
         match &self.inner {
             Inner::Lanes(lanes) => Some(lanes),

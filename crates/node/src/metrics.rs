@@ -75,6 +75,8 @@ counters! {
     slots_executed: "smrcloud_slots_executed_total",
     /// Commands that the application has executed.
     commands_executed: "smrcloud_commands_executed_total",
+    /// Commands that the application has answered without a slot.
+    reads_at_rest: "smrcloud_reads_without_slot_total",
     /// Answers of the trusted core.
     attested: "smrcloud_trusted_core_answers_total",
     /// Signature shares made.

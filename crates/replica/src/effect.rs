@@ -4,11 +4,14 @@
 use std::sync::Arc;
 
 use smr_app::state::{Chunk, Taken};
-use smr_app::{CommandOutcome, CommandResult, Computing, LateOutcome, SlotWork, Strategy, WhichCommand};
+use smr_app::{
+    AnyHost, CommandOutcome, CommandResult, Computing, HostCommand, LateOutcome, SlotWork, Strategy,
+    WhichCommand,
+};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::protocol::{EngineObservation, EngineTimer};
 use smr_consensus::trusted_core::{Attempt, AttestedDealing, Operation, Refusal};
-use smr_consensus::{Entry, Group, Written};
+use smr_consensus::{Entry, EntryBody, Group, Written};
 use smr_crypto::threshold::{GroupKey, KeyShare, ServiceSignature, SignatureShare};
 use smr_crypto::{Digest, PublicKey, Signature, dkg};
 use smr_wire::client::{CommandId, Contact};
@@ -55,6 +58,18 @@ pub enum Event {
     Request {
         connection: ConnectionId,
         entry: Entry,
+    },
+    /// The same, if the application can answer all its commands at rest; see [`Event::of_request`].
+    Reads {
+        connection: ConnectionId,
+        entry: Entry,
+    },
+    /// Result of [`Effect::Read`], with its `slot` and `requests`.
+    Read {
+        slot: Slot,
+        requests: Vec<(ConnectionId, Entry)>,
+        /// The answers to the first commands. The others go through the log.
+        answers: Vec<Vec<u8>>,
     },
     Closed(ConnectionId),
     /// Result of the oldest outstanding [`Effect::Attest`].
@@ -177,6 +192,20 @@ pub enum Event {
     },
 }
 
+impl Event {
+    /// The event for a request that [`Entry::check`] accepted. `host` is that of the application.
+    pub fn of_request(connection: ConnectionId, entry: Entry, host: &dyn AnyHost) -> Event {
+        let only_reads = match entry.body() {
+            EntryBody::Client(request) => {
+                let mut commands = request.call.commands().peekable();
+                commands.peek().is_some() && commands.all(|(_, command)| host.reads_at_rest(&command.bytes))
+            }
+            EntryBody::System(_) => false,
+        };
+        if only_reads { Event::Reads { connection, entry } } else { Event::Request { connection, entry } }
+    }
+}
+
 /// Effects must be carried out in order.
 #[derive(Clone, Debug)]
 pub enum Effect {
@@ -218,6 +247,13 @@ pub enum Effect {
         slot: Slot,
         chunks: Vec<Chunk>,
         host: WhichHost,
+    },
+    /// Have the host answer `commands` from its state after `slot` ([`AnyHost::read_at_rest`]).
+    Read {
+        slot: Slot,
+        /// The requests that the commands come from.
+        requests: Vec<(ConnectionId, Entry)>,
+        commands: Vec<HostCommand>,
     },
     /// Ask the host what a command did in the block of this slot. There is no answer if it does not know.
     Result {

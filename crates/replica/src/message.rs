@@ -120,6 +120,17 @@ pub enum PeerMessage {
         statement: Statement,
         digest: Digest,
     },
+    /// Asks for [`PeerMessage::ReadIndex`]. Both are known since [`crate::Version::READS`].
+    ReadQuery {
+        round: Digest,
+    },
+    /// The sender has voted for nothing above `slot` that can be decided in `configuration`.
+    ReadIndex {
+        /// That of the query.
+        round: Digest,
+        configuration: ConfigurationNumber,
+        slot: Slot,
+    },
 }
 
 /// Reads a list of at most [`ASKED_MAX`] items. Longer lists are refused before they are read, since they
@@ -167,6 +178,8 @@ impl Verify for PeerMessage {
             PeerMessage::Share { .. }
             | PeerMessage::ShareOn { .. }
             | PeerMessage::Agrees { .. }
+            | PeerMessage::ReadQuery { .. }
+            | PeerMessage::ReadIndex { .. }
             | PeerMessage::Results { .. }
             | PeerMessage::CommandResults { .. }
             | PeerMessage::ShareQuery { .. }

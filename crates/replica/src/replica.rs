@@ -20,6 +20,7 @@ mod keys;
 mod ordered;
 mod peer;
 mod postponing;
+mod reading;
 mod releasing;
 mod remembering;
 mod rescheduling;
@@ -55,6 +56,7 @@ use self::finishing::Finishing;
 use self::healing::{Healed, Healing};
 use self::keys::Keys;
 use self::postponing::Postponed;
+use self::reading::Reading;
 use self::releasing::Releasing;
 use self::remembering::Remembering;
 use self::rescheduling::Rescheduling;
@@ -153,6 +155,7 @@ pub struct Replica {
     returns: bool,
     waiting: Waiting,
     postponed: Vec<Postponed>,
+    reading: Reading,
     /// Requests that the ordering has not accepted or refused yet. Empty between steps.
     offering: BTreeMap<Digest, Offering>,
     quota: Quota,
@@ -280,6 +283,7 @@ impl Replica {
             returns: false,
             waiting: Waiting::default(),
             postponed: Vec::new(),
+            reading: Reading::default(),
             offering: BTreeMap::new(),
             quota: Quota::default(),
             checkpoints: Checkpoints::new(&genesis.config, faults),
@@ -309,7 +313,8 @@ impl Replica {
         self.clock = clock;
         self.on_event(clock, event);
         self.run_consensus(clock);
-        if self.takes_postponed() {
+        self.go_on_reading();
+        if self.takes_postponed() || !self.inbox.is_empty() {
             self.run_consensus(clock);
         }
         std::mem::swap(&mut self.effects, effects);
@@ -333,6 +338,8 @@ impl Replica {
                 self.on_peer(from, message);
             }
             Event::Request { connection, entry } => self.on_request(connection, entry),
+            Event::Reads { connection, entry } => self.on_reads(connection, entry),
+            Event::Read { slot, requests, answers } => self.on_read(slot, requests, answers),
             Event::Relies(connection) => {
                 self.relying.insert(connection);
             }
@@ -340,6 +347,7 @@ impl Replica {
                 self.relying.remove(&connection);
                 self.waiting.close(connection);
                 self.drop_postponed_of(connection);
+                self.drop_reads_of(connection);
             }
             Event::Attested(answer) => self.on_attested(answer),
             Event::Readmitted(readmission) => self.on_readmitted(readmission),

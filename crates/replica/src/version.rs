@@ -65,8 +65,11 @@ impl Version {
     /// A primary of `paxos` sends a proposal while it writes it to disk.
     pub const PROPOSALS_AHEAD: Version = Version(8);
 
+    /// If machines do not lie, contacts answer some reads without a slot.
+    pub const READS: Version = Version(9);
+
     /// The latest version that this program follows.
-    pub const LATEST: Version = Version::PROPOSALS_AHEAD;
+    pub const LATEST: Version = Version::READS;
 
     /// This version, if this program follows it.
     pub fn followed(self) -> Result<Version, Outdated> {

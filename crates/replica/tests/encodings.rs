@@ -187,6 +187,11 @@ fn encodings_are_those_of_before() {
     let messages = [
         ("share-on", PeerMessage::ShareOn { statement, digest, share: SignatureShare([1; 96]) }),
         ("agrees", PeerMessage::Agrees { statement, digest }),
+        ("read-query", PeerMessage::ReadQuery { round: digest }),
+        (
+            "read-index",
+            PeerMessage::ReadIndex { round: digest, configuration: ConfigurationNumber(2), slot: Slot(3) },
+        ),
         ("results", PeerMessage::Results { first: Slot(3), hashes: vec![1, 2] }),
         ("command-results", PeerMessage::CommandResults { slot: Slot(3), hashes: vec![3] }),
     ];

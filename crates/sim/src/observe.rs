@@ -94,6 +94,9 @@ pub enum Violation {
     /// The service has certified two answers to one command.
     #[error("one answer: client {client} gets another one, certified in slot {slot}")]
     TwoAnswers { client: usize, slot: Slot },
+    /// A replica answers a read from a state that lacks a command with an earlier answer.
+    #[error("reads: replica {replica} reads after slot {slot}, though slot {answered} was answered before")]
+    StaleRead { replica: usize, slot: Slot, answered: Slot },
     /// The history of the clients is not linearizable.
     #[error("linearizability: {0}")]
     Linearizability(String),
@@ -169,6 +172,10 @@ pub struct Observer {
     last_command: Slot,
     /// The certified outcome of each command.
     answers: BTreeMap<(usize, CommandId), Outcome>,
+    /// The highest slot of a reply.
+    answered: Slot,
+    /// The value of `answered` when each request with reads first reached a contact.
+    reads: BTreeMap<Digest, Slot>,
 }
 
 impl Observer {
@@ -220,6 +227,7 @@ impl Observer {
         self.times.split_off(&end);
         self.digests.split_off(&end);
         self.commands.retain(|_, at| *at <= slot);
+        self.answered = self.answered.min(slot);
     }
 
     /// Records that a correct replica has restored the state after `slot`.
@@ -278,6 +286,7 @@ impl Observer {
     /// # Errors
     /// [`Violation::TwoAnswers`].
     pub fn answers(&mut self, client: usize, reply: &Reply) -> Result<(), Violation> {
+        self.answered = self.answered.max(reply.proof.slot());
         // A refusal says that the service does not remember the outcome.
         let is_certified = matches!(reply.proof, ReplyProof::Certified { .. });
         if !is_certified || matches!(reply.outcome, Outcome::Refused(_)) {
@@ -289,6 +298,20 @@ impl Observer {
         } else {
             Err(Violation::TwoAnswers { client, slot: reply.proof.slot() })
         }
+    }
+
+    /// Records that a request with reads has reached a contact.
+    pub fn asks_to_read(&mut self, request: Digest) {
+        self.reads.entry(request).or_insert(self.answered);
+    }
+
+    /// Checks that a replica may answer such a request from its state after `slot`.
+    ///
+    /// # Errors
+    /// [`Violation::StaleRead`].
+    pub fn reads(&self, replica: usize, request: &Digest, slot: Slot) -> Result<(), Violation> {
+        let answered = self.reads[request];
+        if answered <= slot { Ok(()) } else { Err(Violation::StaleRead { replica, slot, answered }) }
     }
 
     /// Records that a correct replica votes to replace the primary of `view`.

@@ -315,6 +315,8 @@ impl Words {
             PeerMessage::Agrees { statement, digest } => {
                 format!("Agrees {} {}", self::statement(statement), self.digest(digest))
             }
+            PeerMessage::ReadQuery { .. } => "ReadQuery".to_owned(),
+            PeerMessage::ReadIndex { slot, .. } => format!("ReadIndex s{slot}"),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),
             PeerMessage::CheckpointVote { checkpoint, .. } => {
                 format!("CheckpointVote s{} {}", checkpoint.slot, self.state(&checkpoint.digest))

@@ -2,7 +2,7 @@
 //! a time. The simulator or a test must find it.
 //!
 //! ```text
-//!   bugs/*.toml -> target/hunt: sources with all bugs -> runs, model_lanes, members, settling, app, uds
+//!   bugs/*.toml -> target/hunt: sources with all bugs -> runs, and some programs with tests
 //!                                                     each must fail with a bug, and pass without it
 //! ```
 

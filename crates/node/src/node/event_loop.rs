@@ -257,6 +257,12 @@ impl EventLoop {
             Some(liar) => liar.bend(event),
             None => event,
         };
+        let event = match event {
+            Event::Request { connection, entry } => {
+                Event::of_request(connection, entry, self.execution.host())
+            }
+            other => other,
+        };
         let finished =
             matches!(event, Event::Executed { .. } | Event::Checkpointed { .. } | Event::Restored { .. });
         if let Event::Attested(_) | Event::Dealt(_) = &event {
@@ -367,6 +373,11 @@ impl EventLoop {
                 if let Err(error) = self.execution.restore(slot, chunks, &host) {
                     self.failed = Some(Ended::NoHost(error.to_string()));
                 }
+            }
+            Effect::Read { slot, requests, commands } => {
+                let answers = self.execution.host().read_at_rest(slot, &commands);
+                self.runtime.metrics.counters.reads_at_rest.add(answers.len() as u64);
+                self.runtime.sources.results.put(Event::Read { slot, requests, answers });
             }
             Effect::Result { slot, which } => {
                 if let Some(result) = self.execution.result(slot, which) {

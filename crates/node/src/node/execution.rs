@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rustix::process::{Pid, setpriority_process};
 use smr_app::state::Chunk;
-use smr_app::{SlotWork, Strategy, WhichCommand};
+use smr_app::{AnyHost, SlotWork, Strategy, WhichCommand};
 use smr_replica::Event;
 use smr_replica::effect::WhichHost;
 use smr_uds::Workers;
@@ -82,6 +82,10 @@ impl Execution {
     /// The threads that execute commands, to be stopped.
     pub(super) fn into_workers(self) -> Workers {
         self.workers
+    }
+
+    pub(super) fn host(&self) -> &dyn AnyHost {
+        &**self.host
     }
 
     /// What a command did in the block of `slot`.

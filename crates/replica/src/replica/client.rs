@@ -430,6 +430,7 @@ impl Replica {
         self.mind_keys();
         self.mind_finishing();
         self.turn_away_postponed();
+        self.mind_reads();
         self.ask_to_upgrade();
         self.ask_to_release();
         self.ask_for_rights();

@@ -21,6 +21,10 @@ impl Replica {
                     self.on_agreed(statement);
                 }
             }
+            PeerMessage::ReadQuery { round } => self.on_read_query(from, round),
+            PeerMessage::ReadIndex { round, configuration, slot } => {
+                self.on_read_index(from, (round, configuration), slot);
+            }
             PeerMessage::Results { first, hashes } => self.on_results(from, first, &hashes),
             PeerMessage::CommandResults { slot, hashes } => self.on_command_results(from, slot, &hashes),
             PeerMessage::ShareQuery { statement } => {

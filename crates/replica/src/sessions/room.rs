@@ -208,6 +208,12 @@ impl Sessions {
         self.sessions.get(&id).is_some_and(|session| session.client == client)
     }
 
+    /// Whether a session of `client` cannot give way up to the time `until`.
+    pub fn is_active(&self, client: ClientId, id: SessionId, until: Timestamp, config: &Config) -> bool {
+        let session = self.sessions.get(&id).filter(|session| session.client == client);
+        session.is_some_and(|session| session.last_use.ends(config).0 >= until)
+    }
+
     fn own(&self, client: ClientId) -> Vec<(Use, SessionId)> {
         let own = self.by_client.get(&client).map_or(&[][..], Vec::as_slice);
         own.iter().map(|(_, id)| (self.sessions[id].last_use, *id)).collect()

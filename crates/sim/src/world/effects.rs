@@ -129,6 +129,15 @@ impl World {
                     self.run_host(machine);
                 }
             }
+            Effect::Read { slot, requests, commands } => {
+                for (_, request) in &requests {
+                    self.fail(self.observer.reads(machine, &request.digest(), slot));
+                }
+                let answers = self.machines[machine].host.read_at_rest(slot, &commands);
+                let says = format!("answers {} reads from its state after s{slot}", answers.len());
+                self.note(|_| Note::says(Party::Replica(machine), says));
+                self.report_later(machine, 10, Event::Read { slot, requests, answers });
+            }
             Effect::Result { slot, which } => {
                 if let Some(result) = self.machines[machine].host.result(slot, &which) {
                     self.report_later(machine, 10, Event::Result { slot, which, result });
@@ -583,7 +592,13 @@ impl World {
                     entry.check(&self.group, &self.verifier)
                 };
                 match checked {
-                    Ok(()) => self.step(contact, Event::Request { connection, entry }),
+                    Ok(()) => {
+                        let event = Event::of_request(connection, entry, &*self.machines[contact].host);
+                        if let Event::Reads { entry, .. } = &event {
+                            self.observer.asks_to_read(entry.digest());
+                        }
+                        self.step(contact, event);
+                    }
                     Err(error) => {
                         let hint = Hint::Unacceptable(error.to_string());
                         self.tell_client(contact, connection, &FromContact::Hint { about: None, hint });

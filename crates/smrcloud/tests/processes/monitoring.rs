@@ -37,6 +37,24 @@ fn targets(deployed: &Deployed) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_get_of_a_crash_service_has_the_last_value_and_is_counted_as_a_read_without_a_slot() {
+    let deployed = Deployed::up(PAXOS.on_disk());
+    let has_counted = |(_, address): &(String, String)| {
+        let (_, page) = get(address, "/metrics").unwrap_or_default();
+        page.lines()
+            .any(|line| line.starts_with("smrcloud_reads_without_slot_total") && !line.ends_with(" 0"))
+    };
+    let mut round = 0;
+    until("a replica has read without a slot", || {
+        round += 1;
+        assert!(deployed.run(&["call", "kv", "put", "k", &round.to_string()]).status.success());
+        assert_eq!(deployed.run(&["call", "kv", "get", "k"]).stdout, format!("{round}\n").as_bytes());
+        targets(&deployed).iter().any(has_counted)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_replica_keeps_the_address_of_its_metrics_and_says_whether_it_serves_clients() {
     let deployed = Deployed::up(PAXOS.on_disk());
     let addresses = || {

@@ -14,7 +14,8 @@ use super::search::Programs;
 use crate::{root, target};
 
 /// The programs that find bugs: `runs`, tests of the simulator, and the unit tests of two crates.
-const PROGRAMS: [&str; 7] = ["runs", "model_lanes", "scenarios", "members", "settling", "app", "uds"];
+const PROGRAMS: [&str; 8] =
+    ["runs", "model_lanes", "scenarios", "members", "reads", "settling", "app", "uds"];
 
 /// Targets that the product does not have. For the two crates these are their unit tests. As targets of their
 /// own, they are built without the tests of other crates, but with the same features, so compiled

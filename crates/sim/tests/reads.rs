@@ -1,0 +1,166 @@
+//! Reads without a slot. The world checks that the state of each contains all commands with earlier answers.
+
+use smr_consensus::ProtocolName::{self, Mencius, Minbft, Paxos, Pbft};
+use smr_replica::{Config, Right, Rights, Version};
+use smr_sim::clients::NEVER;
+use smr_sim::history::Ask;
+use smr_sim::trace::Trace;
+use smr_sim::world::faults::Fault;
+use smr_sim::world::{Setting, World};
+
+const SECOND_US: u64 = 1_000_000;
+
+/// A service with a value at `k`. Each of three clients has a session, and the contact of its number.
+fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) -> World {
+    let mut setting = Setting { commands: 0, durable: true, ..Setting::calm(protocol) };
+    setting.patience = smr_client::Config::default();
+    change(&mut setting.config);
+    let mut world = World::new(setting, 1, Trace::off());
+    if version == Version::LATEST {
+        world.upgrade(SECOND_US / 10);
+    }
+    pass(&mut world, 2 * SECOND_US);
+    assert_eq!(world.status(0).version, version);
+    for client in 0..3 {
+        world.connect(client, &[client]);
+        // A simulated client closes its session once, when it is idle after four commands.
+        for round in 0..5 {
+            assert_eq!(call(&mut world, client, &format!("put k {client}{round}")), "ok");
+            pass(&mut world, SECOND_US / 5);
+        }
+    }
+    world
+}
+
+fn pass(world: &mut World, span_us: u64) {
+    world.run(world.now_us() + span_us, u64::MAX).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+/// Sends a command, and returns its place in the history.
+fn ask(world: &mut World, client: usize, command: &str) -> usize {
+    world.ask(client, Ask::of_store(command).expect("a command of kv"));
+    world.clients().history().len() - 1
+}
+
+fn answer(world: &mut World, asked: usize) -> String {
+    let end_us = world.now_us() + 30 * SECOND_US;
+    loop {
+        if let Some((_, answer)) = &world.clients().history()[asked].answer {
+            return answer.clone();
+        }
+        assert!(world.now_us() < end_us, "no answer to {:?}", world.clients().history()[asked]);
+        pass(world, 100);
+    }
+}
+
+fn call(world: &mut World, client: usize, command: &str) -> String {
+    let asked = ask(world, client, command);
+    answer(world, asked)
+}
+
+/// Whether the read of each client takes a slot.
+fn take_slots(world: &mut World) -> [bool; 3] {
+    [0, 1, 2].map(|client| {
+        let before = world.observer().last_command();
+        assert_eq!(call(world, client, "get k"), "24");
+        world.observer().last_command() > before
+    })
+}
+
+#[test]
+fn a_read_takes_no_slot_where_machines_do_not_lie() {
+    for protocol in [Paxos, Mencius] {
+        assert_eq!(take_slots(&mut service(protocol, Version::LATEST, |_| ())), [false; 3], "{protocol}");
+    }
+}
+
+#[test]
+fn a_read_takes_a_slot_if_its_reply_is_signed_or_a_replica_may_not_know_the_query() {
+    for protocol in [Pbft, Minbft] {
+        assert_eq!(take_slots(&mut service(protocol, Version::LATEST, |_| ())), [true; 3], "{protocol}");
+    }
+    let certified = |config: &mut Config| config.certified_replies = 1;
+    assert_eq!(take_slots(&mut service(Paxos, Version::LATEST, certified)), [true; 3]);
+    assert_eq!(take_slots(&mut service(Paxos, Version::FIRST, |_| ())), [true; 3]);
+}
+
+#[test]
+fn a_read_sees_the_write_that_another_contact_has_just_answered() {
+    for protocol in [Paxos, Mencius] {
+        let mut world = service(protocol, Version::LATEST, |_| ());
+        for round in 0..60 {
+            let value = format!("v{round}");
+            assert_eq!(call(&mut world, round % 3, &format!("put k {value}")), "ok");
+            let written = world.observer().last_command();
+            assert_eq!(call(&mut world, round / 3 % 3, "get k"), value, "{protocol}");
+            assert_eq!(world.observer().last_command(), written, "{protocol}: without a slot");
+        }
+    }
+}
+
+#[test]
+fn a_contact_that_is_cut_off_answers_no_read_until_it_has_caught_up() {
+    for (protocol, alone) in [(Paxos, 0), (Paxos, 1), (Mencius, 0)] {
+        let mut world = service(protocol, Version::LATEST, |_| ());
+        // Clients are numbered after the replicas.
+        world.schedule(world.now_us(), Fault::Cut([alone, world.size() + alone].into()));
+        pass(&mut world, 1_000);
+        assert_eq!(call(&mut world, 2, "put k new"), "ok");
+        let read = ask(&mut world, alone, "get k");
+        pass(&mut world, SECOND_US);
+        assert_eq!(world.clients().history()[read].answer, None, "{protocol}, r{alone}");
+        world.schedule(world.now_us(), Fault::Mend);
+        assert_eq!(answer(&mut world, read), "new", "{protocol}, r{alone}");
+    }
+}
+
+#[test]
+fn reads_go_on_without_a_slot_while_one_backup_is_down() {
+    let mut world = service(Paxos, Version::LATEST, |_| ());
+    world.schedule(world.now_us(), Fault::Kill(2));
+    let before = world.observer().last_command();
+    assert_eq!([0, 1].map(|client| call(&mut world, client, "get k")), ["24", "24"]);
+    assert_eq!(world.observer().last_command(), before);
+}
+
+#[test]
+fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags() {
+    let mut world = service(Paxos, Version::LATEST, |_| ());
+    world.schedule(world.now_us(), Fault::Cut([1, world.size() + 1].into()));
+    pass(&mut world, 1_000);
+    assert_eq!(call(&mut world, 2, "put k new"), "ok");
+    for fault in [Fault::Cut([0].into()), Fault::Forget(2), Fault::Mend] {
+        world.schedule(world.now_us(), fault);
+    }
+    while world.status(2).version < Version::LATEST {
+        assert!(world.now_us() < 10 * SECOND_US, "it learns the log of the other one");
+        pass(&mut world, 1_000);
+    }
+    let read = ask(&mut world, 1, "get k");
+    pass(&mut world, SECOND_US);
+    assert_eq!(world.clients().history()[read].answer, None);
+    world.schedule(world.now_us(), Fault::Mend);
+    assert_eq!(answer(&mut world, read), "new");
+}
+
+#[test]
+fn a_client_without_rights_reads_nothing() {
+    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let clients = Some([(world.clients().id(0).0, Right::Read)].into());
+    world.admit(1, Rights { order: 1, clients });
+    pass(&mut world, SECOND_US);
+    assert_eq!([0, 1].map(|client| call(&mut world, client, "get k")), ["24", NEVER]);
+}
+
+#[test]
+fn a_few_reads_go_through_the_log_and_keep_the_session_active() {
+    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let takes_slot = |_: &u32| {
+        pass(&mut world, SECOND_US);
+        let before = world.observer().last_command();
+        assert_eq!(call(&mut world, 0, "get k"), "24");
+        world.observer().last_command() > before
+    };
+    let ordered = (0..60).filter(takes_slot).count();
+    assert!((6..=12).contains(&ordered), "{ordered} in a minute");
+}
