@@ -15,6 +15,7 @@ pub(super) struct Section {
 pub(super) const SECTIONS: &[Section] = &[
     Section { name: "protocols", measure: load::protocols },
     Section { name: "payloads", measure: load::payloads },
+    Section { name: "reads", measure: load::reads },
     Section { name: "scheduler", measure: load::scheduler },
     Section { name: "start-up", measure: state::start_up },
     Section { name: "checkpoints", measure: state::checkpoints },

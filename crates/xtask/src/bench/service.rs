@@ -50,10 +50,14 @@ impl Service {
 
     pub(super) fn round(&self, load: Load, seconds: u32) -> Result<Figures, Trouble> {
         let report: Report = json(self.bench(load).args(["--no-load", "--seconds", &seconds.to_string()]))?;
-        let Report { operations_per_second, latency_ms: [_, all], cost, generator_cpu_ms } = report;
+        let Report { operations_per_second, latency_ms, cost, generator_cpu_ms } = report;
+        let lacks = |expected: &str| Trouble::Lacks {
+            place: "the report of `smrcloud bench`".to_owned(),
+            expected: expected.to_owned(),
+        };
+        let all = latency_ms.last().ok_or_else(|| lacks("latencies"))?;
         if cost.replicas < cost.of {
-            let expected = "the counters of a replica, which ended or did not answer".to_owned();
-            return Err(Trouble::Lacks { place: "the report of `smrcloud bench`".to_owned(), expected });
+            return Err(lacks("the counters of a replica, which ended or did not answer"));
         }
         Ok(Figures {
             operations_per_second,
@@ -143,8 +147,8 @@ impl Drop for Service {
 #[derive(Deserialize)]
 struct Report {
     operations_per_second: f64,
-    /// Of updates, and of all operations.
-    latency_ms: [Latency; 2],
+    /// Of each kind of operation, and last of all together.
+    latency_ms: Vec<Latency>,
     cost: Cost,
     generator_cpu_ms: Option<f64>,
 }

@@ -50,6 +50,30 @@ pub(super) fn payloads(options: &Options) -> Result<Table, Trouble> {
     Ok(table.with_plot(plot))
 }
 
+/// Each round loads the services with all shares of reads in turn, so that they meet the same machine.
+pub(super) fn reads(options: &Options) -> Result<Table, Trouble> {
+    const SHARES: [u32; 3] = [0, 95, 100];
+    let heads = ["service", "clients", "reads, %", "operations/s"];
+    let mut table =
+        Table::new(options.method(), &[&heads, &Figures::HEADS[1..], &["messages", "bytes"]].concat());
+    for case in [Case::PAXOS_DISK, Case::PBFT_MEMORY] {
+        let start = |reads| Service::start(case, "", options)?.filled(Records { reads, ..Records::USUAL });
+        let services = SHARES.into_iter().map(start).collect::<Result<Vec<_>, _>>()?;
+        for load in [Load::LONE, Load::FULL] {
+            let round = |service: &Service| service.round(load, options.seconds);
+            let rounds = options.each_round(|| services.iter().map(round).collect::<Result<Vec<_>, _>>())?;
+            for (nth, reads) in SHARES.into_iter().enumerate() {
+                let ours = Figures::median(&rounds.iter().map(|round| round[nth]).collect::<Vec<_>>());
+                table.add_line(&line(&[case.name(), load.to_string(), reads.to_string()], &ours));
+                table.add_json(json!({
+                    "service": case.name(), "clients": load.clients, "reads_percent": reads, "ours": ours,
+                }));
+            }
+        }
+    }
+    Ok(table)
+}
+
 pub(super) fn scheduler(options: &Options) -> Result<Table, Trouble> {
     let mut table = table(&["preset"], options);
     for (preset, more) in [("sequential", ""), ("mat", ""), ("rounds", "scheduler.primaries = 8")] {

@@ -83,5 +83,5 @@ pub(super) fn growth(options: &Options) -> Result<Table, Trouble> {
 fn states(options: &Options) -> [Records; 2] {
     const LONGER: u32 = 40;
     let counts = [100 * LONGER, LONGER].map(|fewer| options.records.div_ceil(fewer));
-    counts.map(|count| Records { count, bytes: LONGER * Records::USUAL.bytes })
+    counts.map(|count| Records { count, bytes: LONGER * Records::USUAL.bytes, ..Records::USUAL })
 }

@@ -58,25 +58,28 @@ impl Durability {
     }
 }
 
-/// Records that are written at random, and never read.
+/// Records that are written or read at random.
 #[derive(Clone, Copy)]
 pub(crate) struct Records {
     pub(crate) count: u32,
     pub(crate) bytes: u32,
+    /// The share of operations that read, in %.
+    pub(crate) reads: u32,
 }
 
 impl Records {
-    pub(crate) const USUAL: Records = Records { count: 1000, bytes: 100 };
+    pub(crate) const USUAL: Records = Records { count: 1000, bytes: 100, reads: 0 };
 
     pub(crate) fn megabytes(self) -> f64 {
         f64::from(self.count) * f64::from(self.bytes) / 1e6
     }
 
     pub(super) fn workload(self) -> String {
-        let Records { count, bytes } = self;
+        let Records { count, bytes, reads } = self;
+        let (reads, writes) = (f64::from(reads) / 100.0, f64::from(100 - reads) / 100.0);
         format!(
             "recordcount={count}\nfieldcount=1\nfieldlength={bytes}\nwriteallfields=true\n\
-             operationcount=1\nreadproportion=0\nupdateproportion=1\nrequestdistribution=uniform\n"
+             operationcount=1\nreadproportion={reads}\nupdateproportion={writes}\nrequestdistribution=uniform\n"
         )
     }
 }
