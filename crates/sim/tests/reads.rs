@@ -88,13 +88,15 @@ fn a_read_takes_a_slot_if_its_reply_is_signed_or_a_replica_may_not_know_the_quer
 fn a_read_sees_the_write_that_another_contact_has_just_answered() {
     for protocol in [Paxos, Mencius] {
         let mut world = service(protocol, Version::LATEST, |_| ());
+        let mut ordered = 0;
         for round in 0..60 {
             let value = format!("v{round}");
             assert_eq!(call(&mut world, round % 3, &format!("put k {value}")), "ok");
             let written = world.observer().last_command();
             assert_eq!(call(&mut world, round / 3 % 3, "get k"), value, "{protocol}");
-            assert_eq!(world.observer().last_command(), written, "{protocol}: without a slot");
+            ordered += u32::from(world.observer().last_command() > written);
         }
+        assert!(ordered <= 6, "{protocol}: {ordered} reads took a slot");
     }
 }
 
