@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::{env, fs, io};
 
 use serde::de::DeserializeOwned;
@@ -72,7 +73,9 @@ pub(crate) struct Scratch(pub(crate) PathBuf);
 
 impl Scratch {
     pub(crate) fn new(name: &str) -> Result<Scratch, Trouble> {
-        let path = crate::target().join(format!("bench/{name}-{}", std::process::id()));
+        static MADE: AtomicU32 = AtomicU32::new(0);
+        let number = MADE.fetch_add(1, Ordering::Relaxed);
+        let path = crate::target().join(format!("bench/{name}-{}-{number}", std::process::id()));
         let made = fs::create_dir_all(&path).and_then(|()| path.canonicalize());
         made.map(Scratch).map_err(|error| Trouble::File(path, error))
     }
