@@ -4,6 +4,7 @@ use smr_consensus::ProtocolName::{self, Mencius, Minbft, Paxos, Pbft};
 use smr_replica::{Config, Right, Rights, Version};
 use smr_sim::clients::NEVER;
 use smr_sim::history::Ask;
+use smr_sim::network::Weather;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
@@ -21,14 +22,15 @@ fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) ->
     }
     pass(&mut world, 2 * SECOND_US);
     assert_eq!(world.status(0).version, version);
-    for client in 0..3 {
-        world.connect(client, &[client]);
+    (0..3).for_each(|client| world.connect(client, &[client]));
+    for round in 0..5 {
         // A simulated client closes its session once, when it is idle after four commands.
-        for round in 0..5 {
+        pass(&mut world, if round == 4 { 5 * SECOND_US } else { 0 });
+        for client in 0..3 {
             assert_eq!(call(&mut world, client, &format!("put k {client}{round}")), "ok");
-            pass(&mut world, SECOND_US / 5);
         }
     }
+    pass(&mut world, SECOND_US / 5);
     world
 }
 
@@ -134,8 +136,10 @@ fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags
     for fault in [Fault::Cut([0].into()), Fault::Forget(2), Fault::Mend] {
         world.schedule(world.now_us(), fault);
     }
+    pass(&mut world, 1_000);
+    assert!(!world.status(2).votes);
     while world.status(2).version < Version::LATEST {
-        assert!(world.now_us() < 10 * SECOND_US, "it learns the log of the other one");
+        assert!(world.now_us() < 15 * SECOND_US, "it learns the log of the other one");
         pass(&mut world, 1_000);
     }
     let read = ask(&mut world, 1, "get k");
@@ -165,4 +169,26 @@ fn a_few_reads_go_through_the_log_and_keep_the_session_active() {
     };
     let ordered = (0..60).filter(takes_slot).count();
     assert!((6..=12).contains(&ordered), "{ordered} in a minute");
+}
+
+#[test]
+fn a_late_answer_to_an_earlier_query_does_not_count() {
+    let mut world = service(Paxos, Version::LATEST, |_| ());
+    [0, 2].into_iter().for_each(|machine| world.schedule(world.now_us(), Fault::Pause(machine, 20_000)));
+    let first = ask(&mut world, 1, "get k");
+    pass(&mut world, 15_000);
+    // Both answer the query when their pause ends, and these answers are long on their way.
+    let slow = Weather { delay_us_min: 400_000, delay_us_max: 400_000, ..Weather::calm() };
+    let late_us = world.now_us() + 400_000;
+    world.schedule(world.now_us(), Fault::Weather(slow));
+    world.schedule(world.now_us() + 10_000, Fault::Weather(Weather::calm()));
+    assert_eq!(answer(&mut world, first), "24");
+    world.schedule(world.now_us(), Fault::Cut([1, world.size() + 1].into()));
+    pass(&mut world, 1_000);
+    assert_eq!(call(&mut world, 2, "put k new"), "ok");
+    let left_us = late_us - 30_000 - world.now_us();
+    pass(&mut world, left_us);
+    let second = ask(&mut world, 1, "get k");
+    pass(&mut world, SECOND_US);
+    assert_eq!(world.clients().history()[second].answer, None);
 }
