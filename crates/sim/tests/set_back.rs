@@ -3,6 +3,7 @@
 
 use smr_consensus::ProtocolName;
 use smr_sim::trace::Trace;
+use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
 use smr_wire::{ReplicaId, Slot};
 
@@ -11,6 +12,9 @@ const LOOK_US: u64 = 10_000;
 
 /// Maximum simulated time of a run, in microseconds.
 const LONG_US: u64 = 600_000_000;
+
+/// Longer than it takes to reach the next checkpoint, in microseconds.
+const PAUSE_US: u64 = 2_000_000;
 
 /// Returns whether the replica was readmitted. A certificate need not contain its vote.
 fn notices(protocol: ProtocolName, seed: u64) -> bool {
@@ -33,6 +37,9 @@ fn notices(protocol: ProtocolName, seed: u64) -> bool {
         }
     };
     let known = world.status(victim).decided;
+    // Without this backup, the next certificate needs the vote of the victim.
+    let others = (0..world.size()).filter(|machine| ![victim, world.proposes_next()].contains(machine));
+    world.schedule(world.now_us(), Fault::Pause(others.max().expect("a third replica"), PAUSE_US));
     while world.status(victim).stable <= known {
         run(&mut world);
     }
@@ -51,8 +58,7 @@ fn notices(protocol: ProtocolName, seed: u64) -> bool {
 #[test]
 fn a_replica_whose_disk_was_set_back_begins_a_new_incarnation() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos] {
-        // Under `paxos`, the certificate has the vote in less than half of all runs.
-        let noticed = (1..=24).filter(|seed| notices(protocol, *seed)).take(4).count();
-        assert!(noticed == 4, "{protocol}: {noticed} of 24 runs");
+        let noticed = (1..=8).filter(|seed| notices(protocol, *seed)).count();
+        assert!(noticed >= 4, "{protocol}: {noticed} of 8 runs");
     }
 }
