@@ -98,7 +98,7 @@ fn a_read_sees_the_write_that_another_contact_has_just_answered() {
             assert_eq!(call(&mut world, round / 3 % 3, "get k"), value, "{protocol}");
             ordered += u32::from(world.observer().last_command() > written);
         }
-        assert!(ordered <= 6, "{protocol}: {ordered} reads took a slot");
+        assert_eq!(ordered, 0, "{protocol}: reads that took a slot");
     }
 }
 
