@@ -136,7 +136,7 @@ impl Counts {
     }
 }
 
-/// Builds the test as the README does, and returns its path. An incremental build inlines differently.
+/// Builds the test, and returns its path. An incremental build inlines differently.
 fn build() -> Result<String, Trouble> {
     let mut cargo = cargo();
     cargo.args([
@@ -145,6 +145,7 @@ fn build() -> Result<String, Trouble> {
         "--test",
         "sim_suite",
         "--no-run",
+        "--profile=counted",
         "--message-format=json-render-diagnostics",
     ]);
     let printed = output(cargo.env("CARGO_INCREMENTAL", "0").stderr(Stdio::inherit()))?;
