@@ -18,6 +18,7 @@ mod finishing;
 mod healing;
 mod keys;
 mod ordered;
+mod overdue;
 mod peer;
 mod postponing;
 mod reading;

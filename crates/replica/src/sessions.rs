@@ -276,7 +276,7 @@ pub struct Opening {
 }
 
 /// A slot, with the agreed time and the version there.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct LogPosition {
     pub slot: Slot,
     pub now: Timestamp,

@@ -4,7 +4,8 @@
 //!   a replica sees other results than its own, or a command that computes for too long
 //!     --Report--> log: the other replicas add their reports on this command
 //!     n-f reports, f+1 of them equal --> that result holds; the others take it over
-//!     all differ                     --> the reply becomes a fault; writes hold that f+1 replicas share;
+//!     no f+1 equal ones              --> the case waits for the other reports, for a limited time; then
+//!                                        the reply becomes a fault; writes hold that f+1 replicas share;
 //!                                        other entries are marked, and reading them is a fault
 //!     f+1 replicas see no end        --> all replicas execute again without the command
 //! ```
@@ -12,6 +13,8 @@
 //! Only the log decides, so a command has one result. Replicas that lie can open a case, but f+1 equal
 //! reports include one of a correct replica. In hybrid groups, f+1 replicas are all that one may wait for.
 //! There only the reports of all replicas show that a deterministic command did not get f+1 equal ones.
+
+pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,6 +24,10 @@ use smr_consensus::Group;
 use smr_crypto::Digest;
 use smr_wire::client::{CommandId, FaultModel};
 use smr_wire::{ClientId, Outcome, ReplicaId, Slot};
+
+use self::waits::{Overdue, Waits};
+use crate::sessions::LogPosition;
+use crate::version::Version;
 
 /// A command in the block of a slot.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
@@ -83,12 +90,16 @@ const ACCOUNT_BYTES_MAX: usize = 32 << 10;
 /// add its report to any number of cases that others have begun.
 const BEGUN_MAX: usize = 8;
 
+/// Cases that wait for their last reports count against [`BEGUN_MAX`] only from this number on. Otherwise a
+/// crashed replica would slow the settling of a burst of mistakes down to a few cases in each wait.
+const WAITING_MAX: usize = 256;
+
 /// Most differences that one replica may claim within [`RANGE_SLOTS`] while all reports are equal.
 const CLAIMS_MAX: usize = 8;
 
 /// A case can be opened for this many slots after the block of its command. Replicas compare their results
 /// within a second.
-const RANGE_SLOTS: u64 = 4096;
+pub(crate) const RANGE_SLOTS: u64 = 4096;
 
 /// Faults of programs that the state remembers for operators.
 const FAULTS_KEPT: usize = 16;
@@ -217,6 +228,9 @@ pub struct Settling {
     /// Slots in which a replica claimed a difference that no report has shown.
     claims: BTreeMap<ReplicaId, Vec<Slot>>,
     faults: VecDeque<ProgramFault>,
+    /// Stored after the fields of release 0.2.0; see [`crate::system::stored`].
+    #[borsh(skip)]
+    pub(crate) waits: Waits,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -255,8 +269,15 @@ impl Settling {
             || self.open.get(run).is_some_and(|case| case.reports.contains_key(&author))
     }
 
-    /// Adds the report of `author` in slot `now`. Returns the decision if the case is settled by it.
-    pub fn report(&mut self, author: ReplicaId, report: Report, now: Slot, group: &Group) -> Option<Settled> {
+    /// Adds the report of `author`. Returns the decision if the case is settled by it.
+    pub fn report(
+        &mut self,
+        author: ReplicaId,
+        report: Report,
+        at: LogPosition,
+        group: &Group,
+    ) -> Option<Settled> {
+        let now = at.slot;
         self.forget(now);
         let run = report.run.clone();
         let counts = run.block <= now
@@ -270,21 +291,43 @@ impl Settling {
         let new = || Case { begun_by: author, reports: BTreeMap::new() };
         let case = self.open.entry(run.clone()).or_insert_with(new);
         case.reports.entry(author).or_insert(report);
-        let verdict = self.decide(&run, now, group)?;
+        let verdict = self.decide(&run, at, group)?;
+        Some(self.close(run, verdict))
+    }
+
+    /// Decides the cases that have waited long enough for their last reports.
+    pub fn overdue(
+        &mut self,
+        author: ReplicaId,
+        overdue: Overdue,
+        at: LogPosition,
+        group: &Group,
+    ) -> Vec<Settled> {
+        let due = self.waits.due(author, overdue, at.now, group);
+        let decide = |run| {
+            let verdict = self.differ(&run, group);
+            self.close(run, verdict)
+        };
+        due.into_iter().map(decide).collect()
+    }
+
+    fn close(&mut self, run: CommandRun, verdict: Verdict) -> Settled {
         self.open.remove(&run);
+        self.waits.retain(|waiting| *waiting != run);
         self.settled.insert(run.clone());
-        Some(Settled { run, verdict })
+        Settled { run, verdict }
     }
 
     fn may_begin(&self, author: ReplicaId, finding: &Finding) -> bool {
         let ended = |finding: &Finding| matches!(finding, Finding::Ended(_));
-        let is_alike = |case: &&Case| {
+        let is_alike = |(run, case): &(&CommandRun, &Case)| {
             case.begun_by == author
+                && !(self.waits.contains(run) && self.waits.count() < WAITING_MAX)
                 && case.reports.get(&author).is_some_and(|own| ended(&own.finding) == ended(finding))
         };
         // A command without end stops all others, so every replica may report it.
         let may_accuse = !ended(finding) || !self.is_barred(author);
-        may_accuse && self.open.values().filter(is_alike).count() < BEGUN_MAX
+        may_accuse && self.open.iter().filter(is_alike).count() < BEGUN_MAX
     }
 
     /// Whether a difference counts that only this replica knows of. It costs a checkpoint.
@@ -318,11 +361,12 @@ impl Settling {
         self.barred.retain(|_, until| *until > now);
         let is_recent = |run: &CommandRun| now.since(run.block) < RANGE_SLOTS;
         self.open.retain(|run, _| is_recent(run));
+        self.waits.retain(is_recent);
         self.settled.retain(is_recent);
     }
 
-    fn decide(&mut self, run: &CommandRun, now: Slot, group: &Group) -> Option<Verdict> {
-        let reports = &self.open[run].reports;
+    fn decide(&mut self, run: &CommandRun, at: LogPosition, group: &Group) -> Option<Verdict> {
+        let (reports, now) = (&self.open[run].reports, at.slot);
         if reports.len() < group.available() {
             return None;
         }
@@ -365,13 +409,16 @@ impl Settling {
         if reports.len() < enough {
             return None;
         }
-        let word = reports.values().next().map(|report| report.word.clone()).unwrap_or_default();
         let endless = reports.values().filter(|report| report.finding == Finding::Endless).count();
         // One lie about the end, or one process without memory, must not undo a reply that clients have.
         if reports.len() - endless < group.available() && reports.len() < group.size() {
             return None;
         }
-        Some(self.differ(run, word, group))
+        if reports.len() < group.size() && at.version >= Version::V0_3_0 {
+            self.waits.begin(run, at.now);
+            return None;
+        }
+        Some(self.differ(run, group))
     }
 
     fn endless(&mut self, run: &CommandRun, word: String) -> Verdict {
@@ -392,9 +439,10 @@ impl Settling {
     }
 
     /// Decides on each part of a result alone.
-    fn differ(&mut self, run: &CommandRun, word: String, group: &Group) -> Verdict {
-        let accounts: Vec<&Account> = self.open[run]
-            .reports
+    fn differ(&mut self, run: &CommandRun, group: &Group) -> Verdict {
+        let reports = &self.open[run].reports;
+        let word = reports.values().next().map(|report| report.word.clone()).unwrap_or_default();
+        let accounts: Vec<&Account> = reports
             .values()
             .filter_map(|report| match &report.finding {
                 Finding::Ended(account) => Some(account),
@@ -472,8 +520,9 @@ fn shared<K: Ord, V>(all: impl Iterator<Item = (K, V)>, group: &Group) -> Option
 mod tests {
     use smr_consensus::ProtocolName;
     use smr_crypto::PublicKey;
-    use smr_wire::{RequestNumber, SessionId};
+    use smr_wire::{RequestNumber, SessionId, Timestamp};
 
+    use super::waits::{Reason, WAIT_MS};
     use super::*;
     use crate::common::genesis;
 
@@ -500,16 +549,24 @@ mod tests {
     struct Bench {
         group: Group,
         settling: Settling,
+        at: LogPosition,
     }
 
     impl Bench {
         fn new(protocol: ProtocolName) -> Bench {
-            Bench { group: genesis(protocol, 1).group(), settling: Settling::default() }
+            let at = LogPosition { slot: Slot(10), now: Timestamp(100), version: Version::LATEST };
+            Bench { group: genesis(protocol, 1).group(), settling: Settling::default(), at }
         }
 
         fn report(&mut self, author: u16, report: Report) -> Option<Verdict> {
-            let settled = self.settling.report(ReplicaId(author), report, Slot(10), &self.group);
+            let settled = self.settling.report(ReplicaId(author), report, self.at, &self.group);
             settled.map(|settled| settled.verdict)
+        }
+
+        fn overdue(&mut self, author: u16, end: u64, reason: Reason) -> Option<Verdict> {
+            let overdue = Overdue { end: Slot(end), reason };
+            let mut settled = self.settling.overdue(ReplicaId(author), overdue, self.at, &self.group);
+            settled.pop().map(|settled| settled.verdict)
         }
 
         /// The verdict after the last of these reports, of the replicas 0, 1, 2...
@@ -584,8 +641,12 @@ mod tests {
     #[test]
     fn what_no_f_plus_1_replicas_share_becomes_a_fault_and_the_rest_stays() {
         let mut bench = Bench::new(ProtocolName::Pbft);
-        let (outcome, entries) =
-            corrected(bench.verdict([ended(1, "x", 1), ended(1, "y", 2), ended(1, "z", 3)]));
+        let (outcome, entries) = corrected(bench.verdict([
+            ended(1, "x", 1),
+            ended(1, "y", 2),
+            ended(1, "z", 3),
+            ended(1, "w", 4),
+        ]));
         assert_eq!(outcome, Some(Outcome::Fault(CommandFault::RepliesDiffer.to_string())));
         assert_eq!(entries, [(b"a".to_vec(), None), (b"b".to_vec(), Some(Some(vec![7])))]);
         let entry = Entry { table: "t".into(), key: b"a".to_vec() };
@@ -593,9 +654,59 @@ mod tests {
     }
 
     #[test]
+    fn the_last_report_saves_a_value_that_one_odd_replica_lacks() {
+        let mut bench = Bench::new(ProtocolName::Paxos);
+        let (outcome, entries) =
+            corrected(bench.verdict([ended(1, "odd", 9), ended(1, "x", 1), ended(1, "x", 1)]));
+        assert_eq!((outcome, &entries[0].1), (Some(Outcome::Answer("x".into())), &Some(Some(vec![1]))));
+        assert!(bench.kinds().is_empty());
+        assert_eq!(bench.settling.waits, Waits::default());
+    }
+
+    #[test]
+    fn the_log_of_release_0_2_0_decides_without_the_last_report() {
+        let mut bench = Bench::new(ProtocolName::Paxos);
+        bench.at.version = Version::V0_2_0;
+        let (_, entries) = corrected(bench.verdict([ended(1, "odd", 9), ended(1, "x", 1)]));
+        assert_eq!(entries[0], (b"a".to_vec(), None));
+    }
+
+    #[test]
+    fn a_case_waits_for_its_last_report_by_the_agreed_time() {
+        let mut bench = Bench::new(ProtocolName::Paxos);
+        assert_eq!(bench.verdict([ended(1, "odd", 9), ended(1, "x", 1)]), None);
+        bench.at.now = Timestamp(99 + WAIT_MS);
+        assert_eq!([0, 1].map(|author| bench.overdue(author, 9, Reason::Timeout)), [None, None]);
+        bench.at.now = Timestamp(100 + WAIT_MS);
+        assert_eq!(corrected(bench.overdue(0, 9, Reason::Timeout)).1[0], (b"a".to_vec(), None));
+        assert_eq!(bench.overdue(0, 9, Reason::Timeout), None, "the case is closed");
+    }
+
+    #[test]
+    fn the_wait_ends_early_if_the_logs_of_f_plus_1_replicas_fill() {
+        let mut bench = Bench::new(ProtocolName::Paxos);
+        assert_eq!(bench.verdict([ended(5, "odd", 9), ended(5, "x", 1)]), None);
+        assert_eq!([0, 0].map(|author| bench.overdue(author, 9, Reason::LogFills)), [None, None]);
+        assert_eq!(bench.overdue(2, 4, Reason::LogFills), None, "it lags behind the command");
+        assert!(bench.overdue(1, 9, Reason::LogFills).is_some());
+    }
+
+    #[test]
+    fn waiting_cases_leave_room_for_further_ones_up_to_a_limit() {
+        let mut bench = Bench::new(ProtocolName::Paxos);
+        bench.at.slot = Slot(1000);
+        for block in 1..1000 {
+            assert_eq!(bench.verdict([ended(block, "odd", 9), ended(block, "x", 1)]), None);
+        }
+        assert_eq!(bench.settling.waits.count(), WAITING_MAX);
+    }
+
+    #[test]
     fn in_a_hybrid_group_one_liar_and_one_late_replica_decide_nothing() {
         let mut bench = Bench::new(ProtocolName::Minbft);
         assert_eq!(bench.verdict([ended(1, "x", 1), ended(1, "lie", 9)]), None);
+        bench.at.now = Timestamp(100 + WAIT_MS);
+        assert_eq!(bench.overdue(1, 9, Reason::Timeout), None);
         let (outcome, _) = corrected(bench.report(2, ended(1, "x", 1)));
         assert_eq!(outcome, Some(Outcome::Answer("x".into())));
     }

@@ -25,6 +25,7 @@ use crate::reconfiguration::{Misfit, Reconfiguration};
 use crate::rights::{NewRights, Rights};
 use crate::scheduling::NewScheduling;
 use crate::sessions::{LogPosition, Sessions};
+use crate::settling::waits::Overdue;
 use crate::settling::{Report, Settled, Settling};
 use crate::succession::Succession;
 use crate::version::{Upgrade, Version};
@@ -101,6 +102,8 @@ pub enum SystemCommand {
     Rights(Box<NewRights>),
     /// The author has erased its earlier shares, and has a key for its next one.
     NextKey(NextKey),
+    /// Cases are to be decided without their last reports.
+    Overdue(Overdue),
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -224,8 +227,12 @@ impl SystemState {
             }
             SystemCommand::Report(_) if self.version < Version::V0_2_0 => return None,
             SystemCommand::Report(report) => {
-                let settled = self.settling.report(author, *report, self.slot, rules.group);
-                return settled.map(|settled| Applied::Settled(Box::new(settled)));
+                let settled = self.settling.report(author, *report, self.place(), rules.group);
+                return settled.map(|settled| Applied::Settled(vec![settled]));
+            }
+            SystemCommand::Overdue(overdue) => {
+                let settled = self.settling.overdue(author, overdue, self.place(), rules.group);
+                return (!settled.is_empty()).then_some(Applied::Settled(settled));
             }
             SystemCommand::Release(release) => {
                 let counts = self.version >= Version::V0_2_0
@@ -359,8 +366,8 @@ pub enum Applied {
     EndpointsRenewed,
     /// The service behaves by this version from here on. This program may not follow it.
     Upgraded(Version),
-    /// The log has settled what a command did.
-    Settled(Box<Settled>),
+    /// The log has settled the results of these commands.
+    Settled(Vec<Settled>),
     /// Another program executes from the next slot on.
     Released,
     /// A checkpoint follows this slot.

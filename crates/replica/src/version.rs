@@ -57,7 +57,11 @@ impl Version {
     ///   without a slot. A primary of `paxos` sends a proposal while it writes it to disk.
     pub const V0_2_0: Version = Version(9);
 
-    /// Release 0.3.0. A genesis can name its version.
+    /// Release 0.3.0.
+    ///
+    /// - A genesis can name its version.
+    /// - If the first n-f reports on a command differ, the log waits for the others
+    ///   ([`crate::settling::waits`]).
     pub const V0_3_0: Version = Version(10);
 
     /// The latest version that this program follows.

@@ -6,6 +6,7 @@
 //! | `pid` | the reply is another one on each machine |
 //! | `coin` | the reply is one of two |
 //! | `poison KEY` | each machine writes another value |
+//! | `odd KEY` | the first machine writes another value than the others |
 //! | `slow MS` | computes for this time, in ms, on the fastest machine |
 //! | `spin` | never ends |
 
@@ -41,6 +42,10 @@ impl Application for Careless {
             ["coin"] => format!("side {}", self.machine % 2).into_bytes(),
             ["poison", key] => {
                 let put = format!("put {key} of-machine-{}", self.machine);
+                self.store.execute(context, put.as_bytes()).await
+            }
+            ["odd", key] => {
+                let put = format!("put {key} {}", if self.machine == 0 { "odd" } else { "common" });
                 self.store.execute(context, put.as_bytes()).await
             }
             ["slow", _] | ["spin"] => b"done".to_vec(),

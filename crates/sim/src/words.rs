@@ -527,6 +527,7 @@ fn system(command: &SystemCommand) -> String {
             format!("names another administrator after configuration {}", order.configuration)
         }
         SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
+        SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),
     }
 }

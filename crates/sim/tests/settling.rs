@@ -211,3 +211,61 @@ fn a_configuration_ends_though_results_differ_in_its_last_slots() {
     println!("{faults:#?}");
     assert!(count(&faults, "pid", "different replies") > 0);
 }
+
+/// Sends a command, and returns its answer.
+fn call(world: &mut World, command: &str) -> String {
+    world.ask(0, Ask::Bank(BankOp::Neutral(command.to_owned())));
+    let answer = |world: &World| world.clients().history().last().expect("just asked").answer.clone();
+    run_while(world, command, |world| answer(world).is_none());
+    answer(world).expect("it has come").1
+}
+
+/// A `paxos` service in which replica 0 has written another value than replica 1. Replica 2 is cut off.
+fn with_an_odd_value(seed: u64, config: Config) -> World {
+    let calm = setting(ProtocolName::Paxos, BTreeMap::new());
+    let setting = Setting { version: Version::LATEST, commands: 0, config, ..calm };
+    let mut world = World::new(setting, seed, Trace::off());
+    run_while(&mut world, "the key", |world| (0..3).any(|machine| !world.status(machine).share));
+    call(&mut world, "put x first");
+    world.schedule(world.now_us(), Fault::Cut([2].into()));
+    call(&mut world, "odd x");
+    world
+}
+
+fn run_for(world: &mut World, seconds: u64) {
+    world.run(world.now_us() + seconds * SECOND_US, u64::MAX).expect("no violation");
+}
+
+#[test]
+fn one_odd_replica_spoils_no_value_though_the_third_report_is_late() {
+    for seed in 0..seeds() {
+        let mut world = with_an_odd_value(seed, Config::default());
+        world.schedule(world.now_us() + 2 * SECOND_US, Fault::Mend);
+        run_for(&mut world, 10);
+        assert_eq!(call(&mut world, "get x"), "common", "seed {seed}");
+        assert_eq!(world.status(0).program_faults, [], "seed {seed}");
+    }
+}
+
+#[test]
+fn the_log_waits_five_seconds_for_the_report_of_a_replica_that_is_gone() {
+    let mut world = with_an_odd_value(1, Config::default());
+    run_for(&mut world, 4);
+    assert_eq!(world.status(0).program_faults, []);
+    run_for(&mut world, 3);
+    assert!(call(&mut world, "get x").contains("on which the replicas differ"));
+}
+
+#[test]
+fn a_busy_service_does_not_fill_its_log_while_it_waits_for_a_report() {
+    let mut config = Config { checkpoint_slots: 20, ..Config::default() };
+    config.consensus.log_slots_max = 80;
+    let mut world = with_an_odd_value(1, config);
+    run_for(&mut world, 1);
+    for _ in 0..100 {
+        world.ask(0, Ask::Bank(BankOp::Neutral("put y busy".to_owned())));
+        world.run(world.now_us() + SECOND_US / 50, u64::MAX).expect("no violation");
+    }
+    assert!(call(&mut world, "get x").contains("on which the replicas differ"));
+    assert!(world.status(0).stable.0 > 80, "{:?}", world.status(0));
+}

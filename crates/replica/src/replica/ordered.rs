@@ -63,7 +63,7 @@ impl Replica {
                     let rules = Rules { group: &self.local.group, config, verifier: &self.local.verifier };
                     match self.system.apply(*author, payload, &self.genesis, &rules) {
                         Some(Applied::Timers) => timers = !is_reserved,
-                        Some(Applied::Settled(decision)) => settled.push(*decision),
+                        Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => is_ordered = true,
                         Some(Applied::Fill) | None => {}
                         Some(applied) => self.on_applied(applied),

@@ -18,9 +18,11 @@ use smr_wire::{ReplicaId, Slot};
 use super::Replica;
 use super::comparing::RESULTS_KEPT;
 use super::durable::Restoring;
+use super::overdue::Waited;
 use crate::config::ENDLESS_MS;
 use crate::effect::{Effect, Observation, WhichHost};
 use crate::replies::{BlockProof, Statement};
+use crate::sessions::LogPosition;
 use crate::settling::{Account, CommandRun, Finding, Report, Settled, Settling, Verdict};
 use crate::status::Flaw;
 use crate::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
@@ -36,8 +38,9 @@ pub(super) struct Cases {
     /// The state of all cases after the last decided slot. Execution may have to wait for a decision, so it
     /// is known before the slot is admitted.
     pub(super) foreseen: Settling,
-    /// The version after that slot. Reports count from [`Version::V0_2_0`] on.
-    version: Version,
+    /// That slot, with the agreed time and the version after it. Reports count from [`Version::V0_2_0`] on.
+    pub(super) position: LogPosition,
+    pub(super) waited: Waited,
     /// The peer that had another result than a report of this replica.
     accusers: BTreeMap<CommandRun, ReplicaId>,
     /// Commands that have computed for long here. They hold back all signatures from their blocks on.
@@ -59,7 +62,7 @@ pub(super) struct Cases {
 impl Cases {
     /// Before the first slot of a service that begins at `version`.
     pub(super) fn at(version: Version) -> Cases {
-        Cases { version, ..Cases::default() }
+        Cases { position: LogPosition { version, ..LogPosition::default() }, ..Cases::default() }
     }
 
     /// The commands in the block of `slot` that do not begin.
@@ -132,6 +135,7 @@ impl Replica {
         self.cases.reports.retain(|run, _| run.block > oldest && !foreseen.has_report(run, me));
         self.cases.accusers.retain(|run, _| run.block > oldest);
         self.mind_slow();
+        self.tick_waits();
         // Others would only use up slots.
         let counts = |report: &&Report| self.cases.foreseen.accepts(me, report);
         let reports: Vec<Report> = self.cases.reports.values().filter(counts).cloned().collect();
@@ -209,24 +213,34 @@ impl Replica {
     /// Reads the reports of a decided slot ahead of its admission.
     pub(super) fn foresee(&mut self, slot: Slot, batch: &Batch) {
         let mut executes_again = false;
+        let position = &mut self.cases.position;
+        (position.slot, position.now) = (slot, position.now.max(batch.time()));
         for entry in batch.entries() {
             let EntryBody::System(SystemEntry { author, payload, .. }) = entry.body() else { continue };
+            let at = self.cases.position;
             let report = match smr_wire::decode(payload, SYSTEM_COMMAND_BYTES_MAX) {
-                Ok(SystemCommand::Report(report)) if self.cases.version >= Version::V0_2_0 => report,
+                Ok(SystemCommand::Report(report)) if at.version >= Version::V0_2_0 => report,
+                Ok(SystemCommand::Overdue(overdue)) => {
+                    for settled in self.cases.foreseen.overdue(*author, overdue, at, &self.local.group) {
+                        executes_again |= self.on_foreseen(settled);
+                    }
+                    continue;
+                }
                 Ok(SystemCommand::Upgrade(upgrade))
                     if upgrade.holds(self.service, &self.system.configurations.current().administrator) =>
                 {
-                    self.cases.version = self.cases.version.max(upgrade.version);
+                    self.cases.position.version = at.version.max(upgrade.version);
                     continue;
                 }
                 _ => continue,
             };
             let run = report.run.clone();
-            match self.cases.foreseen.report(*author, *report, slot, &self.local.group) {
+            match self.cases.foreseen.report(*author, *report, at, &self.local.group) {
                 Some(settled) => executes_again |= self.on_foreseen(settled),
                 None => self.join_case(run),
             }
         }
+        self.check_log_room();
         if executes_again {
             self.execute_again();
         }
@@ -408,7 +422,7 @@ impl Replica {
         self.forget_slow();
         self.cases.stops.clear();
         self.cases.foreseen = self.system.settling.clone();
-        self.cases.version = self.system.version;
+        self.cases.position = self.system.place();
         let decided: Vec<_> = self.decided.iter().cloned().collect();
         decided.iter().for_each(|(slot, batch)| self.foresee(*slot, batch));
     }

@@ -9,6 +9,7 @@ use super::SystemState;
 use crate::configuration::first_release::Voters;
 use crate::genesis::Genesis;
 use crate::sessions::Sessions;
+use crate::settling::Settling;
 use crate::succession::Succession;
 use crate::version::Version;
 
@@ -24,7 +25,11 @@ impl BorshSerialize for SystemState {
         }
         let SystemState { succession, rights, erasure, .. } = self;
         (configurations, settling, programs, succession, rights, erasure, &succession.order_before)
-            .serialize(writer)
+            .serialize(writer)?;
+        if *version >= Version::V0_3_0 {
+            settling.waits.serialize(writer)?;
+        }
+        Ok(())
     }
 }
 
@@ -44,6 +49,10 @@ impl SystemState {
             } else {
                 read(bytes)?
             };
+        let mut settling: Settling = settling;
+        if version >= Version::V0_3_0 {
+            settling.waits = read(bytes)?;
+        }
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
         }

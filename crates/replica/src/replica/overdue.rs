@@ -1,0 +1,46 @@
+//! Asks the log to decide cases that have waited long enough for their last reports; see
+//! [`crate::settling::waits`].
+
+use std::collections::BTreeMap;
+
+use smr_wire::Slot;
+
+use super::Replica;
+use crate::settling::waits::{Overdue, Reason, WAIT_MS};
+use crate::settling::{CommandRun, RANGE_SLOTS};
+use crate::system::SystemCommand;
+
+/// The periods of `repeat_ms` for which each case has waited here. The replica's clock may be ahead of the
+/// agreed time, and early requests would use up the slots at the end of a configuration.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Waited(BTreeMap<CommandRun, u64>);
+
+impl Replica {
+    /// Called every `repeat_ms`.
+    pub(super) fn tick_waits(&mut self) {
+        let Waited(before) = &self.cases.waited;
+        let count = |run: &CommandRun| (run.clone(), before.get(run).map_or(0, |periods| periods + 1));
+        let waited: BTreeMap<CommandRun, u64> = self.cases.foreseen.waits.runs().map(count).collect();
+        let is_due = waited.values().any(|periods| periods * self.config.repeat_ms >= WAIT_MS);
+        self.cases.waited = Waited(waited);
+        if is_due {
+            self.offer_overdue(Reason::Timeout);
+        } else {
+            self.check_log_room();
+        }
+    }
+
+    /// Called for each decided slot, because a busy service fills its log within a few periods.
+    pub(super) fn check_log_room(&mut self) {
+        let Some(run) = self.cases.foreseen.waits.first_without(self.local.me) else { return };
+        let oldest: Slot = self.checkpoints.stable().min(run.block);
+        let room = self.config.consensus.log_slots_max.min(RANGE_SLOTS);
+        if self.cases.position.slot.since(oldest) > room / 2 {
+            self.offer_overdue(Reason::LogFills);
+        }
+    }
+
+    fn offer_overdue(&mut self, reason: Reason) {
+        self.offer_system(&SystemCommand::Overdue(Overdue { end: self.cases.position.slot, reason }));
+    }
+}
