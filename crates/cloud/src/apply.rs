@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::blueprint::differences;
 use crate::change::{Advance, Change, Changing, Refresh, Rejuvenation};
-use crate::deploy::{Deployed, deploy};
-use crate::diagnosis::{Diagnosis, statuses};
+use crate::deploy::{Deployed, Pending, deploy};
+use crate::diagnosis::Diagnosis;
 use crate::error::DeployError;
 use crate::group::{Shape, Stage, stages};
 use crate::local::news;
@@ -31,6 +31,7 @@ use crate::problem::Watch;
 use crate::progress::Progress;
 use crate::provider::Provider;
 use crate::record::Record;
+use crate::reports::Reports;
 use crate::service::{Home, ServiceDir, ServiceError};
 use crate::supervisor::Supervisor;
 
@@ -175,17 +176,20 @@ pub async fn apply(
         deployed => Some(deployed?),
     };
     let mut unerased = Vec::new();
-    if !interrupted.is_terminated() {
+    let is_interrupted = interrupted.is_terminated();
+    if !is_interrupted {
         want(&service, Wish::Group(&asked)).await?;
         unerased = bring(&service, options, provider, &mut on_progress, interrupted).await?;
     }
     let changed = changed(&service, began)?;
-    Ok(match deployed {
+    let mut applied = match deployed {
         Some(deployed) => {
             Deployed { descriptor: changed.descriptor, took_ms: changed.took_ms, unerased, ..deployed }
         }
         None => Deployed { unerased, ..changed },
-    })
+    };
+    applied.pending.extend(is_interrupted.then_some(Pending::Members));
+    Ok(applied)
 }
 
 /// What a service gets anew, within its description.
@@ -213,8 +217,8 @@ pub async fn renew(
     if renewal == Renewal::Shares {
         let record = running_record(service)?;
         let replicas = look(service, &record, provider, ASK_PATIENCE).await?;
-        let earlier = statuses(&replicas).filter(|of| of.version < Version::V0_2_0);
-        if earlier.count() > record.blueprint.faults.into() {
+        if Reports::of(&replicas, record.blueprint.faults).confirm(|status| status.version < Version::V0_2_0)
+        {
             return Err(DeployError::NoErasure { name: service.name().clone() });
         }
     }
@@ -251,6 +255,7 @@ fn changed(service: &ServiceDir, began: Instant) -> Result<Deployed, DeployError
         left_out: BTreeSet::new(),
         unchanged: None,
         not_told: Vec::new(),
+        pending: Vec::new(),
         unerased: Vec::new(),
         started: 0,
         took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
@@ -380,7 +385,9 @@ async fn bring(
             }
             if since.elapsed() > STILL {
                 let replicas = look(service, &record, provider, ASK_PATIENCE).await?;
-                let refused = statuses(&replicas).find_map(|status| status.not_reconfigured.as_ref());
+                let refused = Reports::of(&replicas, record.blueprint.faults)
+                    .listed(|status| &status.not_reconfigured)
+                    .next();
                 let why = refused.map(|why| format!(" ({why})")).unwrap_or_default();
                 let waiting = format!("{waiting}{why}");
                 return Err(DeployError::Unchanged { after: began.elapsed(), waiting });

@@ -28,6 +28,7 @@ use crate::problem::NewIncarnation;
 use crate::provider::Provider;
 use crate::record::Record;
 use crate::replica_health::ReplicaHealth;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 const UPGRADE_PATIENCE: Duration = Duration::from_secs(1);
@@ -225,10 +226,11 @@ async fn order(
 pub(crate) fn due<'s>(
     statuses: impl IntoIterator<Item = &'s NodeStatus>,
     replicas: usize,
+    faults: u16,
 ) -> Option<Version> {
     let all: Vec<&NodeStatus> = statuses.into_iter().collect();
     let follows = Version::common(all.iter().map(|status| status.follows));
-    let has_begun = all.iter().any(|status| status.version >= follows);
+    let has_begun = Reports::new(all.iter().copied(), faults).confirm(|status| status.version >= follows);
     (all.len() == replicas && !has_begun).then_some(follows)
 }
 
@@ -257,15 +259,16 @@ mod tests {
             NodeStatus { version: Version(version), follows: Version(follows), ..status }
         };
         let (old, new, upgraded) = (replica(1, 1), replica(1, 9), replica(9, 9));
-        assert_eq!(due([&new, &new, &new], 3), Some(Version(9)));
-        assert_eq!(due([&new, &new], 3), None, "one says nothing");
-        assert_eq!(due([&new, &old, &new], 3), None, "one does not follow");
-        assert_eq!(due([&new, &upgraded, &new], 3), None, "it has begun");
-        assert_eq!(due([&new, &replica(1, 8), &new], 3), None, "no release had that version");
+        assert_eq!(due([&new, &new, &new], 3, 1), Some(Version(9)));
+        assert_eq!(due([&new, &new], 3, 1), None, "one says nothing");
+        assert_eq!(due([&new, &old, &new], 3, 1), None, "one does not follow");
+        assert_eq!(due([&new, &upgraded, &upgraded], 3, 1), None, "it has begun");
+        assert_eq!(due([&new, &upgraded, &new], 3, 1), Some(Version(9)), "a single replica may lie");
+        assert_eq!(due([&new, &replica(1, 8), &new], 3, 1), None, "no release had that version");
         let next = replica(9, 10);
-        assert_eq!(due([&next, &upgraded, &next], 3), None, "one runs release 0.2.0");
-        assert_eq!(due([&next, &next, &next], 3), Some(Version(10)));
+        assert_eq!(due([&next, &upgraded, &next], 3, 1), None, "one runs release 0.2.0");
+        assert_eq!(due([&next, &next, &next], 3, 1), Some(Version(10)));
         let later = replica(1, Version::LATEST.0 + 1);
-        assert_eq!(due([&later, &later, &later], 3), Some(Version::LATEST), "the last that is known here");
+        assert_eq!(due([&later, &later, &later], 3, 1), Some(Version::LATEST), "the last that is known here");
     }
 }

@@ -16,7 +16,6 @@ mod first;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::future::pending;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -66,10 +65,40 @@ pub struct Deployed {
     /// Members that may keep earlier shares of the service key after a change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unerased: Vec<ReplicaId>,
+    /// Other parts of the description that are not in force.
+    pub pending: Vec<Pending>,
     /// The number of replicas that were started. If it is 0, the service ran before, and does not end with
     /// this command.
     pub started: usize,
     pub took_ms: u64,
+}
+
+/// A part of a description that a command has not brought into force.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum Pending {
+    #[error(
+        "the settings that change on all replicas at once are not in force: too few replicas answer, or they run \
+         an earlier release. The supervisor repeats the change"
+    )]
+    Settings,
+    #[error(
+        "the list of clients is not in the log, so clients that may only read can write: too few replicas answer, \
+         or they run an earlier release. The supervisor repeats the change"
+    )]
+    Rights,
+    #[error("the command was interrupted before it changed the members. Repeat it")]
+    Members,
+}
+
+impl Deployed {
+    /// A sentence for each part of the description that is not in force.
+    pub fn shortfalls(&self) -> Vec<String> {
+        let program =
+            self.unchanged.iter().map(|why| format!("{} still runs the old program: {why}", self.name));
+        let not_told = self.not_told.iter().map(ToString::to_string);
+        program.chain(not_told).chain(self.pending.iter().map(ToString::to_string)).collect()
+    }
 }
 
 /// Deploys `blueprint`, or continues a service of this name whose state is on disk. On an error, and if
@@ -106,6 +135,7 @@ pub async fn deploy(
         without: BTreeSet::new(),
         unchanged: None,
         not_told: Vec::new(),
+        pending: Vec::new(),
         readmitted: BTreeSet::new(),
         asked_since: began,
         is_checked: false,
@@ -121,14 +151,14 @@ pub async fn deploy(
     let interrupted = async {
         interrupted.await;
         if is_changing.get() {
-            pending::<()>().await;
+            std::future::pending::<()>().await;
         }
     };
     let deployed = tokio::select! {
         deployed = deploying => deployed,
         () = interrupted => Err(DeployError::Interrupted),
     };
-    let Deployment { record, started, without, unchanged, not_told, .. } = deployment;
+    let Deployment { record, started, without, unchanged, not_told, pending, .. } = deployment;
     if deployed.is_ok() && options.lifetime == Lifetime::Detached {
         let is_watched = watch_of(&record) == Watch::Kept;
         let supervisor = if is_watched { targets::supervisor(&service) } else { None };
@@ -150,6 +180,7 @@ pub async fn deploy(
             left_out: without,
             unchanged,
             not_told,
+            pending,
             unerased: Vec::new(),
             started: started.len(),
             took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),

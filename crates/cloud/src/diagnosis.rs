@@ -1,7 +1,7 @@
 //! How well a service serves, and which problems it has. This follows purely from the record and the facts
 //! about the replicas. `status` shows it, and `up` and the supervisor act on the problems.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use smr_crypto::threshold::ServiceKey;
@@ -15,6 +15,7 @@ use crate::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::record::Record;
 use crate::refusal::{Refusal, Rescue};
 use crate::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::reports::Reports;
 use crate::shares;
 use crate::words::counted;
 
@@ -137,15 +138,19 @@ impl Diagnosis {
         }
     }
 
+    pub(crate) fn reports(&self) -> Reports<'_> {
+        Reports::of(&self.replicas, self.f)
+    }
+
     pub(crate) fn decided(&self) -> Option<Slot> {
-        statuses(&self.replicas).map(|status| status.decided).max()
+        self.reports().reached(|status| status.decided)
     }
 
     /// Whether commands wait though enough replicas vote. More than f replicas must report this, since a
     /// correct replica shows a waiting command to all others.
     pub(crate) fn waits(&self) -> bool {
-        let waiting = statuses(&self.replicas).filter(|status| status.waiting > 0).count();
-        matches!(self.verdict, Verdict::Healthy | Verdict::Degraded) && waiting > usize::from(self.f)
+        matches!(self.verdict, Verdict::Healthy | Verdict::Degraded)
+            && self.reports().confirm(|status| status.waiting > 0)
     }
 
     /// The same diagnosis, after no command was decided for too long.
@@ -158,6 +163,7 @@ impl Diagnosis {
     }
 }
 
+/// The claims of each replica about itself. Facts about the service come from [`Reports`].
 pub(crate) fn statuses(replicas: &[ReplicaHealth]) -> impl Iterator<Item = &NodeStatus> {
     replicas.iter().filter_map(ReplicaHealth::status)
 }
@@ -166,9 +172,9 @@ fn is_unseen(of: &&ReplicaHealth) -> bool {
     matches!(of.state, ReplicaState::Down { is_away: true, .. })
 }
 
-/// The highest configuration that a replica reports.
-fn newest(replicas: &[ReplicaHealth]) -> ConfigurationNumber {
-    statuses(replicas).map(|status| status.configuration).max().unwrap_or_default()
+/// The highest configuration that f+1 replicas have reached.
+fn newest(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Option<ConfigurationNumber> {
+    Reports::of(replicas, blueprint.faults).reached(|status| status.configuration)
 }
 
 fn problems(
@@ -198,7 +204,9 @@ fn problems(
         problems.extend(ended(blueprint, watch, replicas));
     }
     problems.extend(refusal.map(Problem::Refused));
-    let voters = statuses(replicas).filter(|of| of.votes && of.configuration == newest(replicas)).count();
+    let newest = newest(blueprint, replicas);
+    let voters =
+        statuses(replicas).filter(|status| status.votes && Some(status.configuration) >= newest).count();
     let answers = statuses(replicas).count();
     let lacks_cores = can_revive(blueprint) && answers >= needed(blueprint) && voters < needed(blueprint);
     problems.extend(lacks_cores.then_some(Problem::CoresLost));
@@ -208,7 +216,7 @@ fn problems(
         problems.extend((status.heals >= HEALS_OFTEN).then_some(Problem::StateOftenWrong { replica }));
         // An earlier configuration accepts no readmission certificates. A replica in it first follows the
         // others.
-        if !status.votes && status.configuration == newest(replicas) && !lacks_cores {
+        if !status.votes && Some(status.configuration) == newest && !lacks_cores {
             let (configuration, incarnation) = (status.configuration, status.incarnation);
             problems.push(Problem::Unadmitted(NewIncarnation { replica, configuration, incarnation }));
         }
@@ -249,12 +257,8 @@ fn problems(
 
 /// The mistakes of the program that f+1 replicas report, so at least one correct one.
 fn program_faults(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Vec<ProgramFault> {
-    let mut counts = BTreeMap::<&ProgramFault, u16>::new();
-    for fault in statuses(replicas).flat_map(|status| &status.program_faults) {
-        *counts.entry(fault).or_default() += 1;
-    }
-    let known = counts.into_iter().filter(|(_, count)| *count > blueprint.faults);
-    known.map(|(fault, _)| fault.clone()).collect()
+    let faults = Reports::of(replicas, blueprint.faults).listed(|status| &status.program_faults);
+    faults.collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }
 
 /// Replicas that ended. Those that a restart does not help come first.
@@ -325,7 +329,7 @@ pub(crate) fn unheard(blueprint: &Blueprint, replicas: BTreeSet<ReplicaId>) -> R
 /// A refusal if more than f replicas lost their votes. Votes that were in trusted cores do not count, because
 /// the disks may contain enough to continue with new ones.
 pub(crate) fn forgotten(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Option<Refusal> {
-    let is_newest = |status: &NodeStatus| status.configuration == newest(replicas);
+    let is_newest = |status: &NodeStatus| Some(status.configuration) >= newest(blueprint, replicas);
     let lost_votes = |of: &&ReplicaHealth| {
         let waits = of.waits() && of.status().is_some_and(is_newest);
         of.lost_store() || of.lost_directory() || waits && !counts_on_cores(blueprint)

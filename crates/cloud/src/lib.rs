@@ -59,6 +59,7 @@ mod releases;
 pub mod remove;
 mod repair;
 mod replica_health;
+mod reports;
 pub mod rescue;
 pub mod restore;
 mod rights;

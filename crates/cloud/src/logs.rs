@@ -18,6 +18,8 @@ pub struct Logs {
     positions: BTreeMap<ReplicaId, Position>,
     /// The last record that could be read. It may be deleted with the service.
     record: Option<Record>,
+    /// Replicas whose machines did not answer the last call.
+    pub out_of_reach: Vec<ReplicaId>,
 }
 
 /// A complete line of a log. Its text may come from other programs.
@@ -31,7 +33,7 @@ pub struct Line {
 
 impl Logs {
     pub fn new(service: ServiceDir, only: Option<ReplicaId>) -> Logs {
-        Logs { service, only, positions: BTreeMap::new(), record: None }
+        Logs { service, only, positions: BTreeMap::new(), record: None, out_of_reach: Vec::new() }
     }
 
     /// The last `lines_max` lines that were written since the last call.
@@ -48,6 +50,7 @@ impl Logs {
             Ok(Some(record)) => self.record = Some(record),
             _ => {}
         }
+        self.out_of_reach.clear();
         let mut lines = Vec::new();
         for (index, kept) in self.record.iter().flat_map(|record| &record.replicas).enumerate() {
             let replica = ReplicaId::at(index);
@@ -56,8 +59,10 @@ impl Logs {
             }
             let after = self.positions.get(&replica).cloned().unwrap_or_default();
             let (entries, position) = match provider.log(&kept.handle, after, lines_max).await {
-                // `status` tells that the machine does not answer.
-                Err(ProviderError::Agent { .. }) => continue,
+                Err(ProviderError::Agent { .. }) => {
+                    self.out_of_reach.push(replica);
+                    continue;
+                }
                 log => log?,
             };
             self.positions.insert(replica, position);

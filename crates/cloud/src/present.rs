@@ -1,18 +1,19 @@
 //! The group that a service has now, according to its replicas.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
+use smr_crypto::PublicKey;
 use smr_node::{NodeStatus, members};
 use smr_plan::Blueprint;
 use smr_replica::Voters;
 use smr_wire::{ConfigurationNumber, Epoch};
 
-use crate::diagnosis::statuses;
 use crate::error::DeployError;
 use crate::group::Shape;
 use crate::provider::Provider;
 use crate::record::Record;
 use crate::replica_health::ReplicaHealth;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 /// The group that f+1 replicas report. At least one of them is correct.
@@ -27,20 +28,20 @@ pub(crate) struct Present {
 
 impl Present {
     pub(crate) fn of(replicas: &[ReplicaHealth], blueprint: &Blueprint) -> Option<Present> {
-        let group = |of: &NodeStatus| (of.configuration, of.protocol.clone(), of.faults, of.members.clone());
-        let mut said = BTreeMap::<_, Vec<&NodeStatus>>::new();
-        for status in statuses(replicas) {
-            said.entry(group(status)).or_default().push(status);
-        }
-        // A faulty replica may name a group that tolerates fewer faults.
-        let enough = |faults: u16| usize::from(faults.max(blueprint.faults)) + 1;
-        let known = said.into_iter().rev().find(|((_, _, faults, _), by)| by.len() >= enough(*faults));
-        let ((configuration, protocol, faults, keys), by) = known?;
-        let voters = Voters { protocol: protocol.parse().ok()?, faults, keys };
-        let reshares = by.iter().filter(|status| status.reshares).count() >= enough(faults);
-        let mut epochs: Vec<Epoch> = by.iter().map(|status| status.epoch).collect();
-        epochs.sort_unstable();
-        Some(Present { configuration, voters, reshares, epoch: epochs[epochs.len() - enough(faults)] })
+        let groups = Reports::of(replicas, blueprint.faults).equal(group).collect::<BTreeSet<_>>();
+        groups.into_iter().rev().find_map(|named @ (configuration, protocol, faults, keys)| {
+            // The group may tolerate more faults than the record knows of.
+            let reports =
+                Reports::of(replicas, faults.max(blueprint.faults)).only(|status| group(status) == named);
+            let epoch = reports.reached(|status| status.epoch)?;
+            let voters = Voters { protocol: protocol.parse().ok()?, faults, keys: keys.to_vec() };
+            Some(Present {
+                configuration,
+                voters,
+                reshares: reports.confirm(|status| status.reshares),
+                epoch,
+            })
+        })
     }
 
     pub(crate) fn shape(&self) -> Shape {
@@ -76,6 +77,10 @@ impl Present {
         }
         Ok(())
     }
+}
+
+fn group(status: &NodeStatus) -> (ConfigurationNumber, &str, u16, &[PublicKey]) {
+    (status.configuration, &status.protocol, status.faults, &status.members)
 }
 
 /// Notes the incarnations that the last order named. Another protocol may count on other ones.

@@ -17,10 +17,6 @@ pub enum Progress {
     Found { dir: PathBuf },
     /// The description does not list clients, so the earlier list stays.
     KeepsClients { listed: usize },
-    /// Too few replicas answer to change the settings on which all must agree, or their program is too old.
-    SettingsLater,
-    /// Too few replicas answer to change the rights of clients in the log, or their program is too old.
-    RightsLater,
     /// The description has no settings, so the earlier ones stay.
     KeepsSettings { settings: Settings },
     /// The others continue without this replica.

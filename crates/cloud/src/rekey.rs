@@ -19,7 +19,6 @@ use smr_node::operator::{Client, Order};
 use smr_plan::ServiceName;
 use smr_replica::NewAdministrator;
 use smr_transport::tls::ChannelKey;
-use smr_wire::ConfigurationNumber;
 use tokio::time::{Instant, sleep};
 
 use crate::apply::{locked, running_record};
@@ -27,6 +26,7 @@ use crate::error::DeployError;
 use crate::look::{ASK_PATIENCE, ask_all_as};
 use crate::provider::Provider;
 use crate::record::Record;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -61,7 +61,6 @@ pub async fn rekey(service: &ServiceDir, provider: &dyn Provider) -> Result<Reke
         // The last one signs the files of supervisors.
         provider.obey(handle, &present, &[next.public(), present.public()]).await?;
     }
-    let faults = usize::from(record.blueprint.faults);
     while !complete(service, &record, provider).await? {
         let status = |mut client: Client| async move { client.status().await };
         let all = |_| true;
@@ -69,12 +68,11 @@ pub async fn rekey(service: &ServiceDir, provider: &dyn Provider) -> Result<Reke
             return Err(DeployError::OldKey { name, after: PATIENCE });
         }
         let before = ask_all_as(present.clone(), &record, ASK_PATIENCE, all, status).await;
-        let numbers = before.into_iter().filter_map(|(_, answer)| Some(answer.ok()?.configuration));
-        let mut numbers: Vec<ConfigurationNumber> = numbers.collect();
-        numbers.sort_unstable();
-        // At least one correct replica is in this configuration or a later one.
-        if let Some(number) = numbers.iter().rev().nth(faults) {
-            let order = Box::new(NewAdministrator::sign(&signer, &next, id, *number));
+        let statuses = before.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        if let Some(number) =
+            Reports::new(statuses, record.blueprint.faults).reached(|status| status.configuration)
+        {
+            let order = Box::new(NewAdministrator::sign(&signer, &next, id, number));
             let send =
                 move |mut client: Client| async move { client.order(Order::Administrator(order)).await };
             ask_all_as(present.clone(), &record, ASK_PATIENCE, all, send).await;

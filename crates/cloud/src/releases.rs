@@ -7,17 +7,18 @@ use std::time::Duration;
 use smr_crypto::Digest;
 use smr_node::operator::{Client, NodePhase, Order};
 use smr_node::{Cause, ExitReport, NodeStatus};
+use smr_plan::Blueprint;
 use smr_replica::Version;
-use smr_replica::programs::{BUILDS_MAX, Begins, Programs, Release};
-use smr_replica::restart::Size;
+use smr_replica::programs::{BUILDS_MAX, Begins, Release, Released};
 
-use crate::certificates::size;
+use crate::blueprint::needed;
 use crate::diagnosis::statuses;
 use crate::error::DeployError;
 use crate::look::ask_all;
 use crate::programs;
 use crate::record::Record;
 use crate::replica_health::{ReplicaHealth, ReplicaState};
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -36,40 +37,48 @@ pub(crate) fn due(service: &ServiceDir, record: &Record, replicas: &[ReplicaHeal
     // An earlier release of SMRCloud kept no list.
     let runs = programs::Programs::of(service).runs().ok().flatten();
     let kept = runs.map(|runs| runs.program.digests()).unwrap_or_default();
-    next(size(&record.blueprint), &kept, replicas)
+    next(&record.blueprint, &kept, replicas)
 }
 
 /// As [`due`]. The administrator has started the service with the builds that are `kept`.
-fn next(of: Size, kept: &BTreeSet<Digest>, replicas: &[ReplicaHealth]) -> Option<Due> {
-    let is_ready = |of: &&NodeStatus| of.phase == NodePhase::Ready && of.follows >= Version::V0_2_0;
+fn next(blueprint: &Blueprint, kept: &BTreeSet<Digest>, replicas: &[ReplicaHealth]) -> Option<Due> {
+    let is_ready =
+        |status: &&NodeStatus| status.phase == NodePhase::Ready && status.follows >= Version::V0_2_0;
     let ready: Vec<&NodeStatus> = statuses(replicas).filter(is_ready).collect();
-    if ready.len() < of.replicas - of.faults {
+    if ready.len() < needed(blueprint) {
         return None;
     }
-    let running: Vec<Digest> = ready.iter().filter_map(|of| of.program).collect();
-    let builds = builds(of.faults, kept, &running);
-    let newest = ready.iter().map(|of| &of.programs).max_by_key(|programs| programs.next_number())?;
-    let named = newest.last().map(|last| last.builds.iter().copied().collect()).unwrap_or_default();
+    let reports = Reports::new(ready, blueprint.faults);
+    let builds = builds(kept, &reports);
+    let last = released(&reports)?.last();
+    let named = last.map(|last| last.builds.iter().copied().collect()).unwrap_or_default();
     if builds.is_empty() || builds == named {
         return None;
     }
-    let waits = ready.iter().any(|of| of.unreleased);
-    let begins = if waits { Begins::After(newest.rests_after()?) } else { Begins::AtOnce };
-    Some(Due { number: newest.next_number(), begins, builds: builds.into_iter().collect() })
+    let begins = begins(&reports.only(|status| status.programs.last() == last))?;
+    Some(Due { number: Released::number_after(last), begins, builds: builds.into_iter().collect() })
 }
 
-/// The builds that the log may name, if the replicas are `running` these programs.
+/// Where the next program may begin. A liar must neither hold it up, nor let it execute commands again.
+fn begins(reports: &Reports<'_>) -> Option<Begins> {
+    let waiting = reports.clone().only(|status| status.unreleased);
+    if waiting.confirm(|_| true) {
+        return waiting.equal(|status| status.programs.rests_after()).flatten().max().map(Begins::After);
+    }
+    reports.confirm(|status| !status.unreleased).then_some(Begins::AtOnce)
+}
+
+/// The builds that the log may name.
 ///
 /// The administrator chose the builds that are `kept`, so the log may name all of them, also one that runs on
 /// a single replica or on none at the moment. Any other digest counts only from more than f replicas, hence
 /// from a correct one: a liar could report the digest of a harmful program. Correct replicas report other
 /// digests than the kept one if that is a script, which starts another file.
-fn builds(faults: usize, kept: &BTreeSet<Digest>, running: &[Digest]) -> BTreeSet<Digest> {
-    if running.iter().filter(|program| kept.contains(program)).count() > faults {
+fn builds(kept: &BTreeSet<Digest>, reports: &Reports<'_>) -> BTreeSet<Digest> {
+    if reports.confirm(|status| status.program.is_some_and(|program| kept.contains(&program))) {
         return kept.clone();
     }
-    let count = |program| running.iter().filter(|other| **other == program).count();
-    running.iter().copied().filter(|program| count(*program) > faults).collect()
+    reports.listed(|status| status.program).collect()
 }
 
 /// The release by which the log names the `next` builds beside the current ones. It is needed before a change
@@ -78,12 +87,14 @@ fn builds(faults: usize, kept: &BTreeSet<Digest>, running: &[Digest]) -> BTreeSe
 /// # Errors
 /// [`DeployError::TooManyBuilds`]
 pub(crate) fn both(
-    faults: usize,
+    faults: u16,
     replicas: &[ReplicaHealth],
     next: &BTreeSet<Digest>,
 ) -> Result<Option<Due>, DeployError> {
-    let Some(programs) = agreed(faults, replicas) else { return Ok(None) };
-    let named: BTreeSet<Digest> = programs.last().iter().flat_map(|last| &last.builds).copied().collect();
+    let Some(last) = released(&Reports::of(replicas, faults)).and_then(<[Released]>::last) else {
+        return Ok(None);
+    };
+    let named: BTreeSet<Digest> = last.builds.iter().copied().collect();
     if named.is_disjoint(next) || named.is_superset(next) {
         return Ok(None);
     }
@@ -91,7 +102,7 @@ pub(crate) fn both(
     if builds.len() > BUILDS_MAX {
         return Err(DeployError::TooManyBuilds { count: builds.len() });
     }
-    Ok(Some(Due { number: programs.next_number(), begins: Begins::AtOnce, builds }))
+    Ok(Some(Due { number: Released::number_after(Some(last)), begins: Begins::AtOnce, builds }))
 }
 
 /// Signs a release, and sends it to all replicas. One that receives it is enough, and their next reports show
@@ -124,20 +135,18 @@ pub(crate) fn needed_program(of: &ReplicaHealth) -> Option<Digest> {
     }
 }
 
-/// The programs of the service as f+1 replicas report them, so at least one correct one.
-pub(crate) fn agreed(faults: usize, replicas: &[ReplicaHealth]) -> Option<Programs> {
-    let said = || statuses(replicas).map(|of| &of.programs);
-    let same = |programs: &&Programs| said().filter(|other| other.released == programs.released).count();
-    let agreed = said().filter(|programs| same(programs) > faults);
-    agreed.max_by_key(|programs| programs.next_number()).cloned()
+/// The last releases of the service.
+pub(crate) fn released<'a>(reports: &Reports<'a>) -> Option<&'a [Released]> {
+    let lists = reports.equal(|status| status.programs.released.as_slice());
+    lists.max_by_key(|released| Released::number_after(released.last()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::diagnosis::tests::up;
-
-    const GROUP: Size = Size { replicas: 4, faults: 1 };
+    use crate::service::tests::blueprint;
+    use smr_replica::programs::Programs;
 
     fn runs(seed: u8, change: impl Fn(&mut NodeStatus)) -> ReplicaHealth {
         let mut status = up(0).status().expect("it is up").clone();
@@ -168,7 +177,8 @@ mod tests {
     #[test]
     fn a_program_that_the_administrator_did_not_choose_is_named_only_if_enough_replicas_run_it() {
         let next = |running: &[u8], kept: &[u8]| {
-            next(GROUP, &builds(kept), &run(running)).map(|due| due.builds.into_iter().collect())
+            next(&blueprint("kv", 1), &builds(kept), &run(running))
+                .map(|due| due.builds.into_iter().collect())
         };
         assert_eq!(next(&[1, 1, 1], &[1]), Some(builds(&[1])));
         assert_eq!(next(&[1, 1, 1, 2], &[1]), Some(builds(&[1])), "a single replica may lie");
@@ -176,7 +186,7 @@ mod tests {
         assert_eq!(next(&[1, 2, 3], &[1, 2, 3, 4]), Some(builds(&[1, 2, 3, 4])), "one replica is away");
         assert_eq!(next(&[1, 1, 1, 2], &[2]), Some(builds(&[1])), "2 is a script that starts 1");
         let old = || runs(1, |status| status.program = None);
-        let of_old = super::next(GROUP, &builds(&[1]), &[old(), old(), old()]);
+        let of_old = super::next(&blueprint("kv", 1), &builds(&[1]), &[old(), old(), old()]);
         assert_eq!(of_old, None, "an earlier release does not say what it runs");
     }
 
@@ -203,12 +213,34 @@ mod tests {
             let of = runs(2, |status| {
                 (status.programs, status.unreleased) = (named(&[1], checkpoint), unreleased);
             });
-            next(GROUP, &builds(&[2]), &[of.clone(), of.clone(), of]).map(|due| (due.number, due.begins))
+            next(&blueprint("kv", 1), &builds(&[2]), &[of.clone(), of.clone(), of])
+                .map(|due| (due.number, due.begins))
         };
         assert_eq!(begins(8, true), Some((2, Begins::After(smr_wire::Slot(8)))));
         assert_eq!(begins(6, true), None);
         assert_eq!(begins(6, false), Some((2, Begins::AtOnce)), "the administrator has replaced the program");
         let same = runs(1, |status| status.programs = named(&[1], 8));
-        assert_eq!(next(GROUP, &builds(&[1]), &[same.clone(), same.clone(), same]), None);
+        assert_eq!(next(&blueprint("kv", 1), &builds(&[1]), &[same.clone(), same.clone(), same]), None);
+    }
+
+    #[test]
+    fn a_liar_neither_holds_up_a_release_nor_chooses_where_it_begins() {
+        let waits = |change: &dyn Fn(&mut NodeStatus)| {
+            runs(2, |status| {
+                (status.programs, status.unreleased) = (named(&[1], 8), true);
+                change(status);
+            })
+        };
+        let lies: [&dyn Fn(&mut NodeStatus); 4] = [
+            &|status| status.programs.released[0].number = u32::MAX - 1,
+            &|status| status.programs = named(&[2], 8),
+            &|status| status.programs = named(&[1], 6),
+            &|status| status.unreleased = false,
+        ];
+        for lie in lies {
+            let replicas = [waits(&|_| {}), waits(&|_| {}), waits(lie)];
+            let due = next(&blueprint("kv", 1), &builds(&[2]), &replicas).expect("two are correct");
+            assert_eq!((due.number, due.begins), (2, Begins::After(smr_wire::Slot(8))));
+        }
     }
 }

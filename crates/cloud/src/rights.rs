@@ -18,6 +18,7 @@ use crate::error::DeployError;
 use crate::look::ask_all;
 use crate::record::Record;
 use crate::replica_health::ReplicaHealth;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -41,7 +42,7 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
         return Standing::InForce;
     }
     let clients = record.blueprint.rights();
-    match in_force(record.blueprint.faults.into(), replicas) {
+    match in_force(record.blueprint.faults, replicas) {
         Some(rights) if rights.clients == clients => Standing::InForce,
         Some(rights) => Standing::Due(Rights { order: rights.order + 1, clients }),
         None if clients.is_none() => Standing::InForce,
@@ -52,10 +53,9 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
 
 /// The last rights that f+1 replicas report, so at least one correct one. `None` also before the version that
 /// has them.
-pub(crate) fn in_force(faults: usize, replicas: &[ReplicaHealth]) -> Option<Rights> {
-    let reports = || statuses(replicas).filter(|of| of.version >= Version::V0_2_0).map(|of| &of.rights);
-    let agreed = reports().filter(|rights| reports().filter(|other| other == rights).count() > faults);
-    agreed.max_by_key(|rights| rights.order).cloned()
+pub(crate) fn in_force(faults: u16, replicas: &[ReplicaHealth]) -> Option<Rights> {
+    let reports = Reports::of(replicas, faults).only(|status| status.version >= Version::V0_2_0);
+    reports.equal(|status| &status.rights).max_by_key(|rights| rights.order).cloned()
 }
 
 /// Signs the rights, and sends them to all replicas. One that receives them is enough, and the next reports

@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use smr_node::NodeStatus;
 use smr_node::operator::{Client, Order};
 use smr_plan::description::Scheduler;
 use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, Settings, of_kind};
@@ -16,12 +15,12 @@ use smr_replica::{AgreedSettings, NewScheduling, NewSettings, Scheduling, Versio
 use smr_wire::ConfigurationNumber;
 use smr_wire::client::ProofKind;
 
-use crate::diagnosis::statuses;
 use crate::error::DeployError;
 use crate::look::ask_all;
 use crate::other_faults::distrusts;
 use crate::record::Record;
 use crate::replica_health::ReplicaHealth;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -56,15 +55,11 @@ pub(crate) fn standing(service: &ServiceDir, record: &Record, replicas: &[Replic
 fn scheduler_standing(service: &ServiceDir, record: &Record, replicas: &[ReplicaHealth]) -> Standing {
     let Scheduler { preset, primaries, steps } = record.blueprint.scheduler.clone();
     let asked = Scheduling { preset, primaries, steps };
-    let reports = || {
-        let able = statuses(replicas).filter(|of| of.version >= Version::V0_2_0);
-        able.filter_map(|of| Some((of.configuration, of.scheduling.as_ref()?)))
-    };
-    let is_agreed = |one: &(ConfigurationNumber, &Scheduling)| {
-        reports().filter(|other| other == one).count() > record.blueprint.faults.into()
-    };
-    match reports().filter(is_agreed).max_by_key(|(configuration, _)| *configuration) {
-        Some((_, present)) if *present == asked => Standing::InForce,
+    let reports = Reports::of(replicas, record.blueprint.faults)
+        .only(|status| status.version >= Version::V0_2_0 && status.scheduling.is_some());
+    let confirmed = reports.equal(|status| (status.configuration, status.scheduling.as_ref()));
+    match confirmed.max_by_key(|(configuration, _)| *configuration) {
+        Some((_, present)) if present == Some(&asked) => Standing::InForce,
         Some((configuration, _)) => Standing::Due(Due::Scheduler(configuration, asked)),
         // Earlier versions keep the first one.
         None if service.genesis().is_some_and(|genesis| genesis.scheduling != asked) => Standing::Unknown,
@@ -74,7 +69,8 @@ fn scheduler_standing(service: &ServiceDir, record: &Record, replicas: &[Replica
 
 fn settings_standing(service: &ServiceDir, record: &Record, replicas: &[ReplicaHealth]) -> Standing {
     let distrusts = record.change.as_ref().is_some_and(|of| distrusts(&record.blueprint, &of.blueprint));
-    let last = last_agreed(replicas);
+    let reports = reports(replicas, record.blueprint.faults);
+    let last = last_order(&reports).map(|last| last.settings.clone()).unwrap_or_default();
     let mut asked = match &record.blueprint.settings {
         Some(asked) => of_kind(AGREED, asked),
         // A change that was given up may have left it.
@@ -89,7 +85,7 @@ fn settings_standing(service: &ServiceDir, record: &Record, replicas: &[ReplicaH
     }
     let Some(genesis) = service.genesis() else { return Standing::Unknown };
     let asked = genesis.config.differing(&asked);
-    compare(&asked, record.blueprint.faults.into(), replicas)
+    compare(&asked, &reports)
 }
 
 /// Whether clients have a descriptor that asks for the signature of the service. They do so also if machines
@@ -98,20 +94,18 @@ fn clients_ask_for_signatures(record: &Record) -> bool {
     record.descriptor.as_ref().is_some_and(|descriptor| !descriptor.proofs.contains(&ProofKind::Channel))
 }
 
-/// The settings of the last order that replicas report.
-fn last_agreed(replicas: &[ReplicaHealth]) -> Settings {
-    let last = statuses(replicas).map(|status| &status.agreed).max();
-    last.map(|agreed| agreed.settings.clone()).unwrap_or_default()
+/// The reports of replicas whose program knows agreed settings.
+fn reports(replicas: &[ReplicaHealth], faults: u16) -> Reports<'_> {
+    Reports::of(replicas, faults).only(|status| status.follows >= Version::V0_2_0)
 }
 
-/// Compares the settings that are `asked` for with what f+1 replicas report.
-fn compare(asked: &Settings, faults: usize, replicas: &[ReplicaHealth]) -> Standing {
-    let reports = || statuses(replicas).filter(|of| of.follows >= Version::V0_2_0);
-    let last = reports().map(|of| &of.agreed).filter(|one| {
-        let same = reports().filter(|other| other.agreed == **one).count();
-        same > faults
-    });
-    let Some(last) = last.max() else {
+fn last_order<'a>(reports: &Reports<'a>) -> Option<&'a AgreedSettings> {
+    reports.equal(|status| &status.agreed).max()
+}
+
+/// Compares the settings that are `asked` for with those of the service.
+fn compare(asked: &Settings, reports: &Reports<'_>) -> Standing {
+    let Some(last) = last_order(reports) else {
         // Replicas of an earlier release have no such settings.
         return if asked.is_empty() { Standing::InForce } else { Standing::Unknown };
     };
@@ -119,8 +113,8 @@ fn compare(asked: &Settings, faults: usize, replicas: &[ReplicaHealth]) -> Stand
         let agreed = AgreedSettings { order: last.order + 1, settings: asked.clone() };
         return Standing::Due(Due::Settings(agreed));
     }
-    let uses = |of: &&NodeStatus| of_kind(AGREED, &of.settings) == *asked;
-    if reports().filter(uses).count() > faults { Standing::InForce } else { Standing::Coming }
+    let are_used = reports.confirm(|status| of_kind(AGREED, &status.settings) == *asked);
+    if are_used { Standing::InForce } else { Standing::Coming }
 }
 
 /// Signs the change, and sends it to all replicas. One that receives it is enough, and the next reports show
@@ -143,6 +137,8 @@ mod tests {
     use super::*;
     use crate::diagnosis::tests::up;
     use crate::replica_health::ReplicaState;
+    use crate::service::Home;
+    use crate::service::tests::blueprint;
 
     /// A replica that uses `settings`, and knows that these come next.
     fn reports(settings: &[(&str, u64)], order: u32, next: &[(&str, u64)]) -> ReplicaHealth {
@@ -160,7 +156,7 @@ mod tests {
     fn agreed_settings_are_due_until_enough_replicas_report_them() {
         let (slots, local) = (("checkpoint_slots", 70), ("patience_ms", 7));
         let asked: Settings = [(slots.0.to_owned(), slots.1)].into();
-        let standing = |replicas: &[ReplicaHealth]| compare(&asked, 1, replicas);
+        let standing = |replicas: &[ReplicaHealth]| compare(&asked, &super::reports(replicas, 1));
         let (old, coming) = (reports(&[local], 4, &[]), reports(&[local], 5, &[slots]));
         let new = reports(&[local, slots], 5, &[slots]);
         let due = Standing::Due(Due::Settings(AgreedSettings { order: 5, settings: asked.clone() }));
@@ -169,9 +165,21 @@ mod tests {
         assert_eq!(standing(&[coming.clone(), new.clone(), new.clone()]), Standing::InForce);
         assert_eq!(standing(std::slice::from_ref(&old)), Standing::Unknown, "a single replica may lie");
         // The description returns to the service's own before the others are in force.
-        let back = compare(&Settings::new(), 1, &[coming.clone(), coming]);
+        let back = compare(&Settings::new(), &super::reports(&[coming.clone(), coming], 1));
         let agreed = AgreedSettings { order: 6, settings: Settings::new() };
         assert_eq!(back, Standing::Due(Due::Settings(agreed)));
-        assert_eq!(compare(&Settings::new(), 1, &[up(0), up(1)]), Standing::InForce, "an earlier release");
+        let earlier = compare(&Settings::new(), &super::reports(&[up(0), up(1)], 1));
+        assert_eq!(earlier, Standing::InForce, "an earlier release");
+    }
+
+    #[test]
+    fn a_liar_cannot_have_its_settings_signed() {
+        let dir = tempfile::tempdir().unwrap();
+        let record = Record::new(blueprint("kv", 1));
+        let service = Home::at(dir.path().to_owned()).service(&record.blueprint.name);
+        let correct = reports(&[], 0, &[]);
+        let liar = reports(&[], 9, &[(CERTIFIED_REPLIES, 1), ("command_bytes_max", 1)]);
+        let replicas = [correct.clone(), correct.clone(), correct, liar];
+        assert_eq!(settings_standing(&service, &record, &replicas), Standing::InForce);
     }
 }

@@ -10,6 +10,7 @@ use crate::present::Present;
 use crate::problem::Problem;
 use crate::record::Record;
 use crate::replica_health::ReplicaHealth;
+use crate::reports::Reports;
 
 /// None while members change, because a number may then belong to two replicas, and new shares are coming.
 pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Problem> {
@@ -24,10 +25,8 @@ pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Probl
     let current: Vec<&NodeStatus> = statuses(replicas).filter(is_current).collect();
     // Earlier versions have no refresh.
     let refreshable = || current.iter().filter(|of| of.version >= Version::V0_2_0);
-    // Among f+1 accusers, one is correct.
-    let is_accused = |replica: &ReplicaId| {
-        current.iter().filter(|by| by.accused.contains(replica)).count() > present.voters.faults.into()
-    };
+    let reports = Reports::new(current.iter().copied(), present.voters.faults);
+    let is_accused = |replica: &ReplicaId| reports.confirm(|status| status.accused.contains(replica));
     let accused = replicas.iter().map(|of| of.replica).filter(is_accused);
     let those = |which: fn(&NodeStatus) -> bool| {
         let those: Vec<ReplicaId> = refreshable().filter(|of| which(of)).map(|of| of.replica).collect();

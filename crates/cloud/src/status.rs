@@ -14,8 +14,9 @@ use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 use crate::diagnosis::Diagnosis;
 use crate::problem::Watch;
 use crate::record::{Record, ReplicaRecord};
-use crate::releases::agreed;
+use crate::releases::released;
 use crate::replica_health::{ReplicaHealth, ReplicaState};
+use crate::reports::Reports;
 use crate::rights::in_force;
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -86,8 +87,8 @@ impl ServiceStatus {
         let place =
             |of: &ReplicaHealth| record.blueprint.place_of(of.replica.index()).map(|it| it.name.clone());
         let replicas = seen.map(|(seen, kept)| replica(seen, kept, place(seen), diagnosis.watch)).collect();
-        let programs = agreed(diagnosis.f.into(), &diagnosis.replicas).map(|programs| programs.released);
-        let rights = in_force(diagnosis.f.into(), &diagnosis.replicas);
+        let programs = released(&Reports::of(&diagnosis.replicas, diagnosis.f)).map(<[_]>::to_vec);
+        let rights = in_force(diagnosis.f, &diagnosis.replicas);
         ServiceStatus { group: diagnosis, replicas, programs: programs.unwrap_or_default(), rights }
     }
 

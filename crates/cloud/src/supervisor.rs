@@ -104,6 +104,8 @@ impl Supervisor {
                 _ => {}
             }
         }
+        // One report is enough here: a replica only receives an order that is signed already, and the members
+        // that know it may be too few to continue.
         if let Some(newest) = statuses().max_by_key(|status| status.configuration) {
             let is_behind = |status: &&NodeStatus| {
                 status.configuration < newest.configuration && status.members != newest.members
@@ -111,7 +113,7 @@ impl Supervisor {
             let behind = statuses().filter(is_behind).map(|status| status.replica);
             repairs.extend(behind.map(|replica| Repair::Introduce { replica }));
         }
-        repairs.extend(due(statuses(), diagnosis.n).map(|version| Repair::Upgrade { version }));
+        repairs.extend(due(statuses(), diagnosis.n, diagnosis.f).map(|version| Repair::Upgrade { version }));
         repairs
     }
 
@@ -147,12 +149,9 @@ impl Supervisor {
             .iter()
             .filter_map(|problem| match problem {
                 Problem::Dissent { slot, replicas, is_survived: true } => {
-                    // Among f+1 equal reports, one is of a correct replica.
-                    let is_other = |status: &&NodeStatus| {
-                        status.executed == *slot && !replicas.contains(&status.replica)
-                    };
-                    let others = statuses(&diagnosis.replicas).filter(is_other).count();
-                    Some(replicas).filter(|_| others > diagnosis.f.into())
+                    let is_other =
+                        |status: &NodeStatus| status.executed == *slot && !replicas.contains(&status.replica);
+                    Some(replicas).filter(|_| diagnosis.reports().confirm(is_other))
                 }
                 _ => None,
             })

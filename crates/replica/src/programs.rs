@@ -102,6 +102,13 @@ pub struct OtherProgram {
     pub unreadable: Option<String>,
 }
 
+impl Released {
+    /// The number of the release that follows `last`.
+    pub fn number_after(last: Option<&Released>) -> u32 {
+        last.map_or(1, |last| last.number.saturating_add(1))
+    }
+}
+
 /// With the first characters of each digest, so that it fits into a line.
 impl fmt::Display for Released {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -119,7 +126,7 @@ impl Programs {
 
     /// The number of the next release.
     pub fn next_number(&self) -> u32 {
-        self.last().map_or(1, |last| last.number.saturating_add(1))
+        Released::number_after(self.last())
     }
 
     /// Fails if `running` must not execute the next slot.

@@ -100,7 +100,7 @@ impl Deployment<'_> {
 
     /// Has the log name the described builds beside the current ones, if both have some in common.
     pub(super) async fn name_both(&mut self, described: &Builds) -> Result<(), DeployError> {
-        let (faults, next) = (self.record.blueprint.faults.into(), described.digests());
+        let (faults, next) = (self.record.blueprint.faults, described.digests());
         while let Some(due) = both(faults, &self.look().await?, &next)? {
             release(self.service, &self.record, due).await?;
             self.wait("the replicas have not agreed on the new builds".to_owned()).await?;

@@ -9,6 +9,7 @@ use smr_node::{ExitReport, NodeStatus};
 use smr_wire::{ConfigurationNumber, ReplicaId};
 use tokio::time::{Instant, sleep};
 
+use super::Pending;
 use crate::certificates::{due, upgrade};
 use crate::diagnosis::statuses;
 use crate::error::{DeployError, NotTold};
@@ -42,6 +43,7 @@ pub(super) struct Deployment<'a> {
     /// Why the service still runs the previous program, although another one is described.
     pub(super) unchanged: Option<String>,
     pub(super) not_told: Vec<NotTold>,
+    pub(super) pending: Vec<Pending>,
     /// Replicas that got a readmission certificate in this run, with their configuration.
     pub(super) readmitted: BTreeSet<(ReplicaId, ConfigurationNumber)>,
     /// When the replicas were first asked for their positions.
@@ -90,7 +92,9 @@ impl Deployment<'_> {
     /// Raises the version of the service if all its replicas follow a later one. The service works without
     /// that, so the supervisor or the next `up` repeats a failed attempt.
     pub(super) async fn upgrade(&self, replicas: &[ReplicaHealth]) {
-        if let Some(version) = due(statuses(replicas), self.record.replicas.len()) {
+        if let Some(version) =
+            due(statuses(replicas), self.record.replicas.len(), self.record.blueprint.faults)
+        {
             let _ = upgrade(self.service, &self.record, version).await;
         }
         let _ = self.release(replicas).await;
@@ -107,7 +111,7 @@ impl Deployment<'_> {
                 Standing::Coming | Standing::Unknown => {}
             }
             if began.elapsed() > AGREE_PATIENCE {
-                self.tell(Progress::SettingsLater);
+                self.pending.push(Pending::Settings);
                 return Ok(());
             }
             sleep(POLL).await;
@@ -126,7 +130,7 @@ impl Deployment<'_> {
                 rights::Standing::Unknown | rights::Standing::Outdated => {}
             }
             if is_outdated || began.elapsed() > AGREE_PATIENCE {
-                self.tell(Progress::RightsLater);
+                self.pending.push(Pending::Rights);
                 return Ok(());
             }
             sleep(POLL).await;

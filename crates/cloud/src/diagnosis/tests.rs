@@ -457,3 +457,24 @@ fn a_replica_left_out_of_a_rescue_is_named_until_it_votes_again() {
     assert!(away[0].starts_with("Replica 3 took no part when the service was rescued"), "{away:?}");
     assert_eq!(with(up(3)), [""; 0]);
 }
+
+#[test]
+fn a_liar_hides_no_readmission_and_no_stall_and_invents_no_fault_of_the_program() {
+    let fault = ProgramFault {
+        slot: Slot(3),
+        command: "x".to_owned(),
+        kind: smr_node::ProgramFaultKind::Reply,
+        entries: Vec::new(),
+    };
+    let replicas = four_with(|status| match status.replica.0 {
+        1 => status.votes = false,
+        3 => {
+            (status.configuration, status.decided) = (ConfigurationNumber(7), Slot(1000));
+            status.program_faults = vec![fault.clone(); 2];
+        }
+        _ => {}
+    });
+    let diagnosis = Diagnosis::of(&Record::new(blueprint("kv", 1)), Watch::Kept, replicas);
+    assert!(matches!(diagnosis.problems[..], [Problem::Unadmitted(_)]), "{:?}", diagnosis.problems);
+    assert_eq!(diagnosis.decided(), Some(Slot(9)));
+}

@@ -11,11 +11,11 @@ use smr_wire::{ReplicaId, ServiceId, Timestamp};
 
 use super::ZoneError;
 use super::known::Known;
-use crate::diagnosis::statuses;
 use crate::error::DeployError;
 use crate::look::{ASK_PATIENCE, look};
 use crate::provider::{Handle, Provider};
 use crate::record::Record;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -101,7 +101,7 @@ pub async fn grant(
         });
     }
     let health = look(service, record, provider, ASK_PATIENCE).await?;
-    let version = statuses(&health).map(|status| status.version).max();
+    let version = Reports::of(&health, record.blueprint.faults).reached(|status| status.version);
     if let Some(version) = version.filter(|version| *version < Version::V0_2_0) {
         return Err(ZoneError::Early { version });
     }

@@ -58,15 +58,6 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             "the description has no [settings], so the earlier ones stay ({}); to return to the service's own, write an empty [settings]",
             values(settings)
         ),
-        Progress::SettingsLater => {
-            "the settings on which all replicas must agree change later: too few replicas answer, or they run a program of an earlier release"
-                .to_owned()
-        }
-        Progress::RightsLater => {
-            "the log says later what clients may do: too few replicas answer, or they run a program of an earlier release. Until then, each replica lets in \
-             the clients of the description by itself, and those that may only read can write"
-                .to_owned()
-        }
         Progress::NotStarted { replica, why } => format!("continuing without replica {replica}: {why}"),
         Progress::Copies { replicas } => format!(
             "continuing from copies of stores ({}); commands that were acknowledged after the copies were made are lost",

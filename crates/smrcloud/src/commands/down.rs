@@ -10,6 +10,7 @@ use smr_cloud::provider::{Ending, Left};
 use smr_cloud::{Home, Losses, Provider, Removed, remove, running};
 use smr_plan::{Durability, ServiceName};
 
+use super::deployment_words::listed;
 use crate::output::{Output, Trouble, ask, fitted};
 use crate::services;
 
@@ -43,7 +44,15 @@ impl Down {
             return Err(Trouble::new(format!("{name} was left as it is")));
         }
         let removing = runtime.block_on(remove(&home, &name, &provider, PATIENCE, self.erase, losses));
-        let written = output.result(&removing.map_err(|error| trouble(&error, error.help()))?, words);
+        let removed = removing.map_err(|error| trouble(&error, error.help()))?;
+        let written = output.result(&removed, words);
+        if !removed.left.is_empty() && !self.abandon {
+            let replicas = listed(removed.left.iter().map(|left| &left.replica));
+            let undone = if self.erase { "erased" } else { "stopped" };
+            return Err(Trouble::new(format!(
+                "these replicas are out of reach, and were not {undone}: {replicas}"
+            )));
+        }
         written.map_err(|lost| lost.but(format!("{name} is down")))?;
         Ok(ExitCode::SUCCESS)
     }

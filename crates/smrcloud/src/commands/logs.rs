@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use smr_cloud::logs::{self, Line};
 use smr_wire::ReplicaId;
 
+use super::deployment_words::listed;
 use crate::output::{Output, Trouble, Unwritten, stream};
 use crate::services;
 
@@ -42,7 +43,12 @@ impl Logs {
         let mut lines_max = self.lines;
         loop {
             let lines = runtime.block_on(logs.read(&provider, lines_max)).map_err(Trouble::new)?;
-            if show(output, &lines)?.is_break() || !self.follow || !service.path().exists() {
+            let shown = show(output, &lines)?;
+            if !self.follow && !logs.out_of_reach.is_empty() {
+                let replicas = listed(&logs.out_of_reach);
+                return Err(Trouble::new(format!("the logs of these replicas are out of reach: {replicas}")));
+            }
+            if shown.is_break() || !self.follow || !service.path().exists() {
                 return Ok(ExitCode::SUCCESS);
             }
             lines_max = usize::MAX;

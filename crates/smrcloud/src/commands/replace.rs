@@ -35,10 +35,16 @@ pub(super) fn renew(service: &ServiceDir, renewal: Renewal, output: Output) -> R
         Renewal::Replicas(_) => ("new replicas, and the service key of before", "the replicas are replaced"),
         Renewal::Shares => ("new shares of the same service key", "the replicas have new shares"),
     };
+    let erases = renewal == Renewal::Shares;
     let tell = |progress| log.news(&deployment_words::of_progress(&progress));
     let renewing = apply::renew(service, renewal, &options, &provider, tell, services::stopped());
     let renewed = services::runtime()?.block_on(renewing).map_err(Trouble::new)?;
     let written = output.result(&renewed, |renewed| format!("{} has {has}", renewed.name));
+    if erases && !renewed.unerased.is_empty() {
+        let replicas = deployment_words::listed(&renewed.unerased);
+        return Err(Trouble::new(format!("these replicas have not erased their earlier shares: {replicas}"))
+            .help("repeat the command when all replicas work"));
+    }
     written.and(log.finish()).map_err(|lost| lost.but(done))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -85,7 +85,15 @@ fn install(service: &str, print: bool, output: Output) -> Result<ExitCode, Troub
             file.display()
         )
     };
-    output.result(&unit, words).map_err(|lost| lost.but(format!("{} is written", unit.file.display())))?;
+    let written = output.result(&unit, words);
+    if !unit.enabled {
+        return Err(Trouble::new(format!(
+            "`systemctl enable {}` failed, so {service} does not start with this machine",
+            unit.name
+        ))
+        .help("type that command to see why"));
+    }
+    written.map_err(|lost| lost.but(format!("{} is written", unit.file.display())))?;
     Ok(ExitCode::SUCCESS)
 }
 

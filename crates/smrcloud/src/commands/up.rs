@@ -15,12 +15,12 @@ use smr_cloud::{
 use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::tpm::Device;
-use smr_plan::{Application, Blueprint, Durability, ServiceName, TrustedHardware};
+use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 
 use super::self_test::SelfTest;
 use super::{deployment_words, down, plan, supervise};
 use crate::arguments::own_name;
-use crate::output::{Log, Output, Trouble, fitted};
+use crate::output::{Log, Output, Trouble, Unwritten, fitted};
 use crate::services::{self, Stop};
 
 #[derive(Args)]
@@ -136,16 +136,19 @@ pub(super) async fn run(
                 Ok(())
             }
         };
-        written.and(log.finish()).map_err(|lost| lost.but(runs()))?;
+        // Exit code 5 would say that all is done.
+        let lost = |lost: Unwritten| outcome(&deployed).err().unwrap_or_else(|| lost.but(runs()));
+        written.and(log.finish()).map_err(lost)?;
         // A detached `up` ends here, so this is the last chance to show advice.
         let (dir, record) = services::service(blueprint.name.as_str())?;
         let asked = health(&dir, &record, &provider, services::ASK_PATIENCE).await;
         let written =
             asked.map_err(Trouble::new)?.advice.iter().try_for_each(|advice| output.progress(advice));
-        written.map_err(|lost| lost.but(runs()))?;
-        return not_told(&deployed).map_or(Ok(ExitCode::SUCCESS), Err);
+        written.map_err(lost)?;
+        return outcome(&deployed);
     }
     log.event(&Change::Ready(&ready), |_| next_steps(&deployed, self_test, blueprint, false));
+    deployed.shortfalls().iter().for_each(|shortfall| output.warning(shortfall));
     // The progress messages already contained the loss of a rescue.
     let told = rescued_without(&deployed.left_out).into_iter().collect();
     let mut supervision = Supervision::new(home.service(&blueprint.name), options, &provider, told);
@@ -155,30 +158,31 @@ pub(super) async fn run(
         // Ctrl-C may have come while the program was changed.
         () = stop.asked() => {}
         () = supervise::watch(&mut supervision, &mut tell) => {
-            return finish(log, &blueprint.name);
+            return finish(log, &deployed);
         }
     }
     if supervision.is_replaced() {
-        return finish(log, &blueprint.name);
+        return finish(log, &deployed);
     }
     log.progress(&format!("\nending {}", blueprint.name));
     let removed = remove(&home, &blueprint.name, &provider, down::PATIENCE, false, Losses::Refused)
         .await
         .map_err(Trouble::new)?;
     log.event(&Change::Ended(&removed), |_| down::words(&removed));
-    finish(log, &blueprint.name)
+    finish(log, &deployed)
 }
 
-fn finish(log: Log, name: &ServiceName) -> Result<ExitCode, Trouble> {
+fn finish(log: Log, deployed: &Deployed) -> Result<ExitCode, Trouble> {
+    let name = &deployed.name;
     log.finish()
         .map_err(|lost| lost.but(format!("{name} was up, and is down now; some of what was told is lost")))?;
-    Ok(ExitCode::SUCCESS)
+    outcome(deployed)
 }
 
-/// A key that was taken from the list may still be let in, so this is no success.
-fn not_told(deployed: &Deployed) -> Option<Trouble> {
-    let lines: Vec<String> = deployed.not_told.iter().map(ToString::to_string).collect();
-    (!lines.is_empty()).then(|| Trouble::new(lines.join("\n")))
+/// An error unless the whole description is in force. A pipeline must not take a refused release for done.
+fn outcome(deployed: &Deployed) -> Result<ExitCode, Trouble> {
+    let shortfalls = deployed.shortfalls();
+    if shortfalls.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Trouble::new(shortfalls.join("\n"))) }
 }
 
 /// The result of a deployment.
@@ -228,15 +232,12 @@ fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, d
             "Ctrl-C ends it and deletes the state: durability is \"memory\".\n".to_owned()
         }
     };
-    let unchanged = deployed.unchanged.as_ref();
-    let unchanged = unchanged.map(|why| format!("\n\nIt still runs the old program: {why}"));
-    let unchanged = unchanged.unwrap_or_default();
     let loss = rescued_without(&deployed.left_out);
     let loss = loss.map(|loss| format!("\n\n{loss}")).unwrap_or_default();
     #[expect(clippy::cast_precision_loss, reason = "seconds for people")]
     let took = deployed.took_ms as f64 / 1000.0;
     format!(
-        "\n{name} is ready after {took:.1} s.{loss}{unchanged}\n\nservice key  {key}\n{endpoints}\n\
+        "\n{name} is ready after {took:.1} s.{loss}\n\nservice key  {key}\n{endpoints}\n\
          self-test    {self_test}\n\nTry{}:\n{tries}  {smrcloud} status {name}\n  \
          {smrcloud} descriptor {name}\n{end}",
         if detached { "" } else { ", in another terminal" }

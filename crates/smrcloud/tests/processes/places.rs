@@ -286,7 +286,9 @@ async fn machines_with_names_and_only_ipv6_serve_over_ssh_and_return_after_a_res
     writer.check(&site);
 
     hosts[2].cut();
-    let down = text(&site.run(&["down", "kv"]).stdout);
+    let down = site.run(&["down", "kv"]);
+    assert_eq!(down.status.code(), Some(1), "a replica was not stopped");
+    let down = text(&down.stdout);
     assert!(
         down.contains("rome is out of reach, so the directory ~/.local/state/smrcloud/agents/"),
         "{down}"

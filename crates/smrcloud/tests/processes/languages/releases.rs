@@ -20,6 +20,13 @@ async fn clinic() -> Service {
     service
 }
 
+/// The output of an `up` that keeps the old program.
+fn refused(service: &Service) -> String {
+    let up = service.try_up();
+    assert_eq!(up.status.code(), Some(1), "{}", text(&up));
+    text(&up)
+}
+
 #[test]
 fn an_application_that_does_not_start_is_refused_with_its_output() {
     let service = Service::described(PAXOS, "command = ['sh', 'start.sh']");
@@ -43,7 +50,7 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     let edited = clinic_with("\"taken\"", "words.TAKEN");
     service.write("words.py", "TAKEN = 'occupied'");
     service.write("clinic.py", &format!("import words\n{edited}"));
-    let said = service.succeeds("up kv.toml --detach");
+    let said = refused(&service);
     assert!(
         said.contains("still runs the old program") && said.contains("No module named 'words'"),
         "{said}"
@@ -55,7 +62,7 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     assert_eq!(service.call("book mon Bob").await, "occupied");
 
     service.write("clinic.py", &clinic_with("table(\"slots\")", "table(\"others\")"));
-    let said = service.succeeds("up kv.toml --detach");
+    let said = refused(&service);
     assert!(said.contains("cannot read the state"), "{said}");
     service.succeeds("down kv");
     service.succeeds("up kv --detach");
@@ -69,7 +76,7 @@ async fn a_script_that_fails_at_a_waiting_command_is_not_released() {
     let meanwhile = async {
         assert_eq!(service.call("book mon Cy").await, "taken");
         service.write("clinic.py", &clinic_with("entry.wait_while(", "entry.misspelt("));
-        let said = text(&service.try_up());
+        let said = refused(&service);
         assert!(said.contains("still runs the old program") && said.contains("misspelt"), "{said}");
         assert_eq!(service.call("cancel mon Ann").await, "ok");
     };
