@@ -205,11 +205,16 @@ fn problems(
     }
     problems.extend(refusal.map(Problem::Refused));
     let newest = newest(blueprint, replicas);
-    let voters =
-        statuses(replicas).filter(|status| status.votes && Some(status.configuration) >= newest).count();
-    let answers = statuses(replicas).count();
-    let lacks_cores = can_revive(blueprint) && answers >= needed(blueprint) && voters < needed(blueprint);
-    problems.extend(lacks_cores.then_some(Problem::CoresLost));
+    let may_revive = can_revive(blueprint) && statuses(replicas).count() >= needed(blueprint);
+    let lacks_voters = |since: Option<ConfigurationNumber>| {
+        let voters = statuses(replicas).filter(|status| status.votes && Some(status.configuration) >= since);
+        may_revive && voters.count() < needed(blueprint)
+    };
+    let lacks_cores = lacks_voters(newest);
+    // A restart certificate may have reached a single replica. A false claim costs nothing, because the next
+    // certificate needs equal reports of all replicas.
+    let claimed = statuses(replicas).map(|status| status.configuration).max();
+    problems.extend(lacks_voters(claimed).then_some(Problem::CoresLost));
     for status in statuses(replicas) {
         let replica = status.replica;
         problems.extend(status.halted.clone().map(|why| Problem::Halted { replica, why }));

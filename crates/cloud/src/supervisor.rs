@@ -510,7 +510,13 @@ mod tests {
             status.configuration = ConfigurationNumber(3);
             status.incarnation = incarnation;
         }
-        let decided = supervisor.decide(&seen(&blueprint, vec![up(0), anew, up(2)]), Duration::ZERO);
+        let alone = supervisor.decide(&seen(&blueprint, vec![up(0), anew.clone(), up(2)]), Duration::ZERO);
+        assert_eq!(alone, [], "a single replica may lie about the configuration");
+        let mut other = up(0);
+        if let ReplicaState::Up { status } = &mut other.state {
+            status.configuration = ConfigurationNumber(3);
+        }
+        let decided = supervisor.decide(&seen(&blueprint, vec![other, anew, up(2)]), Duration::ZERO);
         let (replica, configuration) = (ReplicaId(1), ConfigurationNumber(3));
         assert_eq!(decided, [Repair::Readmit(NewIncarnation { replica, configuration, incarnation })]);
     }

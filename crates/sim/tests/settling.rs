@@ -262,8 +262,8 @@ fn a_busy_service_does_not_fill_its_log_while_it_waits_for_a_report() {
     config.consensus.log_slots_max = 80;
     let mut world = with_an_odd_value(1, config);
     run_for(&mut world, 1);
-    for _ in 0..100 {
-        world.ask(0, Ask::Bank(BankOp::Neutral("put y busy".to_owned())));
+    for number in 0..100 {
+        world.ask(0, Ask::Bank(BankOp::Neutral(format!("put y busy-{number}"))));
         world.run(world.now_us() + SECOND_US / 50, u64::MAX).expect("no violation");
     }
     assert!(call(&mut world, "get x").contains("on which the replicas differ"));
