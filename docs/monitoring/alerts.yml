@@ -2,11 +2,14 @@
 groups:
   - name: smrcloud
     rules:
+      # A replica that hangs, starts or has ended exports no `smrcloud_ready`, so its absence counts too.
       - alert: SmrcloudServiceDown
         expr: |
           sum by (service) (smrcloud_ready{job="smrcloud"})
             < max by (service) (smrcloud_replicas_needed{job="smrcloud"})
-          or sum by (service) (up{job="smrcloud", component="replica"}) == 0
+          or (count by (service) (up{job="smrcloud", component="replica"})
+            unless on (service) smrcloud_ready{job="smrcloud"})
+          or max by (service) (smrcloud_service_verdict{job="smrcloud", verdict="stopped"}) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -49,7 +52,10 @@ groups:
           description: "Without a supervisor, `smrcloud up FILE --detach` starts it again."
 
       - alert: SmrcloudReplicaNotReady
-        expr: smrcloud_ready{job="smrcloud"} == 0 or smrcloud_responsive{job="smrcloud"} == 0
+        expr: |
+          smrcloud_ready{job="smrcloud"} == 0 or smrcloud_responsive{job="smrcloud"} == 0
+            or (up{job="smrcloud", component="replica"} == 1
+              unless on (service, replica) smrcloud_ready{job="smrcloud"})
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::Signal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::processes::deployed::{Deployed, PAXOS, signal};
 use crate::processes::until;
@@ -149,6 +149,21 @@ async fn prometheus_finds_all_endpoints_and_raises_an_alert_for_a_killed_replica
     assert!(up.wait().expect("a child").success(), "it ends with the service");
 }
 
+#[test]
+#[ignore = "needs Prometheus; .ci/run runs it"]
+fn a_critical_alert_fires_for_each_way_in_which_a_service_stops_answering() {
+    let cases = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/alerts.yml");
+    let output = Command::new("promtool").args(["test", "rules", cases]).output().expect("it is installed");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}
+
+/// The configuration of the manual, with its variables still in it.
+fn documented_configuration() -> String {
+    let page = fs::read_to_string(documents().join("../operations/monitor.md")).expect("a file");
+    let (_, rest) = page.split_once("cat > prometheus.yml <<END\n").expect("the manual writes the file");
+    rest.split_once("END\n").expect("the end of the file").0.to_owned()
+}
+
 /// The queries of all panels, as Grafana asks them.
 fn dashboard_queries() -> Vec<String> {
     let text = fs::read_to_string(documents().join("dashboard.json")).expect("a file");
@@ -199,17 +214,12 @@ impl Prometheus {
             false => format!("{line}\n"),
         };
         fs::write(dir.join("alerts.yml"), alerts.lines().map(quick).collect::<String>()).expect("a file");
-        // YAML contains JSON.
-        let config = json!({
-            "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
-            "rule_files": ["alerts.yml"],
-            "scrape_configs": [{
-                "job_name": "smrcloud",
-                "honor_labels": true,
-                "file_sd_configs": [{ "files": ["prometheus/*.json"] }],
-            }],
-        });
-        fs::write(dir.join("prometheus.yml"), config.to_string()).expect("a file");
+        let config = documented_configuration();
+        // Grafana assumes this interval. With Prometheus' own, a rate over a minute has one sample.
+        assert!(config.contains("scrape_interval: 15s"), "{config}");
+        let config = config.replace("15s", "1s").replace("$PWD/docs/monitoring/", "");
+        let config = config.replace("$SMRCLOUD_HOME/", "") + "global: { evaluation_interval: 1s }\n";
+        fs::write(dir.join("prometheus.yml"), config).expect("a file");
         let mut process = Command::new("prometheus")
             .args(["--config.file=prometheus.yml", "--storage.tsdb.path=metrics"])
             .arg("--web.listen-address=127.0.0.1:0")

@@ -1,0 +1,42 @@
+# Cases for `promtool test rules`. Each service has three replicas, and needs two.
+rule_files: [../../../../docs/monitoring/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      # The event loops of all replicas hang.
+      - { series: 'up{job="smrcloud", service="hung", component="replica", replica="0"}', values: 1x20 }
+      - { series: 'up{job="smrcloud", service="hung", component="replica", replica="1"}', values: 1x20 }
+      - { series: 'smrcloud_responsive{job="smrcloud", service="hung", component="replica", replica="0"}', values: 0x20 }
+      - { series: 'smrcloud_responsive{job="smrcloud", service="hung", component="replica", replica="1"}', values: 0x20 }
+      # A replica that is starting exports none of its own metrics.
+      - { series: 'up{job="smrcloud", service="starting", component="replica", replica="0"}', values: 1x20 }
+      - { series: 'up{job="smrcloud", service="ended", component="replica", replica="0"}', values: 0x20 }
+      - { series: 'up{job="smrcloud", service="few", component="replica", replica="0"}', values: 1x20 }
+      - { series: 'smrcloud_ready{job="smrcloud", service="few", component="replica", replica="0"}', values: 1x20 }
+      - { series: 'smrcloud_replicas_needed{job="smrcloud", service="few", component="replica", replica="0"}', values: 2x20 }
+      # Only the supervisor has an endpoint.
+      - { series: 'smrcloud_service_verdict{job="smrcloud", service="stopped", component="supervisor", verdict="stopped"}', values: 1x20 }
+      # Two replicas serve, and the third one does not finish its start.
+      - { series: 'up{job="smrcloud", service="serves", component="replica", replica="0"}', values: 1x20 }
+      - { series: 'up{job="smrcloud", service="serves", component="replica", replica="1"}', values: 1x20 }
+      - { series: 'up{job="smrcloud", service="serves", component="replica", replica="2"}', values: 1x20 }
+      - { series: 'smrcloud_ready{job="smrcloud", service="serves", component="replica", replica="0"}', values: 1x20 }
+      - { series: 'smrcloud_ready{job="smrcloud", service="serves", component="replica", replica="1"}', values: 1x20 }
+      - { series: 'smrcloud_replicas_needed{job="smrcloud", service="serves", component="replica", replica="0"}', values: 2x20 }
+      - { series: 'smrcloud_service_verdict{job="smrcloud", service="serves", component="supervisor", verdict="stopped"}', values: 0x20 }
+    promql_expr_test:
+      - expr: count by (service) (ALERTS{severity="critical", alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{service="hung"}', value: 1 }
+          - { labels: '{service="starting"}', value: 1 }
+          - { labels: '{service="ended"}', value: 1 }
+          - { labels: '{service="few"}', value: 1 }
+          - { labels: '{service="stopped"}', value: 1 }
+      - expr: count by (service, replica) (ALERTS{alertname="SmrcloudReplicaNotReady", alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{service="hung", replica="0"}', value: 1 }
+          - { labels: '{service="hung", replica="1"}', value: 1 }
+          - { labels: '{service="starting", replica="0"}', value: 1 }
+          - { labels: '{service="serves", replica="2"}', value: 1 }
