@@ -20,5 +20,5 @@ mod zone;
 
 pub(crate) use client::{AgentError, Client};
 pub(crate) use protocol::Start;
-pub use server::{Agent, AgentOptions, PORT_TAKEN, ServeError};
+pub use server::{Agent, AgentOptions, LISTENS, PORT_TAKEN, ServeError};
 pub use token::{TOKEN_VARIABLE, Token};

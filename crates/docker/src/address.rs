@@ -19,7 +19,8 @@ pub enum Address {
     },
 }
 
-/// A name or an IP address. Contains no characters that a program could take for an option or a command.
+/// A name or an IP address. Contains no characters that a program could take for an option or a command. It
+/// keeps its letter case, by which `ssh` tells the hosts of its configuration apart.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Host(String);
 
@@ -68,7 +69,8 @@ impl FromStr for Address {
 impl Host {
     /// Whether what is sent there stays on this machine.
     pub(crate) fn is_loopback(&self) -> bool {
-        self.0 == "localhost" || self.0.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+        self.0.eq_ignore_ascii_case("localhost")
+            || self.0.parse().is_ok_and(|address: IpAddr| address.is_loopback())
     }
 
     /// Without brackets.
@@ -93,7 +95,7 @@ fn host_and_port(text: &str) -> Option<(Host, Option<u16>)> {
     let port = port.map(|port| port.parse().ok().filter(|port| *port != 0));
     match port {
         Some(None) => None,
-        port => is_named.then(|| (Host(host.to_ascii_lowercase()), port.flatten())),
+        port => is_named.then(|| (Host(host.to_owned()), port.flatten())),
     }
 }
 
@@ -135,12 +137,13 @@ mod tests {
             "tcp://10.0.0.1:2376",
             "tcp://[fd00::1]:2376",
             "ssh://admin@rack-1.example:2222",
+            "ssh://Rack.Example.",
             "ssh://[fd00::1]",
         ] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), text);
         }
         let tidied = " SSH://admin@Rack/ ".parse::<Address>().unwrap();
-        assert_eq!(tidied.to_string(), "ssh://admin@rack");
+        assert_eq!(tidied.to_string(), "ssh://admin@Rack");
     }
 
     #[test]

@@ -39,8 +39,7 @@ pub struct Container {
     pub env: BTreeMap<String, String>,
     /// Name of the volume at [`DATA`]. Made if the engine does not have it.
     pub volume: String,
-    /// Each TCP port of the container, and the port of the machine that leads to it, on all addresses.
-    pub ports: BTreeMap<u16, u16>,
+    pub network: Network,
     /// Most processor time, in thousandths of a core.
     pub millicores: Option<NonZeroU32>,
     /// Most memory. A program that needs more is killed.
@@ -50,6 +49,16 @@ pub struct Container {
     /// A command with its arguments that succeeds while the container is healthy. `docker ps` shows the
     /// result.
     pub health: Vec<String>,
+}
+
+/// How a container is reached.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Network {
+    /// It has a network of its own. The map has each of its TCP ports, and the port of the machine that leads
+    /// to it, on all addresses.
+    Bridge(BTreeMap<u16, u16>),
+    /// It shares the addresses and ports of its machine, also the loopback address.
+    Host,
 }
 
 /// What a container does.
@@ -87,7 +96,7 @@ impl Container {
             image: Some(self.image.0.clone()),
             cmd: Some(self.command.clone()),
             env: Some(self.env.iter().map(|(name, value)| format!("{name}={value}")).collect()),
-            exposed_ports: Some(self.ports.keys().map(|port| format!("{port}/tcp")).collect()),
+            exposed_ports: Some(self.published().map(|(port, _)| format!("{port}/tcp")).collect()),
             labels: Some(self.labels.clone().into_iter().chain(self.ownership()).collect()),
             healthcheck: (!self.health.is_empty()).then(|| HealthConfig {
                 test: Some(std::iter::once("CMD".to_owned()).chain(self.health.clone()).collect()),
@@ -100,11 +109,20 @@ impl Container {
         }
     }
 
+    /// The ports of the container, each with that of the machine.
+    fn published(&self) -> impl Iterator<Item = (&u16, &u16)> {
+        let ports = match &self.network {
+            Network::Bridge(ports) => Some(ports),
+            Network::Host => None,
+        };
+        ports.into_iter().flatten()
+    }
+
     fn host_config(&self) -> HostConfig {
         // Without an address, the port is published on all of them.
         let binding = |port: &u16| PortBinding { host_ip: None, host_port: Some(port.to_string()) };
         let ports =
-            self.ports.iter().map(|(inner, outer)| (format!("{inner}/tcp"), Some(vec![binding(outer)])));
+            self.published().map(|(inner, outer)| (format!("{inner}/tcp"), Some(vec![binding(outer)])));
         let memory = self.memory_bytes.and_then(|bytes| i64::try_from(bytes.get()).ok());
         HostConfig {
             readonly_rootfs: Some(true),
@@ -129,6 +147,7 @@ impl Container {
                         .into(),
                 ),
             }),
+            network_mode: (self.network == Network::Host).then(|| "host".to_owned()),
             port_bindings: Some(ports.collect()),
             nano_cpus: self.millicores.map(|millicores| i64::from(millicores.get()) * MILLICORE_NS),
             memory,
@@ -143,7 +162,7 @@ impl Container {
         const TAKEN: [&str; 2] = ["port is already allocated", "address already in use"];
         let is_named =
             |port: &&u16| [" ", ":"].iter().any(|end| complaint.contains(&format!(":{port}{end}")));
-        let ports = || self.ports.values();
+        let ports = || self.published().map(|(_, port)| port);
         TAKEN
             .iter()
             .any(|words| complaint.contains(words))
@@ -181,7 +200,7 @@ mod tests {
             command: Vec::new(),
             env: BTreeMap::new(),
             volume: "kv-0".to_owned(),
-            ports: [(80, 8080), (81, 8081)].into(),
+            network: Network::Bridge([(80, 8080), (81, 8081)].into()),
             millicores: None,
             memory_bytes: None,
             labels: [(SERVICE_LABEL.to_owned(), "other".to_owned())].into(),

@@ -17,14 +17,12 @@ use crate::address::Address;
 use crate::connection::{Route, cause};
 use crate::error::EngineError;
 use crate::tls;
+use crate::version::ApiVersion;
 
 pub use containers::LOGS_BYTES_MAX;
 
 /// How long an engine may take for an ordinary call.
 const CALL_MAX: Duration = Duration::from_secs(10);
-
-/// The first version with all that is used here, that of Docker 20.10.
-const API_VERSION_MIN: (u32, u32) = (1, 41);
 
 /// Calls end by limits of their own.
 const NO_LIMIT_S: u64 = u32::MAX as u64;
@@ -57,27 +55,31 @@ impl Engine {
     pub async fn connect(address: &str) -> Result<Engine, EngineError> {
         let address = address.parse::<Address>()?;
         let route = Arc::new(route(&address)?);
-        let send = move |request: BollardRequest| {
-            let route = route.clone();
-            async move { route.send(request).await.map_err(Error::from) }
-        };
-        // The name stands for every address in the requests, and is never looked up.
-        let docker = Docker::connect_with_custom_transport(
-            send,
-            Some("http://docker"),
-            NO_LIMIT_S,
-            API_DEFAULT_VERSION,
-        );
-        let docker = docker.expect("a transport and a name are all that it takes");
-        let mut engine = Engine { docker, address, machine: String::new() };
+        // Only the question for the version can name none.
+        let mut engine = Engine { docker: client(route.clone(), None), address, machine: String::new() };
         let version = engine.call("tell its version", CALL_MAX, engine.docker.version()).await?;
         let found = version.api_version.unwrap_or_default();
-        if !is_new_enough(&found) {
-            let needed = format!("{}.{}", API_VERSION_MIN.0, API_VERSION_MIN.1);
+        let Some(named) = ApiVersion::negotiate(&found, version.min_api_version.as_deref()) else {
+            let needed = ApiVersion::MIN.to_string();
             return Err(EngineError::Old { address: engine.address.to_string(), found, needed });
-        }
+        };
+        engine.docker = client(route, Some(named));
         engine.machine = version.arch.unwrap_or_default();
         Ok(engine)
+    }
+
+    /// Whether containers in [`Network::Host`](crate::Network::Host) have the network of the engine's
+    /// machine. A rootless engine and Docker Desktop give them another one, and an engine with `userns-remap`
+    /// refuses them.
+    ///
+    /// # Errors
+    /// The engine does not answer.
+    pub async fn shares_network(&self) -> Result<bool, EngineError> {
+        let info = self.call("describe itself", CALL_MAX, self.docker.info()).await?;
+        let options = info.security_options.unwrap_or_default();
+        let mut pairs = options.iter().flat_map(|option| option.split(','));
+        let is_desktop = info.operating_system.is_some_and(|name| name.starts_with("Docker Desktop"));
+        Ok(!is_desktop && !pairs.any(|pair| matches!(pair, "name=rootless" | "name=userns")))
     }
 
     #[must_use]
@@ -123,12 +125,22 @@ impl Engine {
     }
 }
 
+fn client(route: Arc<Route>, version: Option<ApiVersion>) -> Docker {
+    let send = move |request: BollardRequest| {
+        let route = route.clone();
+        async move { route.send(request, version).await.map_err(Error::from) }
+    };
+    // The name stands for every address in the requests, and is never looked up.
+    Docker::connect_with_custom_transport(send, Some("http://docker"), NO_LIMIT_S, API_DEFAULT_VERSION)
+        .expect("a transport and a name are all that it takes")
+}
+
 fn route(address: &Address) -> Result<Route, EngineError> {
     Ok(match address.clone() {
         Address::Unix(path) => Route::Unix(path),
         Address::Ssh { user, host, port } => Route::Ssh { user, host, port },
         Address::Tcp(host, port) => {
-            let (directory, is_asked) = tls::directory();
+            let (directory, is_asked) = tls::directory(address);
             if host.is_loopback() && !is_asked {
                 return Ok(Route::Plain(host, port));
             }
@@ -138,20 +150,4 @@ fn route(address: &Address) -> Result<Route, EngineError> {
             Route::Tls(host, port, config)
         }
     })
-}
-
-fn is_new_enough(version: &str) -> bool {
-    let parts = version.split_once('.').map(|(major, minor)| (major.parse(), minor.parse()));
-    matches!(parts, Some((Ok(major), Ok(minor))) if (major, minor) >= API_VERSION_MIN)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn versions_are_compared_as_numbers() {
-        assert!(["1.41", "1.100", "2.0"].iter().all(|version| is_new_enough(version)));
-        assert!(!["1.40", "1.5", "", "1"].iter().any(|version| is_new_enough(version)));
-    }
 }

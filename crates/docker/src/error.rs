@@ -8,6 +8,10 @@ use crate::address::BadAddress;
 pub enum EngineError {
     #[error(transparent)]
     Address(#[from] BadAddress),
+    #[error("there is no Docker context `{name}`; `docker context ls` lists those that exist")]
+    NoContext { name: String },
+    #[error("cannot read Docker's configuration {file}: {why}; repair it, or name an engine in DOCKER_HOST")]
+    Configuration { file: PathBuf, why: String },
     #[error("no Docker engine answers at {address}: {why}; start it there, or name one that runs")]
     NoEngine { address: String, why: String },
     #[error(

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   /program                    the entry point
-//!   its loader and libraries    at the paths of this machine, if it is linked dynamically
+//!   its loader and libraries    at the paths of this machine, or else in /libraries
 //!   /etc                        users, groups, and how names are resolved
 //!   /tmp  /data                 for a temporary file system and a volume; nothing else is written to
 //! ```
@@ -72,6 +72,11 @@ pub enum ImageError {
          program, or link it statically"
     )]
     Libraries { program: PathBuf, why: String },
+    #[error(
+        "no container can run {program}: it names {library} by a relative path, or by one with `..`; link it \
+         with -l and -rpath, or statically"
+    )]
+    LibraryPath { program: PathBuf, library: String },
     #[error("{program} and its libraries have more than {IMAGE_BYTES_MAX} bytes")]
     Size { program: PathBuf },
 }
@@ -84,13 +89,13 @@ impl Recipe {
     pub fn new(program: &Path) -> Result<Recipe, ImageError> {
         let code = read(program)?;
         let elf = Elf::read(&code).map_err(|why| ImageError::Program { program: program.to_owned(), why })?;
-        let libraries = elf.loader.map_or(Ok(BTreeSet::new()), |loader| libraries::of(program, &loader))?;
+        let libraries = elf.loader.map_or(Ok(BTreeMap::new()), |loader| libraries::of(program, &loader))?;
         let digest = Digest::plain(&[&code]);
         let mut layer = Layer::default();
         layer.file(Path::new(PROGRAM), &code, 0o755);
         drop(code);
-        for library in &libraries {
-            layer.file(library, &read(library)?, 0o755);
+        for (inside, library) in &libraries {
+            layer.file(inside, &read(library)?, 0o755);
             if layer.bytes() > IMAGE_BYTES_MAX {
                 return Err(ImageError::Size { program: program.to_owned() });
             }
@@ -239,10 +244,10 @@ impl Layer {
     }
 
     fn add(&mut self, path: &Path, mut header: Header, content: &[u8]) {
-        let inside = path.strip_prefix("/").expect("the loader lists absolute paths");
+        let inside = path.strip_prefix("/").expect("paths in an image are absolute");
         self.archive
             .append_data(&mut header, inside, content)
-            .expect("memory takes it, and no path is empty");
+            .expect("memory takes it, and no path is empty or has `..`");
     }
 
     fn bytes(&self) -> u64 {

@@ -8,13 +8,16 @@
 mod address;
 mod connection;
 mod container;
+mod context;
 mod engine;
 mod error;
 mod image;
 mod tls;
+mod version;
 
 pub use address::{Address, BadAddress, Host};
-pub use container::{Container, Exit, REPLICA_LABEL, SERVICE_LABEL, State};
+pub use container::{Container, Exit, Network, REPLICA_LABEL, SERVICE_LABEL, State};
+pub use context::{Context, VARIABLES};
 pub use engine::{Engine, ImageId, LOGS_BYTES_MAX};
 pub use error::EngineError;
 pub use image::{DATA, IMAGE_BYTES_MAX, ImageError, PROGRAM, Recipe, USER};

@@ -1,6 +1,5 @@
 //! Encryption to engines on other machines, with the files that Docker's own client uses.
 
-use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,6 +8,9 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
+use crate::address::Address;
+use crate::context::{self, Context, variable};
+
 /// A file that cannot be used.
 #[derive(Debug)]
 pub(crate) struct BadFile {
@@ -16,13 +18,14 @@ pub(crate) struct BadFile {
     pub(crate) why: String,
 }
 
-/// The directory with the files, and whether the environment asks for TLS also to this machine.
-pub(crate) fn directory() -> (PathBuf, bool) {
-    let set = |name| env::var_os(name).filter(|value| !value.is_empty());
-    let named = set("DOCKER_CERT_PATH").map(PathBuf::from);
-    let is_asked = named.is_some() || set("DOCKER_TLS_VERIFY").is_some();
-    let home = || PathBuf::from(set("HOME").unwrap_or_default()).join(".docker");
-    (named.unwrap_or_else(home), is_asked)
+/// The directory with the files for an engine, and whether the user asks for TLS also to this machine.
+pub(crate) fn directory(address: &Address) -> (PathBuf, bool) {
+    // The caller has named the engine, so a broken context is no obstacle.
+    let context = Context::current().ok().filter(|context| context.address.parse().as_ref() == Ok(address));
+    let named = context.and_then(|context| context.certificates);
+    let named = named.or_else(|| variable("DOCKER_CERT_PATH").map(PathBuf::from));
+    let is_asked = named.is_some() || variable("DOCKER_TLS_VERIFY").is_some();
+    (named.unwrap_or_else(context::directory), is_asked)
 }
 
 /// Believes engines that `ca.pem` certifies, and proves this client with `cert.pem` and `key.pem`.

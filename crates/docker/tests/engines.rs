@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use smr_docker::Network::Bridge;
 use smr_docker::{Container, Engine, EngineError, ImageId, Recipe, State};
 
 #[path = "../../smrcloud/tests/hosts/mod.rs"]
@@ -18,7 +19,7 @@ const POLL: Duration = Duration::from_millis(20);
 
 /// Compiles the program for containers.
 fn program(dir: &Path, options: &[&str]) -> PathBuf {
-    let program = dir.join(format!("program{}", options.concat()));
+    let program = dir.join("program");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program.c");
     let compiled = Command::new("cc").args(options).arg("-o").arg(&program).arg(source).status();
     assert!(compiled.expect("a C compiler").success());
@@ -34,7 +35,7 @@ fn container(name: &str, image: &ImageId, command: &[&str]) -> Container {
         command: command.iter().map(|&word| word.to_owned()).collect(),
         env: BTreeMap::new(),
         volume: name.to_owned(),
-        ports: BTreeMap::new(),
+        network: Bridge(BTreeMap::new()),
         millicores: 500.try_into().ok(),
         memory_bytes: (32 << 20).try_into().ok(),
         labels: BTreeMap::new(),
@@ -90,8 +91,14 @@ async fn static_and_dynamic_programs_run_without_privileges_and_survive_a_power_
     let mut dockerd = network.host("a").engine(&[]);
     let _peer = network.host("peer");
     let engine = Engine::connect(&dockerd.address()).await.expect("an engine");
-    for (name, options) in [("static", &["-static"][..]), ("dynamic", &[])] {
-        let recipe = Recipe::new(&program(dir.path(), options)).expect("an image");
+    // The second program finds a library by its own path, in a directory that a container's /tmp hides.
+    let (folder, bin) = (format!("-L{}", dir.path().display()), dir.path().join("bin"));
+    std::fs::create_dir(&bin).expect("a directory");
+    std::fs::rename(program(dir.path(), &["-shared", "-fPIC"]), dir.path().join("libown.so"))
+        .expect("a file");
+    let linked = ["-Wl,--no-as-needed,-rpath,$ORIGIN/..", &folder, "-lown"];
+    for (name, options) in [("static", &["-static"][..]), ("dynamic", &linked)] {
+        let recipe = Recipe::new(&program(&bin, options)).expect("an image");
         let image = engine.image(&recipe).await.expect("it is loaded");
         assert_eq!(engine.image(&recipe).await.expect("it is there"), image);
         let env = [("PEER".to_owned(), "peer".to_owned())].into();
@@ -160,7 +167,7 @@ async fn a_taken_port_is_told_and_both_kinds_of_addresses_reach_a_container() {
     let (server, client) = (network.host("server"), network.host("client"));
     let dockerd = server.engine(&[]);
     let (engine, image) = ready(&dockerd, dir.path()).await;
-    let at = |name, port| Container { ports: [(80, port)].into(), ..container(name, &image, &[]) };
+    let at = |name, port| Container { network: Bridge([(80, port)].into()), ..container(name, &image, &[]) };
     engine.run(&at("first", 8080)).await.expect("it runs");
     let taken = engine.run(&at("second", 8080)).await;
     assert!(matches!(taken, Err(EngineError::PortTaken { port: 8080, .. })), "{taken:?}");

@@ -11,18 +11,40 @@ use smr_docker::{Engine, EngineError};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Has `serve` speak with the first client.
-fn engine(socket: &Path, serve: impl FnOnce(UnixStream) + Send + 'static) -> String {
+fn engine<T: Send + 'static>(socket: &Path, serve: impl FnOnce(UnixStream) -> T + Send + 'static) -> String {
     let listener = UnixListener::bind(socket).expect("a socket");
     std::thread::spawn(move || serve(listener.accept().expect("a client").0));
     format!("unix://{}", socket.display())
 }
 
-fn answer(mut client: UnixStream, status: &str, body: &str) {
+/// Returns the first line of the request.
+fn answer(mut client: UnixStream, status: &str, body: &str) -> String {
     let request = BufReader::new(client.try_clone().expect("a socket")).lines();
-    let lines = request.map_while(Result::ok).take_while(|line| !line.is_empty()).count();
-    assert!(lines > 1, "a request has a first line and a host");
+    let mut lines: Vec<String> = request.map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    assert!(lines.len() > 1, "a request has a first line and a host");
     let length = body.len();
     write!(client, "HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{body}").expect("the client waits");
+    lines.swap_remove(0)
+}
+
+#[tokio::test]
+async fn requests_name_the_version_of_the_engine_and_a_rootless_one_shares_no_network() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let socket = dir.path().join("socket");
+    let listener = UnixListener::bind(&socket).expect("a socket");
+    let bodies = [
+        r#"{"ApiVersion": "1.47", "MinAPIVersion": "1.24"}"#,
+        r#"{"SecurityOptions": ["name=seccomp,profile=builtin"]}"#,
+        r#"{"SecurityOptions": ["name=seccomp,profile=builtin", "name=rootless"]}"#,
+    ];
+    let serve = move |body| answer(listener.accept().expect("a client").0, "200 OK", body);
+    let serving = std::thread::spawn(move || bodies.map(serve));
+    let engine = Engine::connect(&format!("unix://{}", socket.display())).await.expect("an engine");
+    for shares in [true, false] {
+        assert_eq!(engine.shares_network().await.expect("an answer"), shares);
+    }
+    let asked = serving.join().expect("requests");
+    assert_eq!(asked, ["GET /version HTTP/1.1", "GET /v1.47/info HTTP/1.1", "GET /v1.47/info HTTP/1.1"]);
 }
 
 #[tokio::test]

@@ -2,3 +2,4 @@
 
 mod engines;
 mod errors;
+mod libraries;

@@ -55,6 +55,9 @@ const PID_FILE: &str = "pid";
 /// This file shows that the token was used.
 const ENROLLED_FILE: &str = "enrolled";
 
+/// What an agent prints when it listens.
+pub const LISTENS: &str = "listening\n";
+
 /// Exit code of an agent whose port is in use.
 pub const PORT_TAKEN: u8 = 98;
 

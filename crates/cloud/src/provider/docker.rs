@@ -1,23 +1,31 @@
 //! Agents in containers. Restarts after a restart of the machine, limits and the log of the agent are the
 //! engine's. The volume of a container has all data of its replica, so a container that was removed by hand
 //! comes back with them.
+//!
+//! A container has a network of its own, and publishes its ports. But at a place with a loopback address it
+//! shares the network of its machine, because the other replicas are not at its own 127.0.0.1.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::path::Path;
 use std::time::Duration;
 
-use smr_docker::{Container, DATA, Engine, EngineError, PROGRAM, Recipe, State};
+use smr_docker::{Container, DATA, Engine, EngineError, Network, PROGRAM, Recipe, State};
 use smr_plan::{Place, place};
 use smr_transport::untrusted::one_line;
+use tokio::time::{Instant, sleep};
 
 use super::ProviderError;
+use super::enrolment::{BEGIN_PATIENCE, POLL};
 use super::places::has_metrics;
 use super::site::{AgentState, NewAgent, Remains};
-use crate::agent::TOKEN_VARIABLE;
+use crate::agent::{LISTENS, PORT_TAKEN, TOKEN_VARIABLE};
 
-/// The first port of an agent in its container.
+/// The first port of an agent in a container with a network of its own.
 const PORT: u16 = 7000;
+
+/// An agent says within so many lines that it listens.
+const FIRST_LINES: usize = 16;
 
 /// How long the agent and its replica may take to end. An agent waits for its replica for less.
 const END_PATIENCE: Duration = Duration::from_secs(10);
@@ -46,10 +54,17 @@ impl Containers {
         // The file of this process, even if its name belongs to a later build by now.
         let program = format!("/proc/{}/exe", std::process::id());
         let image = self.engine.image(&Recipe::new(Path::new(&program))?).await?;
-        let [port, administrator] = [PORT.to_string(), agent.administrator.to_string()];
+        let is_shared = self.place.address.is_loopback() && self.engine.shares_network().await?;
+        let published = (0..Place::PORTS_PER_REPLICA).map(|offset| (PORT + offset, agent.port + offset));
+        let (network, first) = if is_shared {
+            (Network::Host, agent.port)
+        } else {
+            (Network::Bridge(published.collect()), PORT)
+        };
+        let [port, administrator] = [first.to_string(), agent.administrator.to_string()];
         let command = ["agent", "--dir", DATA, "--port", &port, "--administrator", &administrator];
         let token = agent.token.as_ref().map(|token| (TOKEN_VARIABLE.to_owned(), token.reveal()));
-        let health = [PROGRAM.to_owned(), "probe".to_owned(), format!("127.0.0.1:{}", PORT + 2)];
+        let health = [PROGRAM.to_owned(), "probe".to_owned(), format!("127.0.0.1:{}", first + 2)];
         let container = Container {
             name: name.clone(),
             service: agent.service.to_string(),
@@ -58,7 +73,7 @@ impl Containers {
             command: command.map(str::to_owned).into(),
             env: token.into_iter().collect(),
             volume: name,
-            ports: (0..Place::PORTS_PER_REPLICA).map(|offset| (PORT + offset, agent.port + offset)).collect(),
+            network,
             millicores: self.place.cores.and_then(|cores| NonZeroU32::new(u32::from(cores) * 1000)),
             memory_bytes: self.place.memory_bytes.and_then(NonZeroU64::new),
             labels: BTreeMap::new(),
@@ -66,8 +81,28 @@ impl Containers {
         };
         match self.engine.run(&container).await {
             Err(EngineError::PortTaken { .. }) => Ok(false),
+            Ok(()) if is_shared => self.has_ports(&container.name).await,
             started => Ok(started.map(|()| true)?),
         }
+    }
+
+    /// Whether a new agent in the network of its machine finds its ports free, which the engine does not
+    /// check. Removes the container if not. Any other failure shows when the agent does not answer.
+    async fn has_ports(&self, name: &str) -> Result<bool, ProviderError> {
+        let began = Instant::now();
+        while began.elapsed() < BEGIN_PATIENCE
+            && !self.engine.logs(name, FIRST_LINES).await?.contains(LISTENS)
+        {
+            match self.engine.state(name).await? {
+                State::Restarting(exit) | State::Exited(exit) if exit.code == i64::from(PORT_TAKEN) => {
+                    self.engine.remove(name).await?;
+                    return Ok(false);
+                }
+                State::Running { .. } | State::Created => sleep(POLL).await,
+                _ => break,
+            }
+        }
+        Ok(true)
     }
 
     pub(super) async fn state(&self, agent: &NewAgent) -> AgentState {

@@ -21,9 +21,9 @@ const USUAL: RangeInclusive<u16> = 17_000..=29_999;
 const TRIES: usize = 64;
 
 /// How long a new agent may take until it answers.
-const BEGIN_PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const BEGIN_PATIENCE: Duration = Duration::from_secs(20);
 
-const POLL: Duration = Duration::from_millis(50);
+pub(super) const POLL: Duration = Duration::from_millis(50);
 
 /// Starts an agent for a new replica at the first free ports.
 pub(super) async fn begin(spot: &Spot, administrator: &ChannelKey) -> Result<(Client, u16), ProviderError> {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use clap::Args;
-use smr_cloud::agent::{self, AgentOptions, ServeError, TOKEN_VARIABLE};
+use smr_cloud::agent::{self, AgentOptions, LISTENS, ServeError, TOKEN_VARIABLE};
 use smr_crypto::PublicKey;
 use smr_node::files::{append, private_dir};
 use smr_node::log;
@@ -14,9 +14,6 @@ use crate::output::{Output, Trouble};
 use crate::services;
 
 const LOG_FILE: &str = "agent.log";
-
-/// What an agent says when it listens.
-const LISTENS: &str = "listening\n";
 
 #[derive(Args)]
 pub(crate) struct Agent {

@@ -6,13 +6,10 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use smr_docker::{Engine, EngineError, Recipe};
+use smr_docker::{Context, Engine, EngineError, Recipe};
 
 use crate::output::{Output, Trouble};
 use crate::services;
-
-/// The engine that Docker's own client uses, unless `DOCKER_HOST` names another one.
-const ENGINE: &str = "unix:///var/run/docker.sock";
 
 const MEGABYTE: u64 = 1_000_000;
 
@@ -60,7 +57,10 @@ impl Image {
         if let Some(file) = &self.output {
             write(&recipe, file)?;
         }
-        let address = self.engine.clone().or_else(|| self.output.is_none().then(default_engine));
+        let address = match (self.engine, &self.output) {
+            (None, None) => Some(Context::current().map_err(Trouble::new)?.address),
+            (named, _) => named,
+        };
         let id = match &address {
             Some(address) => {
                 Some(services::runtime()?.block_on(load(&recipe, address)).map_err(Trouble::new)?)
@@ -88,10 +88,6 @@ impl Made {
             files: files.collect(),
         }
     }
-}
-
-fn default_engine() -> String {
-    std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty()).unwrap_or(ENGINE.to_owned())
 }
 
 async fn load(recipe: &Recipe, address: &str) -> Result<String, EngineError> {

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use smr_plan::{Durability, ServiceName};
+use smr_plan::{Durability, PlaceKind, ServiceName};
 
 use crate::output::{Output, Trouble};
 use crate::services;
@@ -65,7 +65,8 @@ fn install(service: &str, print: bool, output: Output) -> Result<ExitCode, Troub
         .help("say durability = \"disk\" in the description of a new service"));
     }
     let mut unit = unit(&services::name(service)?)?;
-    if record.blueprint.application.is_separate() {
+    let has_engine = record.blueprint.places.iter().any(|place| matches!(place.kind, PlaceKind::Docker(_)));
+    if has_engine || record.blueprint.application.is_separate() {
         unit.text = with_environment(&unit.text, std::env::var_os)?;
     }
     if print {
@@ -165,13 +166,13 @@ fn text(service: &ServiceName, program: &Path, home: &Path) -> Result<String, Tr
     ))
 }
 
-/// Adds the variables by which an application finds its tools and its engine. systemd has other values.
+/// Adds the variables by which a service finds its tools and its engines. systemd has other values.
 fn with_environment(
     unit: &str,
     variable: impl Fn(&'static str) -> Option<OsString>,
 ) -> Result<String, Trouble> {
     let mut lines = "[Service]\n".to_owned();
-    for name in ["PATH", "DOCKER_HOST"] {
+    for name in ["PATH"].into_iter().chain(smr_docker::VARIABLES) {
         if let Some(value) = variable(name) {
             lines += &format!("Environment=\"{name}={}\"\n", quoted(Path::new(&value))?);
         }
@@ -194,6 +195,12 @@ mod tests {
     fn a_unit_gets_the_search_path_of_its_installer() {
         let unit = with_environment("[Service]\nA=1\n", |name| (name == "PATH").then(|| "/5%:/bin".into()));
         assert_eq!(unit.expect("text"), "[Service]\nEnvironment=\"PATH=/5%%:/bin\"\nA=1\n");
+    }
+
+    #[test]
+    fn a_unit_gets_the_docker_context_of_its_installer() {
+        let unit = with_environment("[Service]\n", |name| (name == "DOCKER_CONTEXT").then(|| "rack".into()));
+        assert_eq!(unit.expect("text"), "[Service]\nEnvironment=\"DOCKER_CONTEXT=rack\"\n");
     }
 
     #[test]

@@ -118,6 +118,21 @@ fn an_engine_behind_tls_wants_certificates_and_is_given_up_when_it_is_cut_off() 
     };
     let id = done(&image(&small, "rack", "right"))["id"].clone();
     assert_eq!(done(&image(&small, &format!("[{}]", rack.ipv6), "right"))["id"], id);
+    let docker = |arguments: &[&str]| {
+        let mut docker = admin.command("docker");
+        docker.env("DOCKER_CONFIG", dir.path().join("config")).env("DOCKER_HOST", engine.address());
+        let output = docker.arg("context").args(arguments).output().expect("it runs");
+        assert!(output.status.success(), "{}", text(&output.stderr));
+    };
+    let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(right);
+    docker(&["create", "rack", "--docker", &format!("host=tcp://rack:2376,ca={ca},cert={cert},key={key}")]);
+    docker(&["use", "rack"]);
+    let mut by_context = admin.command(SMRCLOUD);
+    for variable in smr_docker::VARIABLES {
+        by_context.env_remove(variable);
+    }
+    by_context.env("DOCKER_CONFIG", dir.path().join("config")).args(["image", "--json"]).arg(&small);
+    assert_eq!(done(&by_context.output().expect("it runs"))["engine"], "tcp://rack:2376");
     refused(&image(&small, "rack", "none"), "none/ca.pem cannot be used");
     refused(&image(&small, "rack", "wrong"), "do not accept each other");
 
@@ -151,7 +166,7 @@ fn an_engine_of_another_machine_is_reached_through_ssh() {
         image.env("PATH", path).arg("image").arg(&program).args([
             "--json",
             "--engine",
-            "ssh://admin@rack:2222",
+            "ssh://admin@Rack:2222",
         ]);
         image.output().expect("it runs")
     };
@@ -167,10 +182,10 @@ fn an_engine_of_another_machine_is_reached_through_ssh() {
     );
     assert!(done(&image())["id"].is_string());
     let asked = fs::read_to_string(dir.path().join("ssh.log")).expect("its arguments");
-    assert!(asked.ends_with("-l admin -p 2222 -- rack docker system dial-stdio\n"), "{asked}");
+    assert!(asked.ends_with("-l admin -p 2222 -- Rack docker system dial-stdio\n"), "{asked}");
     script(&ssh, "echo 'admin@rack: Permission denied (publickey).' >&2; exit 255");
     let said = text(&image().stderr);
-    assert!(said.contains("ssh://admin@rack:2222: admin@rack: Permission denied (publickey)"), "{said}");
+    assert!(said.contains("ssh://admin@Rack:2222: admin@rack: Permission denied (publickey)"), "{said}");
 }
 
 #[test]
