@@ -21,10 +21,12 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use smr_crypto::Digest;
 use smr_node::files::FileError;
 use smr_plan::{Commands, Transport};
 
 use archive::{Archive, BYTES_MAX, ENTRIES_MAX};
+pub use image::Image;
 pub use scratch::Scratch;
 
 const MAGIC: [u8; 8] = *b"smrpack1";
@@ -88,8 +90,8 @@ pub enum Manifest {
         arguments: Vec<String>,
         transport: Transport,
     },
-    /// The id of an image never passes to another one, as its name may.
-    Image { id: String },
+    /// The name of an image may pass to another one, and its id differs between engines.
+    Image { contents: Digest },
 }
 
 /// Writes the packs of one description.
@@ -110,7 +112,7 @@ impl Packer<'_> {
     }
 
     pub(crate) async fn image(&self, name: &str, to: &Path) -> Result<(), PackError> {
-        self.write(&Manifest::Image { id: image::id(name).await? }, &BTreeSet::new(), to)
+        self.write(&Manifest::Image { contents: image::contents(name).await? }, &BTreeSet::new(), to)
     }
 
     fn write(&self, manifest: &Manifest, files: &BTreeSet<PathBuf>, to: &Path) -> Result<(), PackError> {

@@ -117,7 +117,9 @@ impl Packed {
                 command.args(arguments).env("PYTHONUNBUFFERED", "1");
                 command
             }
-            Manifest::Image { id } => container::prepare(id).map_err(|error| error.to_string())?,
+            Manifest::Image { contents } => {
+                container::prepare(*contents).map_err(|error| error.to_string())?
+            }
         };
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))

@@ -1,8 +1,14 @@
 //! Finds the image of an application. The command `docker` knows which engine this user means.
+//!
+//! The id of an image is the digest of its configuration in Docker's classic store, and that of its manifest
+//! in the containerd store. So an image is known here by its contents, which both stores report alike.
 
+use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::Duration;
 
+use serde_json::Value;
+use smr_crypto::Digest;
 use smr_transport::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -11,16 +17,89 @@ use super::PackError;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The id of the image that has this name now.
-pub(super) async fn id(name: &str) -> Result<String, PackError> {
+/// The parts of an image that determine what its container runs.
+const CONTENTS: [&str; 9] = [
+    "/Os",
+    "/Architecture",
+    "/RootFS/Layers",
+    "/Config/Entrypoint",
+    "/Config/Cmd",
+    "/Config/Env",
+    "/Config/User",
+    "/Config/WorkingDir",
+    "/Config/Volumes",
+];
+
+/// An image of an engine.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Image {
+    /// Means nothing to another engine.
+    pub id: String,
+    pub contents: Digest,
+}
+
+impl Image {
+    /// The images in the output of `docker image inspect`.
+    pub fn inspected(output: &[u8]) -> Vec<Image> {
+        let images: Vec<Value> = serde_json::from_slice(output).unwrap_or_default();
+        images.iter().filter_map(Image::of).collect()
+    }
+
+    fn of(image: &Value) -> Option<Image> {
+        let parts = CONTENTS.map(|part| image.pointer(part).map(normal).unwrap_or_default());
+        let contents = Digest::of("SMRCLOUD-IMAGE-CONTENTS-V1", &[Value::from(parts).to_string().as_bytes()]);
+        Some(Image { id: image["Id"].as_str()?.to_owned(), contents })
+    }
+}
+
+/// A part as a list of texts. Depending on its version, an engine omits an empty part, or writes it as null
+/// or as an empty value.
+fn normal(part: &Value) -> Vec<String> {
+    match part {
+        Value::String(text) if !text.is_empty() => vec![text.clone()],
+        Value::Array(items) => items.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+        Value::Object(set) => Vec::from_iter(BTreeSet::from_iter(set.keys().cloned())),
+        _ => Vec::new(),
+    }
+}
+
+/// The contents of the image that has this name now.
+pub(super) async fn contents(name: &str) -> Result<Digest, PackError> {
     let mut docker = Command::new("docker");
-    docker.args(["image", "inspect", "--format={{.Id}}", "--", name]).stdin(Stdio::null()).kill_on_drop(true);
-    let line = |bytes: &[u8]| one_line(&String::from_utf8_lossy(bytes));
+    docker.args(["image", "inspect", "--", name]).stdin(Stdio::null()).kill_on_drop(true);
     let why = match timeout(PATIENCE, docker.output()).await {
-        Ok(Ok(output)) if output.status.success() => return Ok(line(&output.stdout)),
-        Ok(Ok(output)) => line(&output.stderr),
+        Ok(Ok(output)) if output.status.success() => match Image::inspected(&output.stdout).pop() {
+            Some(image) => return Ok(image.contents),
+            None => "`docker` does not describe it in JSON".to_owned(),
+        },
+        Ok(Ok(output)) => one_line(&String::from_utf8_lossy(&output.stderr)),
         Ok(Err(error)) => format!("cannot run `docker`: {error}"),
         Err(_) => format!("the engine does not answer within {PATIENCE:?}"),
     };
     Err(PackError::Image { name: name.to_owned(), why })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn contents(id: &str, layer: &str, config: &Value) -> Digest {
+        let layers = json!({ "Type": "layers", "Layers": [layer] });
+        let image = json!([{ "Id": id, "Os": "linux", "RootFS": layers, "Config": config }]);
+        Image::inspected(image.to_string().as_bytes())[0].contents
+    }
+
+    #[test]
+    fn both_stores_give_an_image_the_same_contents_and_another_layer_or_command_changes_them() {
+        let old = json!({ "Hostname": "", "User": "", "Cmd": null, "Volumes": {}, "Entrypoint": ["/a"] });
+        let new = json!({ "Entrypoint": ["/a"] });
+        let pinned = contents("sha256:config", "sha256:1", &old);
+        assert_eq!(contents("sha256:manifest", "sha256:1", &new), pinned);
+        assert_ne!(contents("sha256:config", "sha256:2", &new), pinned);
+        for other in [json!({ "Cmd": ["/a"] }), json!({ "Entrypoint": ["/a"], "Env": ["A=1"] })] {
+            assert_ne!(contents("sha256:config", "sha256:1", &other), pinned, "{other}");
+        }
+    }
 }

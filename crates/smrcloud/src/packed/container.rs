@@ -11,7 +11,10 @@ use std::fs::{self, Permissions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
+
+use smr_cloud::pack::Image;
+use smr_crypto::Digest;
 
 use super::THIS;
 
@@ -20,6 +23,9 @@ pub(super) const GUARD: &str = "guard";
 
 /// The socket of the replica within the container.
 const SOCKET: &str = "/run/smrcloud.socket";
+
+/// Images that one call of `docker` describes. The newest come first, so most searches take one call.
+const IMAGES_PER_CALL: usize = 16;
 
 const OPTIONS: [&str; 11] = [
     "--rm",
@@ -39,9 +45,9 @@ const OPTIONS: [&str; 11] = [
 ];
 
 /// Starts the guard. Returns the command that runs its container and passes on the output.
-pub(super) fn prepare(image: &str) -> io::Result<Command> {
+pub(super) fn prepare(contents: Digest) -> io::Result<Command> {
     let mut guard = Command::new(THIS);
-    guard.args([GUARD, image]);
+    guard.args([GUARD, &find(contents)?]);
     // The guard has to survive when the replica kills this process group.
     let printed = guard.process_group(0).stdout(Stdio::piped()).spawn()?.stdout.expect("it is piped");
     let id = BufReader::new(printed).lines().next().transpose()?;
@@ -49,6 +55,22 @@ pub(super) fn prepare(image: &str) -> io::Result<Command> {
     let mut command = Command::new("docker");
     command.args(["start", "--attach", &id]);
     Ok(command)
+}
+
+/// The id that the engine of this machine has for the image with these contents.
+fn find(contents: Digest) -> io::Result<String> {
+    let listed = docker(&["image", "ls", "--all", "--quiet", "--no-trunc"])?;
+    for ids in Vec::from_iter(listed.lines()).chunks(IMAGES_PER_CALL) {
+        // If one of them was removed meanwhile, `docker` fails, but describes the others.
+        let described = output(&[&["image", "inspect"], ids].concat())?.stdout;
+        if let Some(image) = Image::inspected(&described).into_iter().find(|it| it.contents == contents) {
+            return Ok(image.id);
+        }
+    }
+    Err(io::Error::other(
+        "the Docker engine of this machine has no image with the layers and the command of the release; pull \
+         it here, or copy it with `docker save` and `docker load`",
+    ))
 }
 
 /// Creates a container of `image`, prints its id, and removes it at the end of standard input.
@@ -74,13 +96,17 @@ fn create(image: &str) -> io::Result<String> {
 
 /// What `docker` prints.
 fn docker(arguments: &[&str]) -> io::Result<String> {
-    // The directory of the application may have been removed by now.
-    let output = Command::new("docker").args(arguments).current_dir("/").output();
-    let output = output.map_err(|error| io::Error::other(format!("cannot run docker: {error}")))?;
+    let output = output(arguments)?;
     let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
     if output.status.success() {
         Ok(text(&output.stdout))
     } else {
         Err(io::Error::other(text(&output.stderr)))
     }
+}
+
+fn output(arguments: &[&str]) -> io::Result<Output> {
+    // The directory of the application may have been removed by now.
+    let output = Command::new("docker").args(arguments).current_dir("/").output();
+    output.map_err(|error| io::Error::other(format!("cannot run docker: {error}")))
 }

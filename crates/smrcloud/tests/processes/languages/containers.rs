@@ -33,7 +33,15 @@ async fn an_image_is_pinned_and_no_container_outlives_its_replica() {
 
     let images = smr_docker::Engine::connect(&engine.address()).await.expect("it answers");
     let image = images.image(&smr_docker::Recipe::new(&stub).expect("a program")).await.expect("an image");
-    docker(&engine, &["tag", &image.0, "stub:1"]);
+    docker(&engine, &["tag", &image.0, "stub:0"]);
+    fs::create_dir(service.path("build")).expect("a directory");
+    // Another label gives the same contents another id, as another image store does.
+    let build = |tag: &str| {
+        service.write("build/Dockerfile", &format!("FROM stub:0\nLABEL tag={tag}\n"));
+        docker(&engine, &["build", "--tag", tag, &service.path("build").to_string_lossy()]);
+    };
+    build("stub:1");
+    docker(&engine, &["tag", "stub:1", "stub:2"]);
     service.succeeds("up kv.toml --detach");
     assert_eq!(service.call("count 1").await, "1");
     docker(&engine, &["rmi", "stub:1"]);
@@ -50,6 +58,11 @@ async fn an_image_is_pinned_and_no_container_outlives_its_replica() {
     assert_eq!(service.call("count 1").await, "2");
     service.succeeds("down kv");
     until("no container is left", || containers().is_empty()).await;
+
+    assert!(docker(&engine, &["rmi", "stub:2"]).contains("Deleted"));
+    build("stub:3");
+    service.succeeds("up kv --detach");
+    assert_eq!(service.call("count 1").await, "3");
 }
 
 #[test]
