@@ -2,7 +2,7 @@
 //! those of its configuration.
 //!
 //! ```text
-//!   ~/.local/state/smrcloud/bin/DIGEST   this program, copied once
+//!   ~/.local/state/smrcloud/bin/DIGEST   this program, copied again if its digest is another
 //!   ~/.local/state/smrcloud/agents/NAME  the directory of an agent
 //! ```
 
@@ -40,6 +40,9 @@ const UNREACHABLE: i32 = 255;
 
 /// Exit code of `flock`, and of the script around it, if there is no such directory.
 const NO_FILE: i32 = 66;
+
+/// Exit code of the script that receives this program, if other bytes arrive.
+const DAMAGED: i32 = 65;
 
 /// Where the directories of agents are.
 pub(super) const AGENTS: &str = "~/.local/state/smrcloud/agents";
@@ -105,19 +108,28 @@ impl Machine {
         if removed.status.success() { Ok(()) } else { Err(self.failed("remove a replica", &removed)) }
     }
 
-    /// Copies this program there, unless it is there already. Returns its name.
+    /// Copies this program there, unless an intact copy is there already. Returns its name.
     async fn program(&self) -> Result<String, ProviderError> {
         let path = PathBuf::from("/proc/self/exe");
         let name = digest(&path)?.to_string();
-        let known = self.run(&format!("{BASE}; test -x bin/{name}")).await?;
+        // The assignment passes on the exit code if there is no `sha256sum`.
+        let verify = |file: &str| format!("sum=$(sha256sum < {file}); test \"${{sum%% *}}\" = {name}");
+        let file = format!("bin/{name}");
+        let known = self.run(&format!("{BASE}; test -x {file}; {}", verify(&file))).await?;
         match known.status.code() {
             Some(0) => return Ok(name),
             Some(1) => {}
             _ => return Err(self.failed("look for the agent's program", &known)),
         }
-        // The login shell may be another one.
-        let script =
-            format!("sh -c '{BASE}; cat > bin/new.$$; chmod 700 bin/new.$$; mv bin/new.$$ bin/{name}'");
+        // For `cat`, a cut connection is an ordinary end of its input. A power cut leaves a part behind,
+        // which a later copy deletes. The login shell may be another one than `sh`.
+        let script = format!(
+            "sh -c '{BASE}; find bin -name \"new.*\" -mmin +{} -exec rm -f {{}} + || true; \
+             trap \"rm -f bin/new.$$\" EXIT; cat > bin/new.$$; {} || exit {DAMAGED}; \
+             chmod 700 bin/new.$$; mv bin/new.$$ {file}'",
+            COPY_PATIENCE.as_secs() / 60,
+            verify("bin/new.$$")
+        );
         let mut program = File::open(&path).await.map_err(|error| self.error(&error))?;
         let copied = async {
             let mut ssh = self.ssh(&script).spawn()?;
@@ -129,11 +141,23 @@ impl Machine {
         };
         let copied = timeout(COPY_PATIENCE, copied).await.unwrap_or_else(|late| Err(late.into()));
         let copied = copied.map_err(|error| self.error(&error))?;
-        if copied.status.success() { Ok(name) } else { Err(self.failed("copy the agent's program", &copied)) }
+        match copied.status.code() {
+            Some(0) => Ok(name),
+            Some(DAMAGED) => Err(ProviderError::Site {
+                place: self.place.clone(),
+                why: format!(
+                    "the agent's program arrived at {} with another SHA-256; try again",
+                    self.target
+                ),
+            }),
+            _ => Err(self.failed("copy the agent's program", &copied)),
+        }
     }
 
     /// Runs a script there. It arrives over standard input, because other users see arguments.
     async fn run(&self, script: &str) -> Result<Output, ProviderError> {
+        // The shell runs nothing of a group whose end does not arrive.
+        let script = format!("{{ {script}; }}\n");
         let running = async {
             let mut ssh = self.ssh("sh -s").spawn()?;
             let mut input = ssh.stdin.take().expect("it is a pipe");
@@ -152,6 +176,9 @@ impl Machine {
 
     fn ssh(&self, script: &str) -> Command {
         let mut command = Command::new("ssh");
+        // The user's configuration may ask for a terminal, which would change the bytes of a copy and echo
+        // the token, or for a command of its own.
+        command.args(["-T", "-o", "RemoteCommand=none"]);
         command.args(["-o", "BatchMode=yes", "-o", &format!("ConnectTimeout={CONNECT_SECONDS}")]);
         if let Some(port) = self.target.port {
             command.args(["-p", &port.to_string()]);
@@ -159,7 +186,7 @@ impl Machine {
         if let Some(user) = &self.target.user {
             command.args(["-l", user]);
         }
-        command.args(["--", &self.target.host.to_string(), script]);
+        command.args(["--", &self.target.name, script]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command
     }

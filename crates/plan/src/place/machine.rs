@@ -83,6 +83,9 @@ pub struct SshTarget {
     /// None: `ssh` chooses, as for a host without user.
     pub user: Option<String>,
     pub host: Host,
+    /// The host as the user wrote it, without brackets. `ssh` compares it with the `Host` lines of its
+    /// configuration, where letter case and a final dot count.
+    pub name: String,
     /// None: `ssh` chooses, usually 22.
     pub port: Option<u16>,
 }
@@ -103,8 +106,9 @@ impl FromStr for SshTarget {
         if !user.is_none_or(is_user) {
             return Err(BadMachine::User);
         }
-        let (host, port) = host_and_port(at)?;
-        Ok(SshTarget { user: user.map(str::to_owned), host, port })
+        let (written, port) = host_and_port(at)?;
+        let name = written.trim_matches(['[', ']']).to_owned();
+        Ok(SshTarget { user: user.map(str::to_owned), host: written.parse()?, name, port })
     }
 }
 
@@ -113,11 +117,11 @@ impl fmt::Display for SshTarget {
         if let Some(user) = &self.user {
             write!(f, "{user}@")?;
         }
-        match (self.port, &self.host) {
-            (Some(port), host) => f.write_str(&host.with_port(port)),
-            (None, Host::Ip(IpAddr::V6(ip))) => write!(f, "[{ip}]"),
-            (None, host) => host.fmt(f),
+        match self.host {
+            Host::Ip(IpAddr::V6(_)) => write!(f, "[{}]", self.name)?,
+            _ => f.write_str(&self.name)?,
         }
+        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
     }
 }
 
@@ -150,7 +154,7 @@ impl FromStr for Engine {
             }
             "tcp" => {
                 let (host, port) = host_and_port(at)?;
-                Ok(Engine::Tcp { host, port: port.unwrap_or(DOCKER_TLS_PORT) })
+                Ok(Engine::Tcp { host: host.parse()?, port: port.unwrap_or(DOCKER_TLS_PORT) })
             }
             "ssh" => at.parse().map(Engine::Ssh),
             _ => Err(BadMachine::Engine),
@@ -182,13 +186,15 @@ pub enum BadMachine {
 }
 
 /// Splits `host`, `host:port`, or either with an IPv6 address. Without brackets, an IPv6 address has no port.
-fn host_and_port(text: &str) -> Result<(Host, Option<u16>), BadMachine> {
+fn host_and_port(text: &str) -> Result<(&str, Option<u16>), BadMachine> {
     let is_bare_v6 = text.parse::<std::net::Ipv6Addr>().is_ok();
     match text.rsplit_once(':') {
         Some((host, port)) if !is_bare_v6 && !text.ends_with(']') => {
-            Ok((host.parse()?, Some(self::port(port).ok_or(BadMachine::Port)?)))
+            // A wrong host is the more likely mistake, so it is reported first.
+            host.parse::<Host>()?;
+            Ok((host, Some(self::port(port).ok_or(BadMachine::Port)?)))
         }
-        _ => Ok((text.parse()?, None)),
+        _ => Ok((text, None)),
     }
 }
 
@@ -267,6 +273,7 @@ mod tests {
         for (text, target) in [
             ("ops@db1:2222", "ops@db1:2222"),
             ("db1", "db1"),
+            ("Ops@DB1.Example.org.:22", "Ops@DB1.Example.org.:22"),
             ("ssh://ops@db1", "ops@db1"),
             ("ops@2001:db8::1", "ops@[2001:db8::1]"),
             ("ops@[2001:db8::1]:22", "ops@[2001:db8::1]:22"),
