@@ -22,6 +22,7 @@ use crate::deploy::{Deployed, Pending, deploy};
 use crate::diagnosis::Diagnosis;
 use crate::error::DeployError;
 use crate::group::{Shape, Stage, stages};
+use crate::links::{self, LinkWatch};
 use crate::local::news;
 use crate::lock::ServiceLock;
 use crate::look::{ASK_PATIENCE, look, watch_of};
@@ -352,6 +353,7 @@ async fn bring(
 ) -> Result<Vec<ReplicaId>, DeployError> {
     let (began, mut supervisor) = (Instant::now(), Supervisor::default());
     let (mut last, mut since) = (None, Instant::now());
+    let mut links = LinkWatch::default();
     let steps = async {
         loop {
             let lock = locked(service).await?;
@@ -382,6 +384,11 @@ async fn bring(
             if last.as_ref() != Some(&progress) {
                 on_progress(progress.clone());
                 (last, since) = (Some(progress), Instant::now());
+            }
+            if since.elapsed() > links::DOWN_MAX {
+                let replicas = look(service, &record, provider, ASK_PATIENCE).await?;
+                let blueprint = record.change.as_ref().map_or(&record.blueprint, |change| &change.blueprint);
+                links.step(blueprint, &replicas, began.elapsed()).into_iter().for_each(&mut *on_progress);
             }
             if since.elapsed() > STILL {
                 let replicas = look(service, &record, provider, ASK_PATIENCE).await?;

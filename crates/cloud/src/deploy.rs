@@ -29,6 +29,8 @@ use tokio::time::Instant;
 use crate::blueprint::{differences, is_on_disk, needed};
 use crate::described::is_another;
 use crate::error::{DeployError, NotTold};
+use crate::leave::stop_local;
+use crate::links::LinkWatch;
 use crate::local::is_news;
 use crate::look::{ASK_PATIENCE, health, look, places, running, watch_of};
 use crate::machine::Position;
@@ -104,7 +106,7 @@ impl Deployed {
 /// Deploys `blueprint`, or continues a service of this name whose state is on disk. On an error, and if
 /// `interrupted` comes first, all replicas that were started here are stopped. The directory of a new service
 /// is then moved aside; an existing service keeps its data. A change of program cannot be interrupted once
-/// replicas have ended for it.
+/// replicas have ended for it. An interruption spares replicas under agents, unless the service was stopped.
 ///
 /// # Errors
 /// Why the service does not run, with advice.
@@ -125,6 +127,7 @@ pub async fn deploy(
     }
     let stopped = stopped(&service, blueprint, options, provider).await?;
     let (began, goes_on) = (Instant::now(), stopped.is_some());
+    let should_run = stopped.as_ref().is_some_and(|record| !record.stopped);
     let is_changing = Cell::new(false);
     let mut deployment = Deployment {
         service: &service,
@@ -141,6 +144,7 @@ pub async fn deploy(
         is_checked: false,
         is_changing: &is_changing,
         started: Vec::new(),
+        links: LinkWatch::default(),
         began,
         patience: options.patience,
         reading: Duration::ZERO,
@@ -185,6 +189,11 @@ pub async fn deploy(
             started: started.len(),
             took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
         }),
+        // This machine may be shutting down, and the service may depend on these replicas by now.
+        Err(DeployError::Interrupted) if should_run && started.iter().any(Handle::is_agent) => {
+            stop_local(provider, started, UNDO_PATIENCE).await?;
+            Err(DeployError::Interrupted)
+        }
         Err(error) => {
             let cleaned = clean(&service, &record, provider, &started, goes_on, &error).await;
             let (error, name) = (Box::new(error), blueprint.name.clone());

@@ -16,6 +16,7 @@
 //! - [`refusal`]: why a service cannot continue after losses, and what helps;
 //! - [`logs`]: the logs of all replicas as one;
 //! - [`losses`]: warns about state that a restart of the machine would delete;
+//! - [`mod@leave`]: what stops when the machine of a supervisor shuts down;
 //! - [`mod@remove`]: stops or deletes a service.
 
 #![allow(missing_docs, reason = "internal to the project: a comment tells what a name does not")]
@@ -35,6 +36,8 @@ mod error;
 mod finish;
 mod group;
 pub mod key_shares;
+pub mod leave;
+mod links;
 mod local;
 mod lock;
 pub mod logs;
@@ -78,6 +81,7 @@ pub use deploy::{Deployed, deploy};
 pub use diagnosis::Diagnosis;
 pub use error::DeployError;
 pub use group::Stage;
+pub use leave::{Departure, leave};
 pub use look::{health, needs_help, running, watch_of};
 pub use options::{DeployOptions, Losses};
 pub use other_faults::Preparation;

@@ -25,6 +25,8 @@ pub enum Progress {
     Copies { replicas: Vec<ReplicaId> },
     /// Replicas read their disks.
     Returning { ready: usize, of: usize },
+    /// Some links between replicas, or to them, stay down.
+    LinksDown { report: String },
     /// Too few trusted cores are left, so all replicas are asked for their last slot.
     Asking { of: usize },
     /// A rescue continues without these replicas.

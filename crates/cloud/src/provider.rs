@@ -150,6 +150,10 @@ impl Handle {
         }
     }
 
+    pub(crate) fn is_agent(&self) -> bool {
+        matches!(self, Handle::Agent(_))
+    }
+
     /// The handle after an agent has started the replica as another process. `None` if it has not.
     pub(crate) fn of_process(&self, seen: Option<&Handle>) -> Option<Handle> {
         match (self, seen) {

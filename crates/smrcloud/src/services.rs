@@ -89,6 +89,10 @@ pub(crate) fn known(description: &Path) -> Result<Option<Record>, Trouble> {
 /// Waits until a user or the system wants this command to end. A closed terminal does not count: it would end
 /// a service by surprise.
 pub(crate) async fn stopped() {
+    stop_signal().await;
+}
+
+async fn stop_signal() -> SignalKind {
     let _hangup = signal(SignalKind::hangup());
     let (Ok(mut interrupt), Ok(mut terminate)) =
         (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
@@ -96,35 +100,39 @@ pub(crate) async fn stopped() {
         return std::future::pending().await;
     };
     tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
+        _ = interrupt.recv() => SignalKind::interrupt(),
+        _ = terminate.recv() => SignalKind::terminate(),
     }
 }
 
 /// Remembers that this command was asked to end, for steps that look one after another: a signal that comes
 /// between two of them is not lost.
-pub(crate) struct Stop(watch::Receiver<bool>);
+pub(crate) struct Stop(watch::Receiver<Option<SignalKind>>);
 
 impl Stop {
     /// Listens from now on, in the runtime that calls it.
     pub(crate) fn listen() -> Self {
-        let (asked, heard) = watch::channel(false);
+        let (asked, heard) = watch::channel(None);
         tokio::spawn(async move {
-            stopped().await;
-            asked.send_replace(true);
+            asked.send_replace(Some(stop_signal().await));
         });
         Self(heard)
     }
 
     /// Waits until this command is or was asked to end.
     pub(crate) async fn asked(&self) {
-        if self.0.clone().wait_for(|asked| *asked).await.is_err() {
+        if self.0.clone().wait_for(Option::is_some).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 
     pub(crate) fn is_asked(&self) -> bool {
-        *self.0.borrow()
+        self.0.borrow().is_some()
+    }
+
+    /// Whether the signal was SIGTERM, which every process gets when its machine shuts down.
+    pub(crate) fn is_shutdown(&self) -> bool {
+        *self.0.borrow() == Some(SignalKind::terminate())
     }
 }
 

@@ -4,6 +4,7 @@
 mod access;
 mod addresses;
 mod advice;
+mod agents;
 mod answers;
 mod backups;
 mod bench;

@@ -97,6 +97,7 @@ impl Deployment<'_> {
                 self.upgrade(replicas).await;
                 return Ok(self.record.descriptor.clone().expect("looked at above"));
             }
+            self.watch_links(replicas);
             self.wait(phases(replicas)).await?;
         }
     }

@@ -101,10 +101,12 @@ impl Deployment<'_> {
     /// Has the log name the described builds beside the current ones, if both have some in common.
     pub(super) async fn name_both(&mut self, described: &Builds) -> Result<(), DeployError> {
         let (faults, next) = (self.record.blueprint.faults, described.digests());
-        while let Some(due) = both(faults, &self.look().await?, &next)? {
+        loop {
+            let replicas = self.look().await?;
+            let Some(due) = both(faults, &replicas, &next)? else { return Ok(()) };
+            self.watch_links(&replicas);
             release(self.service, &self.record, due).await?;
             self.wait("the replicas have not agreed on the new builds".to_owned()).await?;
         }
-        Ok(())
     }
 }

@@ -13,6 +13,7 @@ use super::Pending;
 use crate::certificates::{due, upgrade};
 use crate::diagnosis::statuses;
 use crate::error::{DeployError, NotTold};
+use crate::links::LinkWatch;
 use crate::look::{ASK_PATIENCE, exit_report, look};
 use crate::machine::{Entry, Position};
 use crate::options::DeployOptions;
@@ -54,6 +55,7 @@ pub(super) struct Deployment<'a> {
     /// Set while all replicas are stopped for a change of program.
     pub(super) is_changing: &'a Cell<bool>,
     pub(super) started: Vec<Handle>,
+    pub(super) links: LinkWatch,
     pub(super) began: Instant,
     /// Time limit for the whole deployment.
     pub(super) patience: Duration,
@@ -156,10 +158,17 @@ impl Deployment<'_> {
     /// Waits a moment. Fails after the time limit.
     pub(super) async fn wait(&self, waiting: String) -> Result<(), DeployError> {
         if self.began.elapsed() > self.patience {
-            return Err(DeployError::TooSlow { after: self.patience, waiting });
+            return Err(DeployError::TooSlow { after: self.patience, waiting: self.links.explain(&waiting) });
         }
         sleep(POLL).await;
         Ok(())
+    }
+
+    /// Names the links that stay down.
+    pub(super) fn watch_links(&mut self, replicas: &[ReplicaHealth]) {
+        if let Some(down) = self.links.step(&self.record.blueprint, replicas, self.began.elapsed()) {
+            self.tell(down);
+        }
     }
 
     pub(super) fn tell(&mut self, progress: Progress) {

@@ -143,6 +143,7 @@ impl Deployment<'_> {
             if ready == of {
                 return Ok(replicas);
             }
+            self.watch_links(&replicas);
             self.pause(phases(&replicas)).await?;
         }
     }

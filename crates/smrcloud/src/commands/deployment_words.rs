@@ -1,10 +1,11 @@
 //! What `up` and `supervise` tell people about a deployment and its supervisor.
 
-use smr_cloud::{Event, Progress, Repair};
+use smr_cloud::{Departure, Event, Progress, Repair};
 use smr_plan::words::values;
 use smr_wire::ReplicaId;
 
 use super::change_words;
+use crate::output::fitted;
 
 pub(super) fn of_event(event: &Event) -> String {
     match event {
@@ -13,6 +14,18 @@ pub(super) fn of_event(event: &Event) -> String {
         Event::NotRepaired { error } => error.clone(),
         Event::TakenDown { name } => format!("\n{name} was taken down"),
     }
+}
+
+pub(super) fn of_departure(Departure { name, stopped, untouched }: &Departure) -> String {
+    let stopped = match stopped.as_slice() {
+        [] => String::new(),
+        stopped => format!("stopped the replicas of this machine ({})\n", listed(stopped)),
+    };
+    fitted(&format!(
+        "{stopped}the replicas under agents ({}) continue without this supervisor. `smrcloud up {name} --detach` \
+         starts another one, and `smrcloud down {name}` stops them",
+        listed(untouched)
+    ))
 }
 
 fn of_repair(repair: Repair) -> String {
@@ -64,6 +77,7 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             listed(replicas)
         ),
         Progress::Returning { ready, of } => format!("{ready} of {of} replicas ready"),
+        Progress::LinksDown { report } => report.clone(),
         Progress::Asking { of } => {
             format!("its trusted cores are gone; asking all {of} replicas for the last slot on their disks")
         }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use smr_cloud::problem::Watch;
 use smr_cloud::{
-    DeployError, DeployOptions, Event, Home, Lifetime, Losses, Places, Record, ServiceDir, Supervision,
-    deploy, remove, watch_of,
+    Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Places, Record, ServiceDir,
+    Supervision, deploy, leave, remove, watch_of,
 };
 use smr_node::files::append;
 use smr_node::log;
@@ -33,7 +33,7 @@ const START_PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) struct Supervise {
     /// The service's name.
     service: String,
-    /// Start the service first, and stop it when this process is asked to end, as systemd expects.
+    /// Start the service first. On SIGTERM, stop the replicas of this machine, as systemd expects.
     #[arg(long)]
     system: bool,
     /// The TPM, as for `up`.
@@ -73,6 +73,19 @@ pub(super) async fn watch(supervision: &mut Supervision<'_>, on_event: &mut dyn 
     supervision.run(on_event).await;
 }
 
+/// On SIGTERM, leaves a service to its replicas under agents. `None` if the whole service has to stop: after
+/// Ctrl-C, or because all its replicas are processes of this machine.
+pub(super) async fn depart(
+    service: &ServiceDir,
+    provider: &Places,
+    stop: &Stop,
+) -> Result<Option<Departure>, Trouble> {
+    match service.record().map_err(Trouble::new)?.filter(|_| stop.is_shutdown()) {
+        Some(record) => leave(&record, provider, down::PATIENCE).await.map_err(Trouble::new),
+        None => Ok(None),
+    }
+}
+
 /// Keeps one service running.
 struct Keeper {
     home: Home,
@@ -83,7 +96,7 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// Starts the service if it does not run, and supervises it until another command stops it. Stops it when
+    /// Starts the service if it does not run, and supervises it until another command stops it, or until
     /// this process is asked to end.
     async fn run(&self) -> Result<(), Trouble> {
         let Some(record) = self.first_in_line().await? else { return Ok(()) };
@@ -98,6 +111,10 @@ impl Keeper {
             biased;
             () = stop.asked() => {}
             () = self.supervise() => return Ok(()),
+        }
+        if let Some(departure) = depart(&self.service, &self.provider, &stop).await? {
+            self.say(&deployment_words::of_departure(&departure));
+            return Ok(());
         }
         let name = self.service.name();
         let removed = remove(&self.home, name, &self.provider, down::PATIENCE, false, Losses::Refused).await;

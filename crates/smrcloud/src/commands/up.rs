@@ -10,7 +10,8 @@ use smr_cloud::apply::apply;
 use smr_cloud::losses::at_restart;
 use smr_cloud::problem::rescued_without;
 use smr_cloud::{
-    DeployOptions, Deployed, Lifetime, Losses, Progress, Record, Removed, Supervision, health, remove,
+    Departure, DeployOptions, Deployed, Lifetime, Losses, Progress, Record, Removed, Supervision, health,
+    remove,
 };
 use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
@@ -164,6 +165,12 @@ pub(super) async fn run(
     if supervision.is_replaced() {
         return finish(log, &deployed);
     }
+    if let Some(departure) = supervise::depart(&home.service(&blueprint.name), &provider, &stop).await? {
+        log.event(&Change::Departed(&departure), |_| deployment_words::of_departure(&departure));
+        log.finish()
+            .map_err(|lost| lost.but(format!("{} continues without a supervisor", blueprint.name)))?;
+        return Ok(ExitCode::SUCCESS);
+    }
     log.progress(&format!("\nending {}", blueprint.name));
     let removed = remove(&home, &blueprint.name, &provider, down::PATIENCE, false, Losses::Refused)
         .await
@@ -201,6 +208,8 @@ enum Change<'a> {
     Ready(&'a Ready<'a>),
     /// This command stopped the service.
     Ended(&'a Removed),
+    /// This command ends, and the replicas under agents continue.
+    Departed(&'a Departure),
 }
 
 /// The facts and commands that a user needs after a deployment.

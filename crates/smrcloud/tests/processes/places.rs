@@ -38,12 +38,14 @@ impl Site {
         site
     }
 
-    fn deploy(&self, places: &str) {
+    /// Returns what `up` has said.
+    fn deploy(&self, places: &str) -> String {
         let kv = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/kv.toml");
         let (kv, description) = (fs::read_to_string(kv).expect("it"), self.home.path().join("kv.toml"));
         fs::write(&description, kv + places).expect("a description");
         let up = self.run(&["up", description.to_str().expect("text"), "--detach"]);
         assert!(up.status.success(), "{}", text(&up.stderr));
+        text(&[up.stderr, up.stdout].concat())
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
@@ -199,6 +201,21 @@ async fn a_service_over_three_engines_loses_no_write_and_returns_to_full_strengt
     assert_eq!(text(&spare.run(&["call", "kv", "get", "last"]).stdout), "before\n");
 }
 
+#[tokio::test]
+#[ignore = "needs root and Docker; .ci/run runs it"]
+async fn containers_and_processes_of_one_machine_need_no_address() {
+    let network = Network::new();
+    let user = Arc::new(network.host("user"));
+    // Takes one of the ports that replica 0 tries first.
+    let engine = user.engine(&["--host=tcp://127.0.0.1:17001"]);
+    let site = Site { user, home: Arc::new(tempfile::tempdir().expect("a directory")) };
+    let address = engine.address();
+    site.deploy(&format!("\n[[place]]\nname = \"a\"\ndocker = \"{address}\"\n[[place]]\nname = \"b\"\n"));
+    site.until("healthy").await;
+    assert_eq!(site.status()["replicas"][0]["address"], "127.0.0.1:17004");
+    assert_eq!(docker(&engine, &["ps", "--all", "--quiet"]).lines().count(), 2);
+}
+
 /// The directory that hosts have in place of the home directory, and a server for `ssh`.
 struct Ssh {
     server: Child,
@@ -265,10 +282,15 @@ async fn machines_with_names_and_only_ipv6_serve_over_ssh_and_return_after_a_res
         let server = Ssh::start(host, &key);
         servers.push(server);
     }
-    let place = |host: &Host| format!("\n[[place]]\nname = \"{0}\"\nssh = \"root@{0}\"\n", host.name);
+    let place =
+        |host: &Host| format!("\n[[place]]\nname = \"{0}\"\nssh = \"root@{0}\"\n", host.name.to_uppercase());
     let places: String = hosts.iter().map(place).collect();
-    let config =
-        format!("IdentityFile {}\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n", key.display());
+    // The key counts only for the names in capitals. The last lines are usual for people, and harm scripts.
+    let config = format!(
+        "Host BERLIN OSLO ROME\nIdentityFile {}\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n\
+         RequestTTY force\nRemoteCommand tmux attach\n",
+        key.display()
+    );
     let site = Site::up(&network, &places, &config);
     site.until("healthy").await;
     let address = site.status()["replicas"][1]["address"].as_str().expect("an address").to_owned();
@@ -293,8 +315,9 @@ async fn machines_with_names_and_only_ipv6_serve_over_ssh_and_return_after_a_res
         down.contains("rome is out of reach, so the directory ~/.local/state/smrcloud/agents/"),
         "{down}"
     );
-    let (oslo, ipv6) = ("ssh = \"root@oslo\"\n", hosts[1].ipv6);
-    site.deploy(&places.replace(oslo, &format!("{oslo}address = \"{ipv6}\"\n")));
+    let (oslo, ipv6) = ("ssh = \"root@OSLO\"\n", hosts[1].ipv6);
+    let said = site.deploy(&places.replace(oslo, &format!("{oslo}address = \"{ipv6}\"\n")));
+    assert!(said.contains("this machine - replica 2 (rome, rome:"), "{said}");
     hosts[2].heal();
     site.until("healthy").await;
     let address = site.status()["replicas"][1]["address"].as_str().expect("an address").to_owned();

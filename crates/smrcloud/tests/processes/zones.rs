@@ -27,7 +27,7 @@ ssh = \"rome@localhost\"
 ";
 
 /// Puts a program in place of `ssh` that runs scripts here.
-fn put_ssh(home: &Path) {
+pub(crate) fn put_ssh(home: &Path) {
     let (bin, machines) = (home.join("bin"), home.join("machines"));
     fs::create_dir(&bin).expect("a directory");
     let script = format!(
