@@ -21,6 +21,7 @@ use crate::change::{Advance, Change, Changing, Refresh, Rejuvenation};
 use crate::deploy::{Deployed, Pending, deploy};
 use crate::diagnosis::Diagnosis;
 use crate::error::DeployError;
+use crate::given_up;
 use crate::group::{Shape, Stage, stages};
 use crate::links::{self, LinkWatch};
 use crate::local::news;
@@ -354,10 +355,13 @@ async fn bring(
     let (began, mut supervisor) = (Instant::now(), Supervisor::default());
     let (mut last, mut since) = (None, Instant::now());
     let mut links = LinkWatch::default();
+    let before = running_record(service)?;
     let steps = async {
         loop {
             let lock = locked(service).await?;
             let record = running_record(service)?;
+            let replicas = given_up::glance(service, &record, provider).await?;
+            given_up::check_change(&before, &record, &replicas).map_err(DeployError::ChangeBlocked)?;
             let mut changing = Changing { service, options, provider, record };
             let advance = changing.advance().await?;
             let record = changing.record;

@@ -29,6 +29,7 @@ use self::file::{Contents, Draft, MAGIC};
 use self::keys::{Encrypted, KeyError};
 use self::source::Sources;
 use crate::blueprint::counts_on_tpms;
+use crate::given_up::GivenUp;
 use crate::provider::Provider;
 use crate::record::Record;
 use crate::service::{ServiceDir, ServiceError};
@@ -80,6 +81,7 @@ pub async fn backup(
     check_replaceable(path)?;
     let draft = Draft::beside(path)?;
     let (faults, with_keys) = (usize::from(record.blueprint.faults), passphrase.is_some());
+    let signer = service.signer(record)?;
     on_step(Step::Checkpoint);
     let mut sources = Sources::open(service, record, faults).await?;
     let genesis = sources.genesis(id).await?;
@@ -93,7 +95,7 @@ pub async fn backup(
     if without_keys.len() > faults {
         return Err(BackupError::KeysMissing { replicas: without_keys });
     }
-    let offer = sources.agree(&genesis, &voters).await?;
+    let offer = sources.agree(&signer, &genesis, &voters).await?;
     // After a change, the keys and the state might belong to different shares of the service key.
     let is_same = |now: Record| now.change.is_none() && now.blueprint.number == record.blueprint.number;
     if !service.record()?.is_some_and(is_same) {
@@ -161,6 +163,8 @@ pub enum BackupError {
         "the service took no checkpoint within {0:?}, so it may not answer its clients either: `smrcloud status` says why"
     )]
     NoCheckpoint(std::time::Duration),
+    #[error("the service takes no checkpoint, because {0}")]
+    Halted(#[from] GivenUp),
     /// Each of the others failed or sent something wrong.
     #[error("too few replicas are left with a correct copy of the state{}: try again", after(last.as_ref()))]
     NoSource { last: Option<OperatorError> },

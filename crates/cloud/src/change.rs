@@ -28,6 +28,7 @@ use crate::addresses::{addresses, follow};
 use crate::blueprint::proofs;
 use crate::certificates::{anew, is_certified};
 use crate::error::DeployError;
+use crate::given_up;
 use crate::group::{Shape, Stage, stages};
 use crate::local::local;
 use crate::look::{ASK_PATIENCE, ask_all, look};
@@ -156,7 +157,7 @@ impl Changing<'_> {
             let keeping = self.members(&present).filter(|of| !has_erased(&replicas[of.index()], &present));
             return Ok(Advance::Done { keeping: keeping.collect() });
         };
-        if let Some(why) = self.lacks(&present, &stage, &replicas) {
+        if let Some(why) = self.lacks(&present, &stage, &replicas)? {
             return Ok(Advance::Waits(why));
         }
         if let Some(why) = self.secure_shares(&present, &stage, &replicas).await? {
@@ -211,21 +212,29 @@ impl Changing<'_> {
         Some(self.record.replicas.get(replica.index())?.public.as_ref()?.identity)
     }
 
-    /// Why the service might stop if the stage began now.
-    fn lacks(&self, present: &Present, stage: &Stage, replicas: &[ReplicaHealth]) -> Option<String> {
+    /// Why the service might stop if the stage began now. Fails if waiting would not change that.
+    fn lacks(
+        &self,
+        present: &Present,
+        stage: &Stage,
+        replicas: &[ReplicaHealth],
+    ) -> Result<Option<String>, DeployError> {
         let stays = |of: &ReplicaId| !stage.leave.contains(of) && !stage.join.contains(of);
         let works = |of: &ReplicaId| replicas[of.index()].part() == Part::Full;
         let (staying, away): (Vec<_>, Vec<_>) = self.members(present).filter(stays).partition(works);
         let needed = (present.voters.keys.len() - usize::from(present.voters.faults))
             .max(stage.replicas - usize::from(stage.faults));
         if let Some(names) = names(&away).filter(|_| staying.len() < needed) {
-            return Some(format!("enough others work. Not working: {}", names.to_lowercase()));
+            let spared = (staying.len() + away.len()).saturating_sub(needed);
+            given_up::at_most(spared, away.iter().map(|of| &replicas[of.index()]))
+                .map_err(DeployError::ChangeBlocked)?;
+            return Ok(Some(format!("enough others work. Not working: {}", names.to_lowercase())));
         }
         // Only those that stay can give the next members shares of the service key.
         let has_share = |of: &&ReplicaId| replicas[of.index()].status().is_some_and(|status| status.share);
         let shares = staying.iter().filter(has_share).count();
-        (shares <= present.voters.faults.into())
-            .then(|| "enough others have shares of the service key".to_owned())
+        Ok((shares <= present.voters.faults.into())
+            .then(|| "enough others have shares of the service key".to_owned()))
     }
 
     /// Has the present members deal new shares, if too few holders would stay; see

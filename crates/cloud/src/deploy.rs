@@ -195,6 +195,8 @@ pub async fn deploy(
             Err(DeployError::Interrupted)
         }
         Err(error) => {
+            let has_given_up = matches!(error, DeployError::Halted { .. } | DeployError::ReplicaEnded { .. });
+            let goes_on = goes_on && !(options.is_restored && has_given_up);
             let cleaned = clean(&service, &record, provider, &started, goes_on, &error).await;
             let (error, name) = (Box::new(error), blueprint.name.clone());
             Err(match cleaned {

@@ -14,6 +14,7 @@ use smr_replica::programs::BUILDS_MAX;
 use smr_replica::settings::BadSetting;
 use smr_wire::ReplicaId;
 
+use crate::given_up::GivenUp;
 use crate::pack::PackError;
 use crate::provider::ProviderError;
 use crate::refusal::Refusal;
@@ -115,6 +116,11 @@ pub enum DeployError {
         "the change of `{name}` has not ended. Its supervisor goes on with it, and so does `smrcloud apply` with the same description"
     )]
     ChangeInterrupted { name: ServiceName },
+    /// The change needs a replica that has given up. The record keeps the change.
+    #[error(
+        "the change has not ended, because {0}\nThe supervisor continues it once that is repaired, and so does the same command"
+    )]
+    ChangeBlocked(GivenUp),
     /// The change has not ended, and the record says so.
     #[error(
         "after {after:?} the change still waits until {waiting}. The supervisor goes on with it, and so does `smrcloud apply` with the \
@@ -220,6 +226,12 @@ pub struct NotTold {
     pub why: String,
 }
 
+impl From<GivenUp> for DeployError {
+    fn from(GivenUp { replica, why }: GivenUp) -> DeployError {
+        DeployError::Halted { replica, why }
+    }
+}
+
 impl DeployError {
     pub(crate) fn unclear(replica: ReplicaId, why: impl fmt::Display) -> DeployError {
         DeployError::ReplicaUnclear { replica: replica.index(), why: why.to_string() }
@@ -230,6 +242,9 @@ impl DeployError {
         match self {
             DeployError::Refused { refusal, blueprint } => Some(refusal.help(blueprint)),
             DeployError::NotResumed { error, .. } => error.help(),
+            DeployError::Failed { error, .. } if matches!(**error, DeployError::Halted { .. }) => Some(
+                "a state from a backup needs a program that can read it: `smrcloud restore --program FILE` names one".to_owned(),
+            ),
             DeployError::OldProgram { .. } => Some(REPLACE.to_owned()),
             _ => None,
         }

@@ -45,7 +45,7 @@ enum Finishing {
     Waits(Slot),
     /// The replica has finished after this slot.
     Done(Slot),
-    /// The replica has ended, or its program does not know this order.
+    /// The replica has ended or halted, or its program does not know this order.
     Unable,
 }
 
@@ -129,6 +129,7 @@ async fn follow(
         client.order(Order::Finish).await?;
         let status = client.status().await?;
         tell(match status.finished {
+            None if status.halted.is_some() => Finishing::Unable,
             None => Finishing::Under,
             Some(slot) if status.waiting > 0 => Finishing::Waits(slot),
             Some(slot) => Finishing::Done(slot),

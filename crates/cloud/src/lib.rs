@@ -34,6 +34,7 @@ mod described;
 pub mod diagnosis;
 mod error;
 mod finish;
+mod given_up;
 mod group;
 pub mod key_shares;
 pub mod leave;

@@ -32,6 +32,9 @@ pub struct DeployOptions {
     pub rehearsal: Duration,
     /// The state with which the application of a new service begins. `None`: with its own.
     pub initial: Option<InitialState>,
+    /// Whether the files of the service were just made from a backup. If its replicas give up, the name
+    /// becomes free again.
+    pub is_restored: bool,
     pub losses: Losses,
     /// Whether copied stores contain all promises of their replicas.
     pub trusts_copies: bool,
@@ -63,6 +66,7 @@ impl DeployOptions {
             patience: Duration::from_secs(120),
             rehearsal: Duration::from_secs(30),
             initial: None,
+            is_restored: false,
             losses: Losses::Refused,
             trusts_copies: false,
             replaces_program: false,

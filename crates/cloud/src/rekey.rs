@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::apply::{locked, running_record};
 use crate::error::DeployError;
-use crate::look::{ASK_PATIENCE, ask_all_as};
+use crate::given_up;
+use crate::look::{ASK_PATIENCE, ask_all_as, look};
 use crate::provider::Provider;
 use crate::record::Record;
 use crate::reports::Reports;
@@ -67,6 +68,10 @@ pub async fn rekey(service: &ServiceDir, provider: &dyn Provider) -> Result<Reke
         if began.elapsed() > PATIENCE {
             return Err(DeployError::OldKey { name, after: PATIENCE });
         }
+        given_up::at_most(
+            record.blueprint.faults.into(),
+            &look(service, &record, provider, ASK_PATIENCE).await?,
+        )?;
         let before = ask_all_as(present.clone(), &record, ASK_PATIENCE, all, status).await;
         let statuses = before.iter().filter_map(|(_, answer)| answer.as_ref().ok());
         if let Some(number) =

@@ -1,7 +1,6 @@
 //! Replicas as sources of a certified state. Everything that they send is verified, as a lagging replica
 //! would do it: n-f signatures, the Merkle tree over the sections, and the digest of each section.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::state::{SECTION_CHUNKS_MAX, Section};
@@ -15,7 +14,8 @@ use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
 use tokio::time::{Instant, sleep};
 
 use super::BackupError;
-use crate::finish::checkpoint_order;
+use crate::finish::{Signer, checkpoint_order};
+use crate::given_up::GivenUp;
 use crate::look::ask_all;
 use crate::record::Record;
 use crate::service::ServiceDir;
@@ -39,18 +39,14 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    /// Connects to all replicas, and has them take a checkpoint.
+    /// Connects to all replicas, and has them mark what a checkpoint has to cover.
     pub(super) async fn open(
         service: &ServiceDir,
         record: &Record,
         faults: usize,
     ) -> Result<Sources, BackupError> {
-        let signer = Arc::new(service.signer(record)?);
         let order = |mut client: Client| async move {
             client.order(Order::TakeCheckpoint).await?;
-            if let Some(order) = checkpoint_order(&signer, &client.status().await?) {
-                client.order(order).await?;
-            }
             Ok(client)
         };
         let answers = ask_all(service, record, PATIENCE, |_| true, order).await?;
@@ -98,9 +94,15 @@ impl Sources {
 
     /// Waits for a stable checkpoint that covers every command that was acknowledged before
     /// [`Sources::open`]. Only replicas that have it stay.
-    pub(super) async fn agree(&mut self, genesis: &Genesis, voters: &Voters) -> Result<Offer, BackupError> {
+    pub(super) async fn agree(
+        &mut self,
+        signer: &Signer,
+        genesis: &Genesis,
+        voters: &Voters,
+    ) -> Result<Offer, BackupError> {
         let began = Instant::now();
         let offer = loop {
+            self.order_checkpoint(signer).await?;
             let held = self.ask_each(async |client| client.snapshot(Slot(0)).await).await;
             let mut marks: Vec<Slot> = held.iter().filter_map(|(_, held)| held.marked).collect();
             marks.sort_unstable();
@@ -124,6 +126,21 @@ impl Sources {
         };
         self.have_all_hold(&offer).await;
         Ok(offer)
+    }
+
+    /// Sends the order for the next checkpoint. Any checkpoint uses an order up, also one that comes too early
+    /// for this backup, so the caller repeats it. Fails if too many replicas have halted to certify one.
+    async fn order_checkpoint(&mut self, signer: &Signer) -> Result<(), GivenUp> {
+        let order = async |client: &mut Client| {
+            let status = client.status().await?;
+            if let Some(order) = checkpoint_order(signer, &status) {
+                client.order(order).await?;
+            }
+            Ok(status.halted)
+        };
+        let answers = self.ask_each(order).await.into_iter();
+        let mut halted = answers.filter_map(|(replica, why)| Some(GivenUp { replica, why: why? }));
+        halted.nth(self.faults).map_or(Ok(()), Err)
     }
 
     /// Waits a moment until f+1 replicas have this snapshot, and drops the others.

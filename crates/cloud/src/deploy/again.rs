@@ -17,6 +17,7 @@ use crate::addresses::{follow, tell_all};
 use crate::certificates::{Revival, readmit, revive, size, standings};
 use crate::diagnosis::{Diagnosis, forgotten, lost_disks, statuses, unheard};
 use crate::error::DeployError;
+use crate::given_up;
 use crate::look::{ASK_PATIENCE, ask_all, running};
 use crate::options::Losses;
 use crate::present::Present;
@@ -81,10 +82,9 @@ impl Deployment<'_> {
                     self.start(of.replica.index()).await?;
                 }
             }
-            let mut halted = statuses(replicas).filter_map(|of| Some((of.replica, of.halted.clone()?)));
-            if let Some((replica, why)) = halted.nth(faults) {
-                return Err(DeployError::Halted { replica, why });
-            }
+            // The other ended replicas are not started again here.
+            let stay_down = ended.iter().filter(|of| needed_program(of).is_none()).count();
+            given_up::at_most(faults - stay_down, replicas.iter().filter(|of| !of.has_ended()))?;
             // The next configuration may be about to begin, and readmit some of them.
             if let Some(refusal) = refusal.filter(|_| self.asked_since.elapsed() > GRACE) {
                 return Err(self.refused(refusal));
@@ -93,7 +93,8 @@ impl Deployment<'_> {
             self.tell(Progress::Returning { ready, of });
             // Up to f replicas may be in any state. They are waited for, but not for long.
             let serves = (ready >= of - faults).then(|| *serves_since.get_or_insert_with(Instant::now));
-            if serves.is_some_and(|since| ready + ended.len() >= of || since.elapsed() > GRACE) {
+            let halted = statuses(replicas).filter(|of| of.halted.is_some()).count();
+            if serves.is_some_and(|since| ready + ended.len() + halted >= of || since.elapsed() > GRACE) {
                 self.upgrade(replicas).await;
                 return Ok(self.record.descriptor.clone().expect("looked at above"));
             }

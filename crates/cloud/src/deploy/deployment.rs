@@ -13,6 +13,7 @@ use super::Pending;
 use crate::certificates::{due, upgrade};
 use crate::diagnosis::statuses;
 use crate::error::{DeployError, NotTold};
+use crate::given_up;
 use crate::links::LinkWatch;
 use crate::look::{ASK_PATIENCE, exit_report, look};
 use crate::machine::{Entry, Position};
@@ -82,6 +83,13 @@ impl Deployment<'_> {
         Ok(look(self.service, &self.record, self.provider, ASK_PATIENCE).await?)
     }
 
+    /// As [`Deployment::look`], while an order waits for the log. Fails if the log cannot grow any more.
+    async fn look_at_quorum(&self) -> Result<Vec<ReplicaHealth>, DeployError> {
+        let replicas = self.look().await?;
+        given_up::at_most(self.record.blueprint.faults.into(), &replicas)?;
+        Ok(replicas)
+    }
+
     /// Has the log name the program that the replicas run. The replicas keep the order until that is
     /// possible.
     pub(super) async fn release(&self, replicas: &[ReplicaHealth]) -> Result<(), DeployError> {
@@ -107,7 +115,7 @@ impl Deployment<'_> {
     pub(super) async fn agree(&mut self) -> Result<(), DeployError> {
         let began = Instant::now();
         loop {
-            match settings::standing(self.service, &self.record, &self.look().await?) {
+            match settings::standing(self.service, &self.record, &self.look_at_quorum().await?) {
                 Standing::InForce => return Ok(()),
                 Standing::Due(agreed) => settings::set(self.service, &self.record, agreed).await?,
                 Standing::Coming | Standing::Unknown => {}
@@ -124,7 +132,7 @@ impl Deployment<'_> {
     pub(super) async fn admit(&mut self) -> Result<(), DeployError> {
         let began = Instant::now();
         loop {
-            let standing = rights::standing(&self.record, &self.look().await?);
+            let standing = rights::standing(&self.record, &self.look_at_quorum().await?);
             let is_outdated = standing == rights::Standing::Outdated;
             match standing {
                 rights::Standing::InForce => return Ok(()),

@@ -21,6 +21,7 @@ use crate::certificates::is_certified;
 use crate::described::Described;
 use crate::diagnosis::statuses;
 use crate::error::DeployError;
+use crate::given_up;
 use crate::local::{checkpoints, local};
 use crate::look::{ASK_PATIENCE, ask_all, running};
 use crate::machine::{Beginning, Request};
@@ -144,6 +145,7 @@ impl Deployment<'_> {
                 return Ok(replicas);
             }
             self.watch_links(&replicas);
+            given_up::at_most(0, replicas.iter().filter(|of| !of.has_ended()))?;
             self.pause(phases(&replicas)).await?;
         }
     }

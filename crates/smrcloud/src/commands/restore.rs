@@ -61,7 +61,7 @@ impl Restore {
             let restored = restore(&home, &backup, &blueprint, &options, &provider, &passphrase);
             services::runtime()?.block_on(restored).map_err(Trouble::new)?;
             output.warning(TWINS);
-            DeployOptions { keeps_program: true, ..options }
+            DeployOptions { keeps_program: true, is_restored: true, ..options }
         } else {
             DeployOptions { initial: Some(backup.initial_state()), ..options }
         };

@@ -1,0 +1,139 @@
+//! Replicas that have given up: they have halted, or ended for a cause that another start does not remove.
+//! A command that needs such a replica fails at once with its reason, and does not wait for its time limit.
+
+use std::time::Duration;
+
+use smr_node::{Cause, ExitReport};
+use smr_wire::ReplicaId;
+
+use crate::look::look;
+use crate::provider::Provider;
+use crate::record::Record;
+use crate::replica_health::{ReplicaHealth, ReplicaState};
+use crate::service::{ServiceDir, ServiceError};
+
+/// Time limit for the answers in each round of a change. It is short, so that a hung replica delays little.
+const GLANCE: Duration = Duration::from_secs(1);
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("replica {replica} cannot go on: {why}")]
+pub struct GivenUp {
+    pub replica: ReplicaId,
+    pub why: String,
+}
+
+/// Checks that at most `spared` of these replicas have given up. The error names the first one.
+pub(crate) fn at_most<'a>(
+    spared: usize,
+    replicas: impl IntoIterator<Item = &'a ReplicaHealth>,
+) -> Result<(), GivenUp> {
+    let mut all: Vec<GivenUp> = replicas.into_iter().filter_map(ReplicaHealth::given_up).collect();
+    if all.len() > spared { Err(all.swap_remove(0)) } else { Ok(()) }
+}
+
+/// The replicas during a change. One that has not published its keys has no genesis yet, so its directory does
+/// not count as lost, and its own exit report holds.
+pub(crate) async fn glance(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+) -> Result<Vec<ReplicaHealth>, ServiceError> {
+    let mut replicas = look(service, record, provider, GLANCE).await?;
+    for (of, kept) in replicas.iter_mut().zip(&record.replicas) {
+        if kept.public.is_none() && of.has_ended() {
+            of.state = ReplicaState::Ended { last: provider.look(&kept.handle).await?.exit_report };
+        }
+    }
+    Ok(replicas)
+}
+
+/// Checks that a change can end: no replica that it has started has given up, nor more than f members.
+/// `before` is the record when the command began.
+pub(crate) fn check_change(before: &Record, now: &Record, replicas: &[ReplicaHealth]) -> Result<(), GivenUp> {
+    let identity = |record: &Record, replica: ReplicaId| {
+        Some(record.replicas.get(replica.index())?.public.as_ref()?.identity)
+    };
+    let is_due = |replica| now.change.as_ref().is_some_and(|change| change.anew.contains(&replica));
+    let is_new = |of: &&ReplicaHealth| {
+        let key = identity(now, of.replica);
+        !is_due(of.replica) && (key.is_none() || key != identity(before, of.replica))
+    };
+    at_most(0, replicas.iter().filter(is_new))?;
+    at_most(now.blueprint.faults.into(), replicas.iter().take(now.blueprint.replicas.into()))
+}
+
+impl ReplicaHealth {
+    fn given_up(&self) -> Option<GivenUp> {
+        let why = match &self.state {
+            ReplicaState::Up { status } => status.halted.clone()?,
+            ReplicaState::Ended { last: Some(ExitReport { cause, words, .. }) } if recurs(*cause) => {
+                if words.is_empty() { cause.to_string() } else { format!("{cause}. {words}") }
+            }
+            ReplicaState::Ended { .. } | ReplicaState::Down { .. } => return None,
+        };
+        Some(GivenUp { replica: self.replica, why })
+    }
+}
+
+/// Whether the next process of the replica would end for the same cause.
+fn recurs(cause: Cause) -> bool {
+    matches!(
+        cause,
+        Cause::DiskFull
+            | Cause::DiskFailed
+            | Cause::NoApplication
+            | Cause::Unfit
+            | Cause::Panicked
+            | Cause::Failed { .. }
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::apply::{Renewal, Wish};
+    use crate::diagnosis::tests::{four_with, gone, gone_of};
+    use crate::provider::process::no_process;
+    use crate::record::ReplicaRecord;
+    use crate::service::tests::blueprint;
+
+    #[test]
+    fn a_change_fails_with_a_new_replica_that_has_given_up_but_not_with_the_one_that_it_replaces() {
+        let dir = tempfile::tempdir().unwrap();
+        let member = |name: u8| {
+            let identity = smr_node::Identity::create_or_open(&dir.path().join(name.to_string())).unwrap();
+            let public = identity.public(identity.identity().public(), None, String::new());
+            ReplicaRecord { public: Some(public), ..ReplicaRecord::new(no_process()) }
+        };
+        let mut before = Record { replicas: (0..4).map(member).collect(), ..Record::new(blueprint("kv", 1)) };
+        Wish::Anew(Renewal::Replicas([ReplicaId(3)].into())).note(&mut before).unwrap();
+        let (mut now, mut replicas) = (before.clone(), four_with(|_| {}));
+        let blocks =
+            |now: &Record, replicas: &[_]| check_change(&before, now, replicas).err().map(|of| of.replica.0);
+        replicas[3] = gone_of(3, Cause::Unfit);
+        assert_eq!(blocks(&now, &replicas), None);
+        now.change.as_mut().unwrap().anew.clear();
+        for successor in [ReplicaRecord::new(no_process()), member(4)] {
+            now.replicas[3] = successor;
+            assert_eq!(blocks(&now, &replicas), Some(3));
+        }
+        replicas[1] = gone_of(1, Cause::DiskFull);
+        assert_eq!(blocks(&before, &replicas), Some(1), "no quorum is left");
+    }
+
+    #[test]
+    fn halted_replicas_and_those_that_would_end_again_count_together() {
+        let mut replicas = four_with(|status| {
+            status.halted = (status.replica == ReplicaId(1)).then(|| "it cannot read the state".to_owned());
+        });
+        let reason = |spared, replicas: &[_]| at_most(spared, replicas).map_err(|error| error.to_string());
+        let halted = Err("replica 1 cannot go on: it cannot read the state".to_owned());
+        assert_eq!((reason(0, &replicas), reason(1, &replicas)), (halted.clone(), Ok(())));
+        replicas[2] = gone(2);
+        assert_eq!(reason(1, &replicas), Ok(()), "a killed replica starts again");
+        replicas[2] = gone_of(2, Cause::NoApplication);
+        assert_eq!(reason(1, &replicas), halted);
+        let ended = "replica 2 cannot go on: its application does not start. so it says";
+        assert_eq!(reason(0, &replicas[2..]), Err(ended.to_owned()));
+    }
+}
