@@ -1,7 +1,7 @@
 //! Starts and stops replicas. A new provider needs a module here and a variant of [`Handle`].
 
 mod docker;
-mod enrolment;
+pub(crate) mod enrolment;
 pub(crate) mod places;
 pub mod process;
 mod site;

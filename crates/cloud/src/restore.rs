@@ -1,25 +1,30 @@
 //! Makes a service from a backup.
 //!
 //! ```text
-//!   with keys:     the directories of the old replicas, which continue at the certified slot
+//!   with keys:     the directories of the old replicas, which continue far above the certified slot
 //!   without keys:  a new service, whose genesis names the state (see `DeployOptions::initial`)
 //! ```
 //!
 //! In both cases [`crate::deploy()`] then starts the replicas.
 
-use smr_node::Public;
-use smr_node::backup::RestoreError;
+mod original;
+
+use std::collections::BTreeMap;
+
+use smr_node::backup::{RestoreError, Restored};
 use smr_node::files::{self, FileError, Secrecy};
-use smr_node::operator::Client;
+use smr_node::identity::write_seeds;
+use smr_node::{Public, clock};
 use smr_plan::{Blueprint, ServiceName};
+use smr_replica::restored::after_unused_slots;
 use smr_wire::ReplicaId;
 
 use crate::backup::after;
-use crate::backup::keys::KeyError;
+use crate::backup::keys::{KeyError, Keys};
 use crate::blueprint::needed;
 use crate::builds::{Builds, Runs};
 use crate::described::Described;
-use crate::look::{ASK_PATIENCE, ask_all, running};
+use crate::look::running;
 use crate::options::DeployOptions;
 use crate::pack::PackError;
 use crate::programs::Programs;
@@ -47,11 +52,11 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
     blueprint
 }
 
-/// Creates the files of the old service under the name in `blueprint`, as if it was stopped after the slot of
-/// the backup.
+/// Creates the files of the old service under the name in `blueprint`, as if it was stopped with the state
+/// of the backup; see [`smr_replica::restored`].
 ///
 /// # Errors
-/// The service still runs here, the passphrase is wrong, or an IO error. Nothing is left then.
+/// The service still runs, the passphrase is wrong, or an IO error. Nothing is left then.
 pub async fn restore(
     home: &Home,
     backup: &Backup,
@@ -64,24 +69,11 @@ pub async fn restore(
     let _lock = service.lock()?;
     check_name(home, &blueprint.name)?;
     refuse_a_second(home, backup, provider).await?;
+    if let Some(address) = original::find(backup.record()).await {
+        return Err(Unrestored::RunsElsewhere { address });
+    }
     let described = Described::of(&service, blueprint, options).await?;
-    let created = match create(&service, backup, blueprint, &described, passphrase) {
-        Ok(()) => refuse_running(&service, backup).await,
-        failed => failed,
-    };
-    created.inspect_err(|_| drop(service.erase()))
-}
-
-/// The replicas of the old service may go on at other machines. They answer the restored administrator's key.
-async fn refuse_running(service: &ServiceDir, backup: &Backup) -> Result<(), Unrestored> {
-    let status = |mut client: Client| async move { client.status().await };
-    let answers = ask_all(service, backup.record(), ASK_PATIENCE, |_| true, status).await?;
-    let running = answers.iter().find(|(_, answer)| answer.is_ok()).map(|(replica, _)| *replica);
-    let address = |replica: ReplicaId| {
-        let public = backup.record().replicas[replica.index()].public.as_ref();
-        public.map(|public| public.address.clone()).unwrap_or_default()
-    };
-    running.map_or(Ok(()), |replica| Err(Unrestored::RunsElsewhere { replica, address: address(replica) }))
+    create(&service, backup, blueprint, &described, passphrase).inspect_err(|_| drop(service.erase()))
 }
 
 /// Two services under one key would give different answers, and clients could not tell them apart.
@@ -114,24 +106,40 @@ fn create(
     let mut builds = builds.into_iter();
     let first = builds.next().expect("a description names a program");
     programs.run(&Runs::only(Builds::new(first, builds.collect())))?;
-    let (mut created, mut last) = (0, None);
-    for (replica, seeds) in &keys.replicas {
-        let dir = service.replica(replica.index());
-        match backup.state.create_replica(&dir, *replica, seeds) {
-            Ok(()) => created += 1,
-            // A faulty replica may have handed out anything. The others do without it.
-            Err(why @ RestoreError::OtherKeys { .. }) => {
-                last = Some(why);
-                remove_tree(&dir)?;
-            }
-            Err(why) => return Err(Unrestored::Replica { replica: *replica, why }),
-        }
-    }
-    if created < needed(blueprint) {
-        return Err(Unrestored::TooFewKeys { created, needed: needed(blueprint), last });
-    }
+    create_replicas(service, backup, &keys, needed(blueprint))?;
     service.keep(&record)?;
     Ok(())
+}
+
+/// Creates the directories of the replicas whose keys the backup has. These keys certify the first state.
+fn create_replicas(
+    service: &ServiceDir,
+    backup: &Backup,
+    keys: &Keys,
+    needed: usize,
+) -> Result<(), Unrestored> {
+    let system = after_unused_slots(backup.system.clone(), &backup.genesis, clock());
+    let (mut members, mut last) = (BTreeMap::new(), None);
+    for (&replica, seeds) in &keys.replicas {
+        let dir = service.replica(replica.index());
+        let identity =
+            write_seeds(&dir, seeds).map_err(|why| Unrestored::Replica { replica, why: why.into() })?;
+        if system.configurations.current().names(replica, &identity.identity().public()) {
+            members.insert(replica, identity);
+        } else {
+            // A faulty replica may have handed out anything. The others do without it.
+            last = Some(RestoreError::OtherKeys { replica });
+            remove_tree(&dir)?;
+        }
+    }
+    if members.len() < needed {
+        return Err(Unrestored::TooFewKeys { created: members.len(), needed, last });
+    }
+    let restored = Restored::certify(&backup.genesis, system, &backup.application, &members);
+    members.iter().try_for_each(|(&replica, identity)| {
+        let created = restored.continue_replica(&service.replica(replica.index()), replica, identity);
+        created.map_err(|why| Unrestored::Replica { replica, why })
+    })
 }
 
 /// The record of the stopped service, without what happened to the old processes.
@@ -172,10 +180,10 @@ pub enum Unrestored {
     )]
     Runs { name: ServiceName },
     #[error(
-        "the service of this backup still runs: its replica {replica} answers at {address}. Two services under one key would \
+        "the service of this backup still runs: one of its replicas answers at {address}. Two services under one key would \
          give clients different answers: take it down for good, or restore under a new key with `--new-key`"
     )]
-    RunsElsewhere { replica: ReplicaId, address: String },
+    RunsElsewhere { address: String },
     #[error("the backup has no keys")]
     NoKeys,
     #[error("the backup has usable keys of {created} replicas, but {needed} are needed{}", after(last.as_ref()))]

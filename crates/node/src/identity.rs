@@ -212,7 +212,10 @@ pub fn sealed_seeds(dir: &Path, key: SealingKey) -> Result<Vec<u8>, IdentityErro
 }
 
 /// Writes the decrypted seeds of a backup to `dir`.
-pub(crate) fn write_seeds(dir: &Path, seeds: &[u8]) -> Result<Identity, IdentityError> {
+///
+/// # Errors
+/// The bytes are no seeds, or an IO error.
+pub fn write_seeds(dir: &Path, seeds: &[u8]) -> Result<Identity, IdentityError> {
     files::private_dir(dir)?;
     let (seeds, rest) = seeds.as_chunks::<32>();
     if !(SEED_FILES.len()..=SEED_FILES.len() + 1).contains(&seeds.len()) || !rest.is_empty() {

@@ -64,6 +64,7 @@ pub mod replies;
 pub mod rescued;
 pub mod restart;
 pub mod restart_certificate;
+pub mod restored;
 pub mod rights;
 pub mod scheduling;
 pub mod secrets;

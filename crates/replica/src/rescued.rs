@@ -13,25 +13,27 @@
 //!   needs so many. So the members get no endpoint certificate before all of them have new shares, and
 //!   without it they serve no clients.
 //! - **No slot has two blocks of replies under one key.** The lost members may have answered in slots that
-//!   the others do not know, so the next slot lies far above.
+//!   the others do not know, so the next slot lies far above, as [after a restore](crate::restored).
 
 use smr_crypto::Digest;
+use smr_wire::Timestamp;
 
 use crate::genesis::Genesis;
 use crate::reconfiguration::Reconfiguration;
+use crate::restored::far_above;
 use crate::sessions::LogPosition;
 use crate::system::{SystemState, history_after};
-
-/// Slots that are skipped. A service decides some hundred in a second, so the lost members would have had to
-/// go on alone for weeks to reach the next slot.
-const SKIPPED_SLOTS: u64 = 1_000_000_000;
 
 /// The first state of the members in `order`, given the last one of the members before. The caller checks
 /// that f+1 members stay and have their shares of the service key.
 #[must_use]
-pub fn with_members(mut system: SystemState, order: Reconfiguration, genesis: &Genesis) -> SystemState {
-    let here = system.place();
-    let place = LogPosition { slot: here.slot.plus(SKIPPED_SLOTS), ..here };
+pub fn with_members(
+    mut system: SystemState,
+    order: Reconfiguration,
+    genesis: &Genesis,
+    clock: Timestamp,
+) -> SystemState {
+    let place = LogPosition { slot: far_above(&system, clock), ..system.place() };
     let skipped = Digest::of_value("SMRCLOUD-RESCUE-V1", &order);
     system.accept(Box::new(order), place, genesis);
     let end = system.configurations.barrier().expect("the order has just set it").slot;
@@ -46,7 +48,7 @@ pub fn with_members(mut system: SystemState, order: Reconfiguration, genesis: &G
 #[cfg(test)]
 mod tests {
     use smr_consensus::ProtocolName;
-    use smr_wire::{ConfigurationNumber, ReplicaId, Slot, Timestamp};
+    use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
     use super::*;
     use crate::common::{genesis, key};
@@ -69,10 +71,10 @@ mod tests {
             next.clone(),
         );
         assert!(before.voters().lead_to(&next).is_err(), "the log would not accept it");
-        let rescued = with_members(system.clone(), order.clone(), &genesis);
+        let rescued = with_members(system.clone(), order.clone(), &genesis, Timestamp(9));
         let current = rescued.configurations.current();
         assert_eq!((current.number, current.membership()), (ConfigurationNumber(1), next));
-        assert!(rescued.slot > Slot(SKIPPED_SLOTS) && rescued.configurations.barrier().is_none());
+        assert!(rescued.slot > Slot(1_000_000_000) && rescued.configurations.barrier().is_none());
         assert!(rescued.history != system.history && rescued.time == system.time);
         assert_eq!(rescued.succession.begun(current), Some(&order));
         assert_eq!(rescued.endpoints, None, "no clients are served before the members have new shares");

@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::{Chunk, Section};
+use smr_consensus::batch::BATCH_ENTRIES_MAX;
+use smr_crypto::Digest;
 use smr_wire::client::CommandId;
 use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId, Slot, Timestamp};
 
@@ -311,6 +313,17 @@ impl Session {
     }
 }
 
+/// The id of the session that entry `index` of a slot opens. `history` covers the log up to that slot.
+///
+/// A service whose disks were all set back uses slots again without knowing it, and clients still hold sessions
+/// of the lost slots. So from [`Version::V0_3_0`] on, the ids of a slot begin at an offset that depends
+/// on its history.
+pub(crate) fn fresh_id(place: LogPosition, history: &Digest, index: u16) -> SessionId {
+    let offsets = u16::try_from((1 << 16) - BATCH_ENTRIES_MAX).expect("a batch has entries");
+    let offset = u16::from_le_bytes([history.0[0], history.0[1]]) % offsets;
+    SessionId::opened(place.slot, if place.version < Version::V0_3_0 { index } else { offset + index })
+}
+
 /// Commands up to this number are no longer accepted, or their outcomes no longer stored.
 fn floor(highest: RequestNumber, window: u16) -> RequestNumber {
     RequestNumber(highest.0.saturating_sub(u64::from(window)))
@@ -370,6 +383,24 @@ pub(crate) mod tests {
         sessions.ended(id, RequestNumber(1), &answer("x"), &Config::default());
         assert_eq!(admit(&mut sessions, id, 1), Verdict::Repeat);
         assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("x"));
+    }
+
+    #[test]
+    fn from_release_0_3_0_on_a_slot_gives_other_ids_in_another_history() {
+        let last = u16::try_from(BATCH_ENTRIES_MAX - 1).expect("small");
+        let id = |version, history, index| {
+            fresh_id(LogPosition { version, ..at(0) }, &Digest([history; 32]), index)
+        };
+        assert_eq!(id(Version::V0_2_0, 7, 3), SessionId::opened(Slot(1), 3));
+        assert_ne!(id(Version::V0_3_0, 7, 3), id(Version::V0_3_0, 8, 3));
+        for history in 0..=u8::MAX {
+            let [first, last] = [0, last].map(|index| id(Version::V0_3_0, history, index));
+            assert!(
+                SessionId::opened(Slot(1), 0) <= first
+                    && first < last
+                    && last < SessionId::opened(Slot(2), 0)
+            );
+        }
     }
 
     #[test]

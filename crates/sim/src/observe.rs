@@ -95,6 +95,9 @@ pub enum Violation {
     /// The service has certified two answers to one command.
     #[error("one answer: client {client} gets another one, certified in slot {slot}")]
     TwoAnswers { client: usize, slot: Slot },
+    /// Two openings get one id, so a command of one session can pass for a repeat in the other.
+    #[error("sessions: client {client} gets the id {session}, which another session has had")]
+    SessionReused { client: usize, session: SessionId },
     /// A replica answers a read from a state that lacks a command with an earlier answer.
     #[error("reads: replica {replica} reads after slot {slot}, though slot {answered} was answered before")]
     StaleRead { replica: usize, slot: Slot, answered: Slot },
@@ -175,6 +178,8 @@ pub struct Observer {
     last_command: Slot,
     /// The certified outcome of each command.
     answers: BTreeMap<(usize, CommandId), Outcome>,
+    /// The client and the opening of each session, also in histories that a restore has lost.
+    sessions: BTreeMap<SessionId, (usize, CommandId)>,
     /// The sessions that their clients have asked to close.
     closed: BTreeSet<SessionId>,
     /// The highest slot of a reply.
@@ -233,6 +238,21 @@ impl Observer {
         self.digests.split_off(&end);
         self.commands.retain(|_, at| *at <= slot);
         self.answered = self.answered.min(slot);
+    }
+
+    /// Records that all replicas begin again with the state after `slot`. Later commands are lost, and may be
+    /// executed again with other outcomes.
+    pub fn restores(&mut self, slot: Slot) {
+        self.commands.retain(|_, at| *at <= slot);
+        self.answers.clear();
+        self.voted.clear();
+        self.view_changes.clear();
+    }
+
+    /// Records that the service will decide the slots after `slot` once more.
+    pub fn reuses_slots_after(&mut self, slot: Slot) {
+        self.restarts(slot);
+        self.votes.clear();
     }
 
     /// Records that a correct replica has restored the state after `slot`.
@@ -316,9 +336,14 @@ impl Observer {
     /// Checks a reply that a correct replica sends to a client.
     ///
     /// # Errors
-    /// [`Violation::TwoAnswers`].
+    /// [`Violation::TwoAnswers`] or [`Violation::SessionReused`].
     pub fn answers(&mut self, client: usize, reply: &Reply) -> Result<(), Violation> {
         self.answered = self.answered.max(reply.proof.slot());
+        if let Outcome::Opened(session) = reply.outcome
+            && *self.sessions.entry(session).or_insert((client, reply.about)) != (client, reply.about)
+        {
+            return Err(Violation::SessionReused { client, session });
+        }
         // A refusal says that the service does not remember the outcome.
         let is_certified = matches!(reply.proof, ReplyProof::Certified { .. });
         if !is_certified || matches!(reply.outcome, Outcome::Refused(_)) {

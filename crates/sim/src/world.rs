@@ -14,6 +14,7 @@ mod programs;
 mod reboot;
 pub mod rest;
 mod restart;
+pub mod restore;
 pub mod set_back;
 pub(crate) mod stage;
 mod steps;
@@ -253,7 +254,7 @@ impl World {
     }
 
     /// Has each client send so many commands from now on.
-    pub(crate) fn load(&mut self, commands: usize) {
+    pub fn load(&mut self, commands: usize) {
         self.clients.set_left(commands);
         for client in 0..self.setting.clients {
             self.plan(self.now_us, SimEvent::Client { client });

@@ -13,6 +13,7 @@ mod reads;
 mod regressions;
 mod rejoin;
 mod rescheduling;
+mod restores;
 mod returning;
 mod rights;
 mod scenarios;

@@ -12,15 +12,14 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_crypto::Digest;
-use smr_node::backup::Restored;
 use smr_node::files::FileError;
 use smr_replica::initial_state::InitialState;
 use smr_replica::message::Offer;
+use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 use smr_wire::Timestamp;
 
@@ -139,7 +138,9 @@ fn part(file: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
 pub struct Backup {
     pub(crate) contents: Contents,
     pub(crate) keys: Option<Encrypted>,
-    pub(crate) state: Restored,
+    pub(crate) genesis: Genesis,
+    pub(crate) system: SystemState,
+    pub(crate) application: Vec<Chunk>,
     initial: InitialState,
 }
 
@@ -227,8 +228,7 @@ fn read(file: &mut impl Read) -> io::Result<Backup> {
     }
     let (system, application) = snapshot.read(&genesis).map_err(wrong)?;
     let initial = InitialState::of_checkpoint(&application).map_err(wrong)?;
-    let state = Restored { genesis, certificate: offer.certificate, snapshot: Arc::new(snapshot), system };
-    Ok(Backup { contents, keys, state, initial })
+    Ok(Backup { contents, keys, genesis, system, application, initial })
 }
 
 fn read_number(file: &mut impl Read) -> io::Result<u32> {

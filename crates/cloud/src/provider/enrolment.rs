@@ -20,6 +20,9 @@ const USUAL: RangeInclusive<u16> = 17_000..=29_999;
 /// How many of them are tried.
 const TRIES: usize = 64;
 
+/// Number of addresses of a place at which a restore looks for replicas that joined after its backup.
+const FIRST_ADDRESSES: usize = 16;
+
 /// How long a new agent may take until it answers.
 pub(super) const BEGIN_PATIENCE: Duration = Duration::from_secs(20);
 
@@ -79,6 +82,11 @@ pub(super) async fn patiently<F: Future<Output = Result<Client, AgentError>>>(
             tried => return tried,
         }
     }
+}
+
+/// The addresses that a place gives its first replicas. Each listens at the port after that of its agent.
+pub(crate) fn first_addresses(place: &Place) -> impl Iterator<Item = String> {
+    ports(place, ReplicaId(0)).take(FIRST_ADDRESSES).map(|port| place.address.with_port(port + 1))
 }
 
 /// The ports that may begin those of a new replica. Replicas of one service begin to look at different ones.

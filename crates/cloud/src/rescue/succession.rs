@@ -4,21 +4,19 @@
 //! All members run on this machine, so it has the keys that certify the first state. No key is copied to
 //! another machine.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
-use smr_app::state::Section;
-use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_crypto::IdentityKey;
 use smr_node::backup::Restored;
 use smr_node::files::{self, FileError, Secrecy};
 use smr_node::identity::{fresh_seed, stored_identity};
-use smr_node::{Identity, Public, administrator, members};
+use smr_node::{Identity, Public, administrator, clock, members};
 use smr_replica::rescued::with_members;
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};
-use smr_wire::{ConfigurationNumber, ReplicaId};
+use smr_wire::ReplicaId;
 
 use super::RescueError;
 use crate::blueprint::counts_on_tpms;
@@ -82,7 +80,7 @@ pub(super) fn create(
     new.keep_genesis(genesis)?;
     link_programs(old, new)?;
     let mut next = restore::record(record, &record.blueprint);
-    let (mut identities, mut members) = (Vec::new(), Vec::new());
+    let (mut identities, mut members) = (BTreeMap::new(), Vec::new());
     for (replica, member) in &current.members {
         let (before, dir) = (old.replica(replica.index()), new.replica(replica.index()));
         if stored_identity(&before) == Some(member.identity) {
@@ -96,7 +94,7 @@ pub(super) fn create(
         let public: Public = identity.public(incarnation, None, address);
         next.replicas[replica.index()].public = Some(public.clone());
         members.push(public.member());
-        identities.push(identity);
+        identities.insert(*replica, identity);
     }
     let (signer, service) = old.signer(record)?;
     let next_members = Membership { protocol: current.protocol, faults: current.faults, members };
@@ -105,20 +103,10 @@ pub(super) fn create(
     let order = Reconfiguration::sign(&signer, service, current.number, before, next_members);
     members::write(&new.path(), &order)?;
     administrator::write_later(&new.path(), genesis, &signer.public())?;
-    let voters = order.next.voters();
-    let system = with_members(system, order, genesis);
-    let snapshot = Snapshot::new(&system, Section::of_all(&application));
-    let checkpoint = Checkpoint { slot: system.slot, digest: snapshot.digest() };
-    // The statement is the same in all configurations.
-    let group = voters.group(service, ConfigurationNumber(0));
-    let statement = checkpoint.statement(&group);
-    let votes = identities.iter().enumerate().take(group.checkpoint_votes());
-    let votes = votes.map(|(place, by)| (ReplicaId::at(place), by.identity().sign(&statement))).collect();
-    let certificate = CheckpointCertificate { checkpoint, votes };
-    let restored = Restored { genesis: genesis.clone(), certificate, snapshot: Arc::new(snapshot), system };
-    for (place, identity) in identities.iter().enumerate() {
-        let (replica, dir) = (ReplicaId::at(place), new.replica(place));
-        let created = restored.continue_replica(&dir, replica, identity);
+    let system = with_members(system, order, genesis, clock());
+    let restored = Restored::certify(genesis, system, &application, &identities);
+    for (&replica, identity) in &identities {
+        let created = restored.continue_replica(&new.replica(replica.index()), replica, identity);
         created.map_err(|why| RescueError::Replica { replica, why })?;
     }
     next.change = None;

@@ -1,15 +1,18 @@
 //! Creates the directories of replicas that continue a service from a backup.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_replica::restored::certified;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 use smr_wire::ReplicaId;
 
 use crate::files::{self, FileError, Secrecy};
-use crate::identity::{Identity, IdentityError, write_seeds};
+use crate::identity::{Identity, IdentityError};
 use crate::serve::{GENESIS_FILE, RAN_FILE};
 use crate::store::opening::DiskError;
 use crate::store::restoring::create;
@@ -25,15 +28,20 @@ pub struct Restored {
 }
 
 impl Restored {
-    /// Creates the directory of a replica with its keys, and with a store that begins with this state.
-    ///
-    /// # Errors
-    /// The seeds are not those of the replica, or an IO error.
-    pub fn create_replica(&self, dir: &Path, me: ReplicaId, seeds: &[u8]) -> Result<(), RestoreError> {
-        self.continue_replica(dir, me, &write_seeds(dir, seeds)?)
+    /// Certifies a state that the administrator has computed. `members` are at least n-f of its members.
+    #[must_use]
+    pub fn certify(
+        genesis: &Genesis,
+        system: SystemState,
+        application: &[Chunk],
+        members: &BTreeMap<ReplicaId, Identity>,
+    ) -> Restored {
+        let keys = members.iter().map(|(replica, identity)| (*replica, &**identity.identity()));
+        let (certificate, snapshot) = certified(&system, application, genesis, keys);
+        Restored { genesis: genesis.clone(), certificate, snapshot: Arc::new(snapshot), system }
     }
 
-    /// As [`Restored::create_replica`], for a directory that has the keys already.
+    /// Gives a directory that has the keys of a replica a store that begins with this state.
     ///
     /// # Errors
     /// The keys are not those of the replica, or an IO error.

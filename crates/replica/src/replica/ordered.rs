@@ -8,14 +8,14 @@ use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, TimedCommand};
-use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, SessionId, Slot, Timestamp};
+use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
 use super::finishing::has_commands;
 use super::{Executing, Replica};
 use crate::effect::Observation;
 use crate::replies::{Block, Key, Member, MemberState};
 use crate::rights::Right;
-use crate::sessions::{Opening, Verdict, bytes_of};
+use crate::sessions::{Opening, Verdict, bytes_of, fresh_id};
 use crate::settling::Settled;
 use crate::system::Applied;
 use crate::version::Version;
@@ -125,7 +125,7 @@ impl Replica {
                 members.push(Member { client, about: CommandId::opening(*nonce), state, ran: None });
             }
             Call::Open { nonce, window } => {
-                let fresh = SessionId::opened(slot, index);
+                let fresh = fresh_id(self.system.place(), &self.system.history, index);
                 let opening = Opening { nonce: *nonce, window: *window, fresh };
                 let place = self.system.place();
                 let opened = self.system.sessions.open(client, opening, place, &self.config);

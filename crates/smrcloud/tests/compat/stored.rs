@@ -98,6 +98,10 @@ impl Service {
         fs::write(&passphrase, PASSPHRASE).expect("a file");
         fs::set_permissions(passphrase, fs::Permissions::from_mode(0o600)).expect("an own file");
         service.succeed(&["restore", "backup", "--passphrase-file", "passphrase"]);
+        let status: serde_json::Value =
+            serde_json::from_slice(&service.succeed(&["status", name, "--json"])).expect("JSON");
+        let slot = status["replicas"][0]["executed"].as_u64().expect("a slot");
+        assert!(slot > 1_000_000_000, "slot {slot} may have been used before");
         service
     }
 

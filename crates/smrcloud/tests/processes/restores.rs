@@ -136,9 +136,18 @@ async fn goes_on_under_its_key(kind: Kind) {
         path(&made.passphrase),
     ]);
     assert!(!again.status.success() && said(&again).contains("runs here as `kv`"), "{}", said(&again));
+    let new = Deployed::described(kind.on_disk());
+    if kind.protocol == PBFT.protocol {
+        // No key of the backup is left, besides that of the service.
+        for change in [&["rejuvenate", "kv"][..], &["administrator", "rekey", "kv"]] {
+            let changed = old.run(change);
+            assert!(changed.status.success(), "{}", said(&changed));
+        }
+    }
+    let beside = new.run(&["restore", path(&made.file), "--passphrase-file", path(&made.passphrase)]);
+    assert!(!beside.status.success() && said(&beside).contains("still runs"), "{}", said(&beside));
     assert!(old.run(&["down", "kv"]).status.success());
 
-    let new = Deployed::described(kind.on_disk());
     let wrong = new.home.path().join("wrong");
     fs::write(&wrong, "wrong").expect("a file");
     fs::set_permissions(&wrong, fs::Permissions::from_mode(0o600)).expect("an own file");
