@@ -14,7 +14,7 @@ mod source;
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -25,7 +25,7 @@ use smr_plan::{Durability, ServiceName};
 use smr_wire::{ReplicaId, ServiceId, Slot};
 use tokio::time::Instant;
 
-use self::file::{Contents, Draft, MAGIC};
+use self::file::{Contents, MAGIC, Writer};
 use self::keys::{Encrypted, KeyError};
 use self::source::Sources;
 use crate::blueprint::counts_on_tpms;
@@ -58,15 +58,16 @@ pub struct BackedUp {
     pub took_ms: u64,
 }
 
-/// Writes a backup of a running service to `path`, with its keys if there is a `passphrase` for them.
+/// Writes a backup of a running service to `file`, which the user knows as `path`. It has the keys if there is a
+/// `passphrase` for them.
 ///
 /// # Errors
-/// Why there is no backup. A file at `path` is unchanged then.
+/// Why there is no backup. `file` may have a part of it, which [`mod@crate::restore`] refuses.
 pub async fn backup(
     service: &ServiceDir,
     record: &Record,
     provider: &dyn Provider,
-    path: &Path,
+    (path, file): (&Path, &mut dyn Write),
     passphrase: Option<&str>,
     mut on_step: impl FnMut(Step),
 ) -> Result<BackedUp, BackupError> {
@@ -78,8 +79,6 @@ pub async fn backup(
     }
     // The file has to name the members that certify the state.
     let voters = record.voters().filter(|_| record.change.is_none()).ok_or(BackupError::Changing)?;
-    check_replaceable(path)?;
-    let draft = Draft::beside(path)?;
     let (faults, with_keys) = (usize::from(record.blueprint.faults), passphrase.is_some());
     let signer = service.signer(record)?;
     on_step(Step::Checkpoint);
@@ -103,14 +102,15 @@ pub async fn backup(
     }
     let slot = offer.certificate.checkpoint.slot;
     let contents = Contents::new(clock(), record);
-    let mut writer = draft.begin(&contents, &genesis, &keys, &offer)?;
+    let unwritten = |error| FileError::io(path, error);
+    let mut writer = Writer::begin(file, &contents, &genesis, &keys, &offer).map_err(unwritten)?;
     sources
         .copy(&offer, |section, number| {
             on_step(Step::Written { sections: number, of: offer.count });
-            writer.section(section)
+            writer.section(section).map_err(unwritten)
         })
         .await?;
-    let bytes = writer.finish(path)?;
+    let bytes = writer.finish().map_err(unwritten)?;
     Ok(BackedUp {
         name,
         service: id,
@@ -134,12 +134,14 @@ fn check_keys_help(record: &Record) -> Result<(), BackupError> {
     Ok(())
 }
 
-/// Checks that `path` is free, or an earlier backup.
-fn check_replaceable(path: &Path) -> Result<(), BackupError> {
+/// Checks that the regular file at `path` is an earlier backup.
+///
+/// # Errors
+/// [`BackupError::Taken`].
+pub fn check_replaceable(path: &Path) -> Result<(), BackupError> {
     let mut begins = [0; MAGIC.len()];
     match File::open(path).and_then(|mut file| file.read_exact(&mut begins)) {
         Ok(()) if begins == *MAGIC => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Ok(()) | Err(_) => Err(BackupError::Taken { path: path.to_owned() }),
     }
 }

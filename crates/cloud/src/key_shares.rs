@@ -8,7 +8,8 @@
 //! Source: Shamir, "How to share a secret", CACM 22(11), 1979.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use blahaj::{Share, Sharks};
@@ -149,8 +150,14 @@ fn joined(paths: &[PathBuf]) -> Result<(Zeroizing<[u8; 32]>, KeyShare), KeyShare
 }
 
 fn read(path: &Path) -> Result<KeyShare, KeyShareError> {
-    let bytes =
-        files::read(path, BYTES_MAX)?.ok_or_else(|| KeyShareError::Missing { path: path.to_owned() })?;
+    // A share may come through a pipe, from a program that decrypts it.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(BYTES_MAX));
+    match File::open(path).and_then(|file| file.take(BYTES_MAX as u64).read_to_end(&mut bytes)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return Err(KeyShareError::Missing { path: path.to_owned() });
+        }
+        read => read.map_err(|error| FileError::io(path, error))?,
+    };
     serde_json::from_slice(&bytes).map_err(|_| KeyShareError::Strange { path: path.to_owned() })
 }
 

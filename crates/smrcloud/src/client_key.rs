@@ -10,6 +10,7 @@ use smr_node::files;
 use smr_plan::SECRET_KEY_PREFIX;
 use smr_transport::tls::system_seed;
 
+use crate::destination::Target;
 use crate::input;
 use crate::output::Trouble;
 
@@ -47,15 +48,20 @@ impl ClientKey {
 
     /// The key in the file at `path`. Creates the file if it does not exist, and returns whether it did.
     pub(crate) fn read_or_make(path: &Path) -> Result<(ClientKey, bool), Trouble> {
-        if path.is_dir() {
-            return Err(Trouble::new(format!("{} is a directory; name a file in it", path.display())));
-        }
-        if !path.exists() {
-            let key = ClientKey::fresh()?;
-            let line = format!("{SECRET_KEY_PREFIX}{}\n", Digest(key.0));
-            if files::write_new_secret(path, line.as_bytes()).map_err(Trouble::new)? {
-                return Ok((key, true));
+        let is_input = path.is_file() || input::is_dash(path);
+        match if is_input { Target::Stream } else { Target::of(path)? } {
+            Target::File(path) => {
+                let key = ClientKey::fresh()?;
+                let line = format!("{SECRET_KEY_PREFIX}{}\n", Digest(key.0));
+                if files::write_new_secret(&path, line.as_bytes()).map_err(Trouble::new)? {
+                    return Ok((key, true));
+                }
             }
+            // A command that reads its own output would wait for ever.
+            Target::Stdout => {
+                return Err(Trouble::new("a secret key is not printed").help("name a file for it"));
+            }
+            Target::Stream => {}
         }
         Ok((ClientKey::read(path)?, false))
     }

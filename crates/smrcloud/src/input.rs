@@ -3,10 +3,25 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::AsFd;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+/// Whether a name stands for standard input or output.
+pub(crate) fn is_dash(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// Opens a file, or standard input for `-`.
 pub(crate) fn open(path: &Path) -> Result<File, BadFile> {
-    File::open(path).map_err(|error| bad(path, &error))
+    static IS_STDIN_TAKEN: AtomicBool = AtomicBool::new(false);
+    if !is_dash(path) {
+        return File::open(path).map_err(|error| bad(path, &error));
+    }
+    if IS_STDIN_TAKEN.swap(true, Ordering::Relaxed) {
+        return Err(bad(path, &"standard input can be read only once; name a file for the other input"));
+    }
+    io::stdin().as_fd().try_clone_to_owned().map(File::from).map_err(|error| bad(path, &error))
 }
 
 /// The content of the file that was opened at `path`, without a UTF-8 byte-order mark.

@@ -4,6 +4,7 @@ mod arguments;
 mod callee;
 mod client_key;
 mod commands;
+mod destination;
 mod input;
 mod output;
 mod packed;

@@ -31,6 +31,23 @@ impl Output {
         })
     }
 
+    /// As [`Output::result`], on this channel. On standard error, JSON is one line like all others there.
+    pub(crate) fn result_on<T: Serialize>(
+        self,
+        channel: Channel,
+        value: &T,
+        text: impl FnOnce(&T) -> String,
+    ) -> Result<(), Unwritten> {
+        match channel {
+            Channel::Stdout => return self.result(value, text),
+            Channel::Stderr if self.json => {
+                tell(&serde_json::to_string(value).expect("results are plain data"))
+            }
+            Channel::Stderr => tell(&text(value)),
+        }
+        Ok(())
+    }
+
     /// Prints one of several results of a long-running command: one line of JSON, or the output of `text`.
     pub(crate) fn event<T: Serialize>(
         self,
@@ -80,6 +97,14 @@ impl Output {
         }
         ExitCode::from(trouble.code as u8)
     }
+}
+
+/// Where the result of a command goes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Channel {
+    Stdout,
+    /// Standard output carries a file.
+    Stderr,
 }
 
 /// Wraps text for a terminal. Continuation lines are aligned with the content of their first line.

@@ -11,6 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::client_key::ClientKey;
+use crate::input::is_dash;
 use crate::output::Trouble;
 use crate::runtime::Runtime;
 
@@ -67,9 +68,9 @@ pub(crate) fn no_description(text: &str) -> Result<(), Trouble> {
         .help("type the `name` that stands in the description"))
 }
 
-/// Whether an argument is a file. Names of services contain neither character.
+/// Whether an argument is a file. Names of services contain neither character, and `-` is none.
 pub(crate) fn is_file(name_or_file: &str) -> bool {
-    name_or_file.contains(['/', '.'])
+    name_or_file.contains(['/', '.']) || is_dash(Path::new(name_or_file))
 }
 
 pub(crate) fn runtime() -> Result<Runtime, Trouble> {

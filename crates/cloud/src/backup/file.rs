@@ -6,16 +6,15 @@
 //! ```
 //!
 //! The digest finds damage. The state is also checked against its certificate, which n-f replicas signed.
+//! The file is written and read in one pass, so it may be a pipe.
 
 use std::error::Error;
-use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
-use smr_crypto::Digest;
 use smr_node::files::FileError;
 use smr_replica::initial_state::InitialState;
 use smr_replica::message::Offer;
@@ -52,76 +51,74 @@ impl Contents {
     }
 }
 
-/// A file beside the final one. It is deleted unless it gets its name.
-pub(super) struct Draft {
-    path: PathBuf,
-    file: BufWriter<File>,
-}
+/// Writes a backup, part by part.
+pub(super) struct Writer<'a>(Digesting<BufWriter<&'a mut dyn Write>>);
 
-impl Draft {
-    pub(super) fn beside(path: &Path) -> Result<Draft, FileError> {
-        let mut name = path.file_name().unwrap_or_default().to_owned();
-        name.push(format!(".{}.tmp", std::process::id()));
-        let draft = path.with_file_name(name);
-        // An earlier process with this id may have left one.
-        let _ = fs::remove_file(&draft);
-        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&draft);
-        let file = file.map_err(|error| FileError::io(&draft, error))?;
-        Ok(Draft { path: draft, file: BufWriter::new(file) })
-    }
-
+impl<'a> Writer<'a> {
     /// Writes everything before the sections.
     pub(super) fn begin(
-        mut self,
+        file: &'a mut dyn Write,
         contents: &Contents,
         genesis: &Genesis,
         keys: &Option<Encrypted>,
         offer: &Offer,
-    ) -> Result<Draft, FileError> {
+    ) -> io::Result<Writer<'a>> {
         let json = serde_json::to_vec_pretty(contents).expect("plain data with text keys");
         let (keys, certificate) = (smr_wire::encode(keys), smr_wire::encode(&offer.certificate));
-        self.write(|file| {
-            file.write_all(MAGIC)?;
-            number(file, VERSION)?;
-            [&json, genesis.bytes(), &keys, &certificate].iter().try_for_each(|bytes| part(file, bytes))?;
-            number(file, offer.count)
-        })?;
-        Ok(self)
+        let mut file = Digesting::new(BufWriter::new(file));
+        file.write_all(MAGIC)?;
+        number(&mut file, VERSION)?;
+        [&json, genesis.bytes(), &keys, &certificate].iter().try_for_each(|bytes| part(&mut file, bytes))?;
+        number(&mut file, offer.count)?;
+        Ok(Writer(file))
     }
 
-    pub(super) fn section(&mut self, section: &Section) -> Result<(), FileError> {
-        self.write(|file| {
-            number(file, u32::try_from(section.chunks().len()).expect("a section has few chunks"))?;
-            section.chunks().iter().try_for_each(|chunk| part(file, chunk.bytes()))
-        })
+    pub(super) fn section(&mut self, section: &Section) -> io::Result<()> {
+        number(&mut self.0, u32::try_from(section.chunks().len()).expect("a section has few chunks"))?;
+        section.chunks().iter().try_for_each(|chunk| part(&mut self.0, chunk.bytes()))
     }
 
-    /// Reads the file once more for its digest, and gives it its name. Returns its length.
-    pub(super) fn finish(mut self, path: &Path) -> Result<u64, FileError> {
-        let (draft, mut bytes) = (self.path.clone(), 0);
-        self.write(|file| {
-            file.flush()?;
-            let digest = Digest::of_stream(File::open(&draft)?)?;
-            file.write_all(digest.as_bytes())?;
-            file.flush()?;
-            file.get_ref().sync_all()?;
-            bytes = file.get_ref().metadata()?.len();
-            fs::rename(&draft, path)?;
-            let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-            File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
-        })?;
-        Ok(bytes)
-    }
-
-    fn write(&mut self, write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> Result<(), FileError> {
-        write(&mut self.file).map_err(|error| FileError::io(&self.path, error))
+    /// Writes the digest. Returns the length of the backup.
+    pub(super) fn finish(self) -> io::Result<u64> {
+        let Digesting { mut file, digest, bytes } = self.0;
+        file.write_all(digest.finish().as_ref())?;
+        file.flush()?;
+        Ok(bytes + DIGEST_BYTES as u64)
     }
 }
 
-impl Drop for Draft {
-    fn drop(&mut self) {
-        // After a success, the draft has another name.
-        let _ = fs::remove_file(&self.path);
+/// A file with the SHA-256 and the number of the bytes that have passed.
+struct Digesting<F> {
+    file: F,
+    digest: Context,
+    bytes: u64,
+}
+
+impl<F> Digesting<F> {
+    fn new(file: F) -> Digesting<F> {
+        Digesting { file, digest: Context::new(&SHA256), bytes: 0 }
+    }
+
+    fn pass(&mut self, bytes: &[u8]) -> usize {
+        self.digest.update(bytes);
+        self.bytes += bytes.len() as u64;
+        bytes.len()
+    }
+}
+
+impl<F: Write> Write for Digesting<F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write(bytes).map(|written| self.pass(&bytes[..written]))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+impl<F: Read> Read for Digesting<F> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        self.file.read(bytes).map(|read| self.pass(&bytes[..read]))
     }
 }
 
@@ -145,19 +142,18 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Reads the backup at `path`.
+    /// Reads the backup in `file`, which the user knows as `path`.
     ///
     /// # Errors
     /// The file is damaged, is no backup, or was written by a later version.
-    pub fn read(path: &Path) -> Result<Backup, BadBackup> {
-        let io = |error| BadBackup::File(FileError::io(path, error));
+    pub fn read(path: &Path, file: impl Read) -> Result<Backup, BadBackup> {
+        let mut file = Digesting::new(BufReader::new(file));
+        check_beginning(path, &mut file)?;
         let damaged = |what| BadBackup::Damaged { path: path.to_owned(), what };
-        let mut file = File::open(path).map_err(io)?;
-        check_digest(path, &mut file)?;
-        let mut reader = BufReader::new(File::open(path).map_err(io)?);
-        read(&mut reader).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => damaged(error.to_string()),
-            _ => io(error),
+        read(file).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => damaged(error.to_string()),
+            io::ErrorKind::UnexpectedEof => damaged("it ends within a part".to_owned()),
+            _ => FileError::io(path, error).into(),
         })
     }
 
@@ -175,39 +171,28 @@ impl Backup {
     }
 }
 
-/// Checks the beginning and the digest of a file.
-fn check_digest(path: &Path, file: &mut File) -> Result<(), BadBackup> {
-    let io = |error| BadBackup::File(FileError::io(path, error));
-    let mut begins = [0; MAGIC.len() + 4];
-    let bytes = file.metadata().map_err(io)?.len();
-    let read = file.read_exact(&mut begins);
-    let version =
-        begins.strip_prefix(MAGIC).and_then(|version| version.try_into().ok()).map(u32::from_le_bytes);
-    let Some((version, rest)) = version.zip(bytes.checked_sub((begins.len() + DIGEST_BYTES) as u64)) else {
-        return match read {
-            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(io(error)),
-            _ => Err(BadBackup::Other { path: path.to_owned() }),
-        };
-    };
-    if version != VERSION {
-        return Err(BadBackup::Version { path: path.to_owned(), version });
+fn check_beginning(path: &Path, file: &mut impl Read) -> Result<(), BadBackup> {
+    let mut begins = Vec::new();
+    file.take(MAGIC.len() as u64 + 4).read_to_end(&mut begins).map_err(|error| FileError::io(path, error))?;
+    match begins.strip_prefix(MAGIC).and_then(|version| version.try_into().ok()).map(u32::from_le_bytes) {
+        Some(VERSION) => Ok(()),
+        Some(version) => Err(BadBackup::Version { path: path.to_owned(), version }),
+        None => Err(BadBackup::Other { path: path.to_owned() }),
     }
-    let found = Digest::of_stream((&begins[..]).chain(file.take(rest))).map_err(io)?;
-    let mut expected = [0; DIGEST_BYTES];
-    file.read_exact(&mut expected).map_err(io)?;
-    if found == Digest(expected) {
-        return Ok(());
-    }
-    let what = "its digest does not match its contents".to_owned();
-    Err(BadBackup::Damaged { path: path.to_owned(), what })
 }
 
-fn read(file: &mut impl Read) -> io::Result<Backup> {
-    io::copy(&mut file.take(MAGIC.len() as u64 + 4), &mut io::sink())?;
-    let contents: Contents = serde_json::from_slice(&read_part(file)?).map_err(wrong)?;
-    let genesis = Genesis::read(read_part(file)?).map_err(wrong)?;
-    let keys = decoded(&read_part(file)?)?;
-    let certificate = decoded(&read_part(file)?)?;
+/// Checks that the digest of all bytes so far follows, and nothing else.
+fn check_digest(Digesting { file, digest, .. }: Digesting<impl Read>) -> io::Result<()> {
+    let mut rest = Vec::new();
+    file.take(DIGEST_BYTES as u64 + 1).read_to_end(&mut rest)?;
+    if rest == digest.finish().as_ref() {
+        Ok(())
+    } else {
+        Err(wrong("its digest does not match its contents"))
+    }
+}
+
+fn read_sections(file: &mut impl Read) -> io::Result<Vec<Section>> {
     let mut sections = Vec::new();
     for _ in 0..read_number(file)? {
         let chunks = read_number(file)? as usize;
@@ -217,6 +202,18 @@ fn read(file: &mut impl Read) -> io::Result<Backup> {
         let chunks = (0..chunks).map(|_| read_part(file).map(Chunk::new));
         sections.push(Section::new(chunks.collect::<io::Result<_>>()?));
     }
+    Ok(sections)
+}
+
+/// Reads everything after the version. No part is decoded before the digest is checked.
+fn read(mut file: Digesting<impl Read>) -> io::Result<Backup> {
+    let mut part = || read_part(&mut file);
+    let (contents, genesis, keys, certificate) = (part()?, part()?, part()?, part()?);
+    let sections = read_sections(&mut file)?;
+    check_digest(file)?;
+    let contents: Contents = serde_json::from_slice(&contents).map_err(wrong)?;
+    let genesis = Genesis::read(genesis).map_err(wrong)?;
+    let (keys, certificate) = (decoded(&keys)?, decoded(&certificate)?);
     if sections.is_empty() || contents.record.service != Some(genesis.service()) {
         return Err(wrong("its parts are of different services"));
     }

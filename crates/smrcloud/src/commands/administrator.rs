@@ -1,6 +1,6 @@
 //! `smrcloud administrator`: another key for the administrator of a service, or one key for several.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
@@ -9,6 +9,8 @@ use smr_cloud::key_shares::{join, split};
 use smr_cloud::rekey::rekey;
 use smr_crypto::PublicKey;
 
+use crate::destination::Target;
+use crate::input::is_dash;
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -72,6 +74,7 @@ impl Administrator {
             }
             Verb::Split { service, needed, files } => {
                 let (service, _) = services::service(&service)?;
+                let files = files.iter().map(|file| share_file(file)).collect::<Result<Vec<_>, _>>()?;
                 let split = split(&service, needed, &files).map_err(Trouble::new)?;
                 output.result(&split, |split| {
                     format!(
@@ -85,6 +88,8 @@ impl Administrator {
             }
             Verb::Join { service, files } => {
                 let (service, _) = services::service(&service)?;
+                let named = |file: PathBuf| if is_dash(&file) { "/dev/stdin".into() } else { file };
+                let files: Vec<PathBuf> = files.into_iter().map(named).collect();
                 let administrator = join(&service, &files).map_err(Trouble::new)?;
                 output.result(&Joined { administrator }, |_| {
                     "The administrator's key is back.\n`smrcloud administrator split` divides it again."
@@ -93,5 +98,17 @@ impl Administrator {
             }
         }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// The file for a new share. The key is deleted only after the shares were read back, which no pipe allows.
+fn share_file(name: &Path) -> Result<PathBuf, Trouble> {
+    match Target::of(name)? {
+        Target::File(path) => Ok(path),
+        Target::Stdout | Target::Stream => Err(Trouble::new(format!(
+            "{} is no regular file, so a share in it cannot be checked",
+            name.display()
+        ))
+        .help("name a new file for each administrator")),
     }
 }

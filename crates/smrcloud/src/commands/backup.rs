@@ -1,12 +1,15 @@
 //! `smrcloud backup`: writes the state of a running service into one file.
 
+use std::future::pending;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use smr_cloud::backup::{BackedUp, Step, backup};
+use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
+use smr_node::files::Secrecy;
 
+use crate::destination::{Destination, Target};
 use crate::output::{Output, Trouble, fitted};
 use crate::passphrase::Passphrase;
 use crate::services;
@@ -15,7 +18,8 @@ use crate::services;
 pub(crate) struct Backup {
     /// The service's name.
     service: String,
-    /// The file to write. An earlier backup of this name is replaced once the new one is complete.
+    /// The file or pipe to write; `-` is standard output. An earlier backup of this name is replaced once the
+    /// new one is complete.
     file: PathBuf,
     /// Add the keys of the service, encrypted with a passphrase. Only with them can a restored service keep
     /// its service key, which clients know.
@@ -29,8 +33,11 @@ pub(crate) struct Backup {
 impl Backup {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (dir, record) = services::service(&self.service)?;
+        let target = Target::of(&self.file)?;
+        target.replaces().map_or(Ok(()), check_replaceable).map_err(Trouble::new)?;
         let passphrase = self.with_keys.then(|| Passphrase::New.read(self.passphrase_file.as_deref()));
         let (passphrase, provider) = (passphrase.transpose()?, services::places()?);
+        let mut to = Destination::open(&self.file, &target, Secrecy::Secret)?.for_binary()?;
         let bar = bar(output);
         let tell = |step| match step {
             Step::Checkpoint => bar.set_message("the service takes a checkpoint"),
@@ -40,14 +47,23 @@ impl Backup {
                 bar.set_position(sections.into());
             }
         };
+        let interrupted = async {
+            match target {
+                Target::File(_) => services::interrupted().await,
+                // A write may block, and no draft has to be deleted. So a signal ends the process itself.
+                Target::Stdout | Target::Stream => pending().await,
+            }
+        };
         let made = services::runtime()?.block_on(async {
             tokio::select! {
-                made = backup(&dir, &record, &provider, &self.file, passphrase.as_deref(), tell) => made.map_err(Trouble::new),
-                () = services::interrupted() => Err(Trouble::new("it was interrupted, and no backup was written")),
+                made = backup(&dir, &record, &provider, (&self.file, &mut to), passphrase.as_deref(), tell) => made.map_err(Trouble::new),
+                () = interrupted => Err(Trouble::new("it was interrupted, and no backup was written")),
             }
         });
         bar.finish_and_clear();
-        let written = output.result(&made?, words);
+        let made = made?;
+        to.finish()?;
+        let written = output.result_on(target.channel(), &made, |made| words(made, &target));
         written.map_err(|lost| lost.but(format!("{} is complete", self.file.display())))?;
         Ok(ExitCode::SUCCESS)
     }
@@ -61,8 +77,11 @@ fn bar(output: Output) -> ProgressBar {
     ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_style(style)
 }
 
-fn words(made: &BackedUp) -> String {
-    let file = made.file.display();
+fn words(made: &BackedUp, target: &Target) -> String {
+    let (subject, file) = match target {
+        Target::File(_) => (made.file.display().to_string(), made.file.display().to_string()),
+        Target::Stdout | Target::Stream => ("The backup".to_owned(), "FILE".to_owned()),
+    };
     let keys = if made.with_keys {
         "It has the keys of the service, encrypted: keep the passphrase elsewhere."
     } else {
@@ -76,7 +95,7 @@ fn words(made: &BackedUp) -> String {
         }
     };
     fitted(&format!(
-        "{file} has the state of {} up to slot {}, {} bytes.\n{keys}{without}\nRestore it with `smrcloud restore {file}`.",
+        "{subject} has the state of {} up to slot {}, {} bytes.\n{keys}{without}\nRestore it with `smrcloud restore {file}`.",
         made.name, made.slot, made.bytes
     ))
 }

@@ -7,7 +7,7 @@ use std::fs::{File, Metadata};
 use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -28,8 +28,9 @@ use self::kv::Told;
 use crate::arguments::duration;
 use crate::callee::Callee;
 use crate::client_key::ClientKey;
+use crate::destination::{Target, stdout};
 use crate::input;
-use crate::output::{Code, Output, Trouble};
+use crate::output::{Channel, Code, Output, Trouble};
 use crate::services;
 
 #[derive(Args)]
@@ -52,7 +53,7 @@ pub(crate) struct Call {
     /// same client in each call. Without a key, each call is a new client.
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Write the bytes of the answer to this file. An existing file is replaced.
+    /// Write the bytes of the answer to this file; `-` is standard output. An existing file is replaced.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Write the proof of the reply to this file, as JSON for `examples/verify_reply.py`. An existing file is
@@ -114,6 +115,9 @@ impl Call {
         warning.iter().for_each(|warning| output.warning(warning));
         let command = self.command(&callee)?;
         let key = ClientKey::of(self.key.as_deref())?;
+        // A named pipe blocks until it has a reader, and signals still end the command here.
+        let (out, proof_file) = self.files()?;
+        let is_piped = out.iter().chain(&proof_file).any(|file| file.target == Target::Stdout);
         let runtime = services::runtime()?;
         let asked = runtime.block_on(async {
             // Listens for an interrupt before the call begins, so that none is missed.
@@ -127,8 +131,7 @@ impl Call {
         });
         // The name of another replica may still be looked up. That cannot be interrupted.
         runtime.shutdown_background();
-        let (told, out, proof_file) = asked?;
-        let Told { certified, answer, found, next } = told;
+        let Told { certified, answer, found, next } = asked?;
         let slot = certified.slot;
         let client = ClientId(key.identity().public());
         let proof = proof_file.as_ref().map(|_| Proof::new(service, service_key, client, certified));
@@ -162,25 +165,31 @@ impl Call {
             service_key,
             verified: true,
         };
-        output.result(&answer, Answer::render).map_err(|lost| lost.but(EXECUTED))?;
+        let channel = if is_piped { Channel::Stderr } else { Channel::Stdout };
+        output.result_on(channel, &answer, Answer::render).map_err(|lost| lost.but(EXECUTED))?;
         proven?;
         answer.open_question(&self.service).iter().for_each(|told| output.note(told));
         Ok(if is_error { ExitCode::from(Code::Failed as u8) } else { ExitCode::SUCCESS })
     }
 
-    /// Sends the command. Returns the answer, and the files for it and its proof.
+    /// Opens the files for the answer and for its proof.
+    fn files(&self) -> Result<(Option<Out>, Option<Out>), Trouble> {
+        let out = self.out.clone().map(Out::open).transpose()?;
+        let proof = self.proof.clone().map(Out::open).transpose()?;
+        if out.as_ref().zip(proof.as_ref()).is_some_and(|(out, proof)| out.is_same(proof)) {
+            return Err(Trouble::new("--out and --proof name the same file").help("nothing was sent"));
+        }
+        Ok((out, proof))
+    }
+
+    /// Sends the command.
     async fn ask(
         &self,
         callee: Callee,
         key: &ClientKey,
         command: Vec<u8>,
         output: Output,
-    ) -> Result<(Told, Option<Out>, Option<Out>), Trouble> {
-        let out = self.out.clone().map(Out::open).transpose()?;
-        let proof = self.proof.clone().map(Out::open).transpose()?;
-        if out.as_ref().zip(proof.as_ref()).is_some_and(|(out, proof)| out.is_same(proof)) {
-            return Err(Trouble::new("--out and --proof name the same file").help("nothing was sent"));
-        }
+    ) -> Result<Told, Trouble> {
         let (builtin, name) = (callee.builtin(), callee.descriptor.name.clone());
         let until = Instant::now() + self.timeout;
         let (client, answer) = loop {
@@ -201,7 +210,7 @@ impl Call {
             _ => answer.map(Told::from).map_err(|failure| explain(&failure, &name)),
         };
         client.close().await;
-        Ok((told?, out, proof))
+        told
     }
 
     /// The answer of the service. A user learns early that the service is busy.
@@ -233,7 +242,7 @@ impl Call {
         let bytes_max = callee.command_bytes_max as usize;
         let command = if self.stdin {
             // One byte above the limit shows that the command is too long. The other two are a line end.
-            let bytes = input::up_to(bytes_max + 3, std::io::stdin());
+            let bytes = input::up_to(bytes_max + 3, input::open(Path::new("-")).map_err(Trouble::new)?);
             let bytes = bytes.map_err(|error| Trouble::new(format!("standard input: {error}")))?;
             without_line_end(bytes, callee.builtin())
         } else if self.words.len() > 1 && callee.application.as_ref().is_some_and(Application::is_separate) {
@@ -289,6 +298,7 @@ fn without_line_end(mut line: Vec<u8>, builtin: Option<&Builtin>) -> Vec<u8> {
 /// in time.
 struct Out {
     path: PathBuf,
+    target: Target,
     file: File,
     /// Whether the file existed before.
     is_old: bool,
@@ -296,12 +306,17 @@ struct Out {
 
 impl Out {
     fn open(path: PathBuf) -> Result<Out, Trouble> {
+        let target = Target::of(&path).map_err(|trouble| trouble.help("nothing was sent"))?;
         let is_old = path.exists();
-        // The old content stays until there is an answer.
-        let file = File::options().write(true).create(true).truncate(false).open(&path);
+        let file = match &target {
+            Target::Stdout => stdout(),
+            Target::Stream => File::options().append(true).open(&path),
+            // The old content stays until there is an answer.
+            Target::File(path) => File::options().write(true).create(true).truncate(false).open(path),
+        };
         let file = file
             .map_err(|error| Trouble::new(format!("{}: {error}", path.display())).help("nothing was sent"))?;
-        Ok(Out { path, file, is_old })
+        Ok(Out { path, target, file, is_old })
     }
 
     /// Whether both are one regular file, where the second text would replace the first.
@@ -313,8 +328,7 @@ impl Out {
 
     /// Replaces the content by the answer.
     fn replace(mut self, answer: &[u8]) -> Result<(), Trouble> {
-        // A pipe cannot be truncated.
-        let is_file = self.file.metadata().is_ok_and(|found| found.is_file());
+        let is_file = matches!(self.target, Target::File(_));
         let cut = if is_file { self.file.set_len(0) } else { Ok(()) };
         self.is_old = true;
         cut.and_then(|()| self.file.write_all(answer)).map_err(|error| {
@@ -326,8 +340,8 @@ impl Out {
 impl Drop for Out {
     /// Removes a new file without an answer.
     fn drop(&mut self) {
-        if !self.is_old {
-            let _ = std::fs::remove_file(&self.path);
+        if let (Target::File(path), false) = (&self.target, self.is_old) {
+            let _ = std::fs::remove_file(path);
         }
     }
 }

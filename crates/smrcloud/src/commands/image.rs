@@ -1,14 +1,15 @@
 //! `smrcloud image`: makes a container image from a program.
 
-use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use smr_docker::{Context, Engine, EngineError, Recipe};
+use smr_node::files::Secrecy;
 
-use crate::output::{Output, Trouble};
+use crate::destination::{Destination, Target};
+use crate::output::{Channel, Output, Trouble};
 use crate::services;
 
 const MEGABYTE: u64 = 1_000_000;
@@ -25,7 +26,8 @@ pub(crate) struct Image {
     /// `docker`.
     #[arg(long, value_name = "ADDRESS")]
     engine: Option<String>,
-    /// Write the image to this file, for `docker load`. Without --engine, no engine gets it.
+    /// Write the image to this file, for `docker load`; `-` is standard output. Without --engine, no engine
+    /// gets it.
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 }
@@ -54,9 +56,7 @@ impl Image {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let program = self.program.clone().map_or_else(std::env::current_exe, Ok).map_err(Trouble::new)?;
         let recipe = Recipe::new(&program).map_err(Trouble::new)?;
-        if let Some(file) = &self.output {
-            write(&recipe, file)?;
-        }
+        let channel = self.output.as_ref().map_or(Ok(Channel::Stdout), |file| write(&recipe, file))?;
         let address = match (self.engine, &self.output) {
             (None, None) => Some(Context::current().map_err(Trouble::new)?.address),
             (named, _) => named,
@@ -68,7 +68,9 @@ impl Image {
             None => None,
         };
         let made = Made::new(&recipe, id, address, self.output);
-        output.result(&made, text).map_err(|lost| lost.but(format!("the image {} is made", made.name)))?;
+        output
+            .result_on(channel, &made, text)
+            .map_err(|lost| lost.but(format!("the image {} is made", made.name)))?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -95,16 +97,11 @@ async fn load(recipe: &Recipe, address: &str) -> Result<String, EngineError> {
     engine.image(recipe).await.map(|id| id.to_string())
 }
 
-/// Writes the whole file, or leaves what was there.
-fn write(recipe: &Recipe, file: &Path) -> Result<(), Trouble> {
-    let mut part = file.as_os_str().to_owned();
-    part.push(".part");
-    let written = File::create(&part).and_then(|mut to| recipe.write(&mut to).and_then(|()| to.sync_all()));
-    written.and_then(|()| fs::rename(&part, file)).map_err(|error| {
-        let _ = fs::remove_file(&part);
-        Trouble::new(format!("cannot write {}: {error}", file.display()))
-            .help("name a file in a directory with enough room")
-    })
+/// Writes the image. Returns where the result of the command goes.
+fn write(recipe: &Recipe, file: &Path) -> Result<Channel, Trouble> {
+    let target = Target::of(file)?;
+    Destination::open(file, &target, Secrecy::Public)?.for_binary()?.fill(|to| recipe.write(to))?;
+    Ok(target.channel())
 }
 
 fn text(made: &Made) -> String {

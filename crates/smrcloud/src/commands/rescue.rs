@@ -10,10 +10,12 @@ use serde::Serialize;
 use smr_cloud::DeployOptions;
 use smr_cloud::rescue::statement::Statement;
 use smr_cloud::rescue::{Choices, Key, Log as Commands, Report, RescueError, Rescued, examine};
-use smr_node::files::{Secrecy, read_json, write_atomically};
+use smr_node::files::{Secrecy, write_atomically};
+use smr_transport::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 
 use super::{deployment_words, down, rescue_words, supervise};
+use crate::input;
 use crate::output::{Log, Output, Trouble, ask, fitted};
 use crate::services;
 
@@ -121,8 +123,9 @@ fn is_wanted(report: &Report, output: Output) -> bool {
 /// Checks a statement for a client that knows the old service.
 fn check(descriptor: &Path, file: &Path, output: Output) -> Result<ExitCode, Trouble> {
     fn read<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, Trouble> {
-        let read = read_json(path, STATEMENT_BYTES_MAX).map_err(Trouble::new)?;
-        read.ok_or_else(|| Trouble::new(format!("there is no file {}", path.display())))
+        let text = input::text(path, STATEMENT_BYTES_MAX).map_err(Trouble::new)?;
+        serde_json::from_str(&text)
+            .map_err(|error| Trouble::new(format!("{}: {}", path.display(), one_line(&error.to_string()))))
     }
     let (known, statement) = (read::<Descriptor>(descriptor)?, read::<Statement>(file)?);
     let wrong = |error| Trouble::new(error).code(crate::output::Code::Wrong);

@@ -1,5 +1,6 @@
 //! `smrcloud restore`: makes a service from a backup, and starts it.
 
+use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -9,6 +10,7 @@ use smr_cloud::restore::{Backup, blueprint, check_name, restore};
 use smr_plan::Application;
 
 use super::up;
+use crate::input;
 use crate::output::{Output, Trouble};
 use crate::passphrase::Passphrase;
 use crate::services;
@@ -19,7 +21,7 @@ const TWINS: &str = "the restored service has the keys of the old one. Never sta
 
 #[derive(Args)]
 pub(crate) struct Restore {
-    /// The file that `smrcloud backup` wrote.
+    /// The file that `smrcloud backup` wrote, or a pipe with it; `-` is standard input.
     file: PathBuf,
     /// Another name for the service.
     #[arg(long, value_name = "NEW")]
@@ -38,13 +40,24 @@ pub(crate) struct Restore {
 impl Restore {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let home = services::home()?;
-        let backup = Backup::read(&self.file).map_err(Trouble::new)?;
+        let file = input::open(&self.file).map_err(Trouble::new)?;
+        if file.is_terminal() {
+            return Err(Trouble::new(format!("{} is a terminal", self.file.display()))
+                .help("name the backup, or redirect it"));
+        }
+        let backup = Backup::read(&self.file, file).map_err(Trouble::new)?;
         let name = match &self.name {
             Some(name) => services::name(name)?,
             None => backup.record().blueprint.name.clone(),
         };
         check_name(&home, &name).map_err(Trouble::new)?;
         let mut blueprint = blueprint(&backup, &name);
+        if let (Application::Builtin(builtin), Some(_)) = (&blueprint.application, &self.program) {
+            return Err(Trouble::new(format!(
+                "--program would not be used: the backup is of the built-in `{builtin}`"
+            ))
+            .help("leave it out"));
+        }
         let program = self.program.map(std::path::absolute).transpose().map_err(Trouble::new)?;
         if let (Application::Program(path), Some(program)) = (&mut blueprint.application, &program) {
             *path = program.display().to_string();

@@ -1,6 +1,7 @@
 //! `smrcloud zone`: gives the replicas of a zone a supervisor of their own, which needs no key of the
 //! administrator.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -9,12 +10,13 @@ use serde::Serialize;
 use smr_cloud::zone::{self, ZoneError, ZoneFile, ZoneKey, ZoneSupervision};
 use smr_crypto::PublicKey;
 use smr_node::clock;
-use smr_node::files::{Secrecy, write_atomically};
+use smr_node::files::Secrecy;
 use smr_plan::ZoneName;
 use smr_plan::units::{DAY_MS, HOUR_MS, Kind, Quantity};
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::deployment_words;
+use crate::destination::{Destination, Target};
 use crate::input;
 use crate::output::{Log, Output, Trouble};
 use crate::services;
@@ -41,7 +43,7 @@ enum Verb {
         zone: String,
         /// What `smrcloud zone key` printed there.
         key: PublicKey,
-        /// The file to write. An earlier file of this kind is replaced.
+        /// The file to write; `-` is standard output. An earlier file of this kind is replaced.
         file: PathBuf,
         /// How long the supervisor may act, such as 12h or 90d. A number alone is days. It needs another file
         /// then.
@@ -93,14 +95,15 @@ fn grant(
     valid_ms: u64,
     output: Output,
 ) -> Result<(), Trouble> {
-    if file.exists() && read(file).is_err() {
+    let target = Target::of(file)?;
+    if target.replaces().is_some_and(|earlier| read(earlier).is_err()) {
         return Err(Trouble::new(format!("{} is another file; name a new one", file.display())));
     }
     let (dir, record) = services::service(service)?;
     let (places, until) = (services::places()?, clock().plus_ms(valid_ms));
     let granted = services::runtime()?.block_on(zone::grant(&dir, &record, &places, zone, key, until));
     let granted = granted.map_err(Trouble::new)?;
-    write_atomically(file, &granted.json(), Secrecy::Public).map_err(Trouble::new)?;
+    Destination::open(file, &target, Secrecy::Public)?.fill(|to| to.write_all(&granted.json()))?;
     let shown = Granted { file: file.to_owned(), replicas: granted.replicas(), until };
     let valid = match valid_ms % DAY_MS {
         0 => format!("{} days", valid_ms / DAY_MS),
@@ -113,7 +116,9 @@ fn grant(
              On its machine: smrcloud zone supervise {file}"
         )
     };
-    output.result(&shown, words).map_err(|lost| lost.but(format!("{} is written", file.display())))
+    output
+        .result_on(target.channel(), &shown, words)
+        .map_err(|lost| lost.but(format!("{} is written", file.display())))
 }
 
 fn read(path: &Path) -> Result<ZoneFile, Trouble> {

@@ -1,9 +1,10 @@
 //! Backups of a service that answers clients meanwhile, and services that are made of them.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -208,12 +209,8 @@ async fn a_back_up_that_was_changed_or_cut_off_is_refused() {
     let service = Deployed::up(PAXOS);
     let made = back_up(&service, &[]).await;
     let whole = fs::read(&made.file).expect("a file");
-    assert!(Backup::read(&made.file).is_ok());
-    let changed = service.home.path().join("changed");
-    let is_refused = |bytes: &[u8]| {
-        fs::write(&changed, bytes).expect("a file");
-        Backup::read(&changed).is_err()
-    };
+    let is_refused = |bytes: &[u8]| Backup::read(&made.file, bytes).is_err();
+    assert!(!is_refused(&whole) && is_refused(&[&whole[..], b"\n"].concat()));
     let step = whole.len() / 200 + 1;
     for at in (0..64).chain((64..whole.len()).step_by(step)).chain(whole.len() - 33..whole.len()) {
         let mut bytes = whole.clone();
@@ -225,4 +222,44 @@ async fn a_back_up_that_was_changed_or_cut_off_is_refused() {
     assert!(said(&other).contains("is no backup"), "{}", said(&other));
     let taken = service.run(&["backup", "kv", &service.description()]);
     assert!(said(&taken).contains("exists and is no backup"), "{}", said(&taken));
+}
+
+/// The program of a service, as a script that runs a built-in application.
+fn write_program(service: &Deployed, builtin: &str) -> PathBuf {
+    let (file, smrcloud) = (service.home.path().join(builtin), env!("CARGO_BIN_EXE_smrcloud"));
+    let script = format!("#!/bin/sh\n[ \"$1\" = name ] && exec echo {builtin}\nexec '{smrcloud}' \"$@\"\n");
+    fs::write(&file, script).expect("a file");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o700)).expect("an own file");
+    file
+}
+
+#[test]
+fn a_backup_passes_through_pipes_and_a_program_that_cannot_read_it_is_named_at_once() {
+    let service = Deployed::described(PAXOS.on_disk());
+    let [kv, bank] = ["kv", "bank"].map(|builtin| write_program(&service, builtin));
+    let description = "name = 'kv'\n[application]\nprogram = 'kv'\n[wish]\nfaults = 0\nagainst = 'crash'\n";
+    fs::write(service.description(), description).expect("a file");
+    service.up_again();
+    assert!(service.run(&["call", "kv", "put", "a", "1"]).status.success());
+    let made = service.run(&["backup", "kv", "-", "--json"]);
+    let result: serde_json::Value = serde_json::from_slice(&made.stderr).expect("JSON");
+    assert_eq!((made.status.code(), &result["bytes"]), (Some(0), &made.stdout.len().into()));
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let unread = service.command(&["backup", "kv", "/dev/stdout"]).stdout(writer).output().expect("it runs");
+    assert!(unread.status.code() == Some(1) && said(&unread).contains("Broken pipe"), "{}", said(&unread));
+    assert!(service.run(&["down", "kv", "--erase"]).status.success());
+
+    let restore = |program: &Path| {
+        let mut command = service.command(&["restore", "-", "--program", path(program)]);
+        let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut restore = command.spawn().expect("the program runs");
+        restore.stdin.take().expect("a pipe").write_all(&made.stdout).expect("it reads all");
+        restore.wait_with_output().expect("it ends")
+    };
+    let wrong = restore(&bank);
+    assert!(!wrong.status.success() && said(&wrong).contains("cannot read the state"), "{}", said(&wrong));
+    let right = restore(&kv);
+    assert!(right.status.success(), "{}", said(&right));
+    assert_eq!(service.run(&["call", "kv", "get", "a", "--out", "-"]).stdout, b"1");
 }
