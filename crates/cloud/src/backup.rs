@@ -58,8 +58,8 @@ pub struct BackedUp {
     pub took_ms: u64,
 }
 
-/// Writes a backup of a running service to `file`, which the user knows as `path`. It has the keys if there is a
-/// `passphrase` for them.
+/// Writes a backup of a running service to `file`, which the user knows as `path`. It has the keys if there
+/// is a `passphrase` for them.
 ///
 /// # Errors
 /// Why there is no backup. `file` may have a part of it, which [`mod@crate::restore`] refuses.

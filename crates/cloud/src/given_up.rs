@@ -31,8 +31,8 @@ pub(crate) fn at_most<'a>(
     if all.len() > spared { Err(all.swap_remove(0)) } else { Ok(()) }
 }
 
-/// The replicas during a change. One that has not published its keys has no genesis yet, so its directory does
-/// not count as lost, and its own exit report holds.
+/// The replicas during a change. One that has not published its keys has no genesis yet, so its directory
+/// does not count as lost, and its own exit report holds.
 pub(crate) async fn glance(
     service: &ServiceDir,
     record: &Record,

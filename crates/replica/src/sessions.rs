@@ -315,9 +315,9 @@ impl Session {
 
 /// The id of the session that entry `index` of a slot opens. `history` covers the log up to that slot.
 ///
-/// A service whose disks were all set back uses slots again without knowing it, and clients still hold sessions
-/// of the lost slots. So from [`Version::V0_3_0`] on, the ids of a slot begin at an offset that depends
-/// on its history.
+/// A service whose disks were all set back uses slots again without knowing it, and clients still hold
+/// sessions of the lost slots. So from [`Version::V0_3_0`] on, the ids of a slot begin at an offset that
+/// depends on its history.
 pub(crate) fn fresh_id(place: LogPosition, history: &Digest, index: u16) -> SessionId {
     let offsets = u16::try_from((1 << 16) - BATCH_ENTRIES_MAX).expect("a batch has entries");
     let offset = u16::from_le_bytes([history.0[0], history.0[1]]) % offsets;

@@ -253,6 +253,7 @@ impl Observer {
     pub fn reuses_slots_after(&mut self, slot: Slot) {
         self.restarts(slot);
         self.votes.clear();
+        self.reads.values_mut().for_each(|answered| *answered = slot.min(*answered));
     }
 
     /// Records that a correct replica has restored the state after `slot`.

@@ -1,5 +1,5 @@
-//! A service is restored several times from one backup. Clients of the old service and of the earlier restores
-//! go on calling, with the sessions that they have.
+//! A service is restored several times from one backup. Clients of the old service and of the earlier
+//! restores go on calling, with the sessions that they have.
 
 use smr_consensus::ProtocolName;
 use smr_replica::Version;
@@ -33,7 +33,8 @@ fn run_until(world: &mut World, is_done: impl Fn(&World) -> bool) -> Result<(), 
     Ok(())
 }
 
-/// Checks that the answers since `restored_us` continue those up to the backup, and that most commands got one.
+/// Checks that the answers since `restored_us` continue those up to the backup, and that most commands got
+/// one.
 fn check_answers(world: &World, saved: usize, restored_us: u64) -> Result<(), Violation> {
     let (saved, later) = world.clients().history().split_at(saved);
     let is_lost = |record: &&Record| record.answer.as_ref().is_some_and(|(at_us, _)| *at_us <= restored_us);

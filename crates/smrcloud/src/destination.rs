@@ -1,10 +1,8 @@
 //! Writes to a file that the user names.
 //!
-//! | the name leads to | the bytes go |
-//! | --- | --- |
-//! | standard output, as `-` and `/dev/stdout` do | there, and the result of the command goes to standard error |
-//! | a pipe, a character device or an open descriptor | there, as they come |
-//! | a regular file or nothing, also through links | into a draft beside it, which replaces it when it is whole |
+//! - Standard output, as `-` or `/dev/stdout`, gets only these bytes. The result goes to standard error.
+//! - A pipe, a character device or an open descriptor gets the bytes as they come.
+//! - A regular file, also behind links, is replaced by a draft once that is whole.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, IsTerminal, Write};

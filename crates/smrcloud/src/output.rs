@@ -41,7 +41,7 @@ impl Output {
         match channel {
             Channel::Stdout => return self.result(value, text),
             Channel::Stderr if self.json => {
-                tell(&serde_json::to_string(value).expect("results are plain data"))
+                tell(&serde_json::to_string(value).expect("results are plain data"));
             }
             Channel::Stderr => tell(&text(value)),
         }

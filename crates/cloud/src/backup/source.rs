@@ -128,8 +128,9 @@ impl Sources {
         Ok(offer)
     }
 
-    /// Sends the order for the next checkpoint. Any checkpoint uses an order up, also one that comes too early
-    /// for this backup, so the caller repeats it. Fails if too many replicas have halted to certify one.
+    /// Sends the order for the next checkpoint. Any checkpoint uses an order up, also one that comes too
+    /// early for this backup, so the caller repeats it. Fails if too many replicas have halted to certify
+    /// one.
     async fn order_checkpoint(&mut self, signer: &Signer) -> Result<(), GivenUp> {
         let order = async |client: &mut Client| {
             let status = client.status().await?;

@@ -52,8 +52,8 @@ impl World {
         Err(Violation::Liveness("the service takes no checkpoint for a backup".into()))
     }
 
-    /// Replaces the service by one that is restored from `backup`. The observer still knows the lost slots, so
-    /// it notices one that is used again.
+    /// Replaces the service by one that is restored from `backup`. The observer still knows the lost slots,
+    /// so it notices one that is used again.
     pub fn restore(&mut self, backup: &Backup) {
         self.continue_with(backup, &after_unused_slots(backup.system.clone(), &self.genesis, self.clock()));
     }

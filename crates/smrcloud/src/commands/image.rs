@@ -9,6 +9,7 @@ use smr_docker::{Context, Engine, EngineError, Recipe};
 use smr_node::files::Secrecy;
 
 use crate::destination::{Destination, Target};
+use crate::input::is_dash;
 use crate::output::{Channel, Output, Trouble};
 use crate::services;
 
@@ -116,7 +117,9 @@ fn text(made: &Made) -> String {
             .map(|content| format!("  {:>9}  {}", megabytes(content.bytes), content.path.display())),
     );
     let places = made.engine.iter().map(|engine| format!("the engine at {engine}"));
-    let places = places.chain(made.output.iter().map(|file| file.display().to_string()));
+    let file =
+        |file: &PathBuf| if is_dash(file) { "standard output".into() } else { file.display().to_string() };
+    let places = places.chain(made.output.iter().map(file));
     lines.push(format!("\nIt is in {}.", places.collect::<Vec<_>>().join(" and ")));
     lines.join("\n")
 }

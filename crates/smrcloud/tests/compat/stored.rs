@@ -100,7 +100,7 @@ impl Service {
         service.succeed(&["restore", "backup", "--passphrase-file", "passphrase"]);
         let status: serde_json::Value =
             serde_json::from_slice(&service.succeed(&["status", name, "--json"])).expect("JSON");
-        let slot = status["replicas"][0]["executed"].as_u64().expect("a slot");
+        let slot = status["replicas"][0]["slot"].as_u64().expect("a slot");
         assert!(slot > 1_000_000_000, "slot {slot} may have been used before");
         service
     }

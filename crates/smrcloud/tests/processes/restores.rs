@@ -224,24 +224,30 @@ async fn a_back_up_that_was_changed_or_cut_off_is_refused() {
     assert!(said(&taken).contains("exists and is no backup"), "{}", said(&taken));
 }
 
-/// The program of a service, as a script that runs a built-in application.
-fn write_program(service: &Deployed, builtin: &str) -> PathBuf {
-    let (file, smrcloud) = (service.home.path().join(builtin), env!("CARGO_BIN_EXE_smrcloud"));
-    let script = format!("#!/bin/sh\n[ \"$1\" = name ] && exec echo {builtin}\nexec '{smrcloud}' \"$@\"\n");
+/// Writes a script that calls its application `name`, and runs `replica` as its replicas.
+fn write_program(service: &Deployed, name: &str, replica: &str) -> PathBuf {
+    let file = service.home.path().join(name);
+    let script = format!("#!/bin/sh\n[ \"$1\" = name ] && exec echo {name}\nexec '{replica}' \"$@\"\n");
     fs::write(&file, script).expect("a file");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o700)).expect("an own file");
     file
 }
 
 #[test]
+#[ignore = "starts real replicas; .ci/run runs it"]
 fn a_backup_passes_through_pipes_and_a_program_that_cannot_read_it_is_named_at_once() {
     let service = Deployed::described(PAXOS.on_disk());
-    let [kv, bank] = ["kv", "bank"].map(|builtin| write_program(&service, builtin));
+    let [kv, bank] =
+        ["kv", "bank"].map(|builtin| write_program(&service, builtin, env!("CARGO_BIN_EXE_smrcloud")));
+    let (broken, passphrase) =
+        (write_program(&service, "broken", "false"), service.home.path().join("passphrase"));
+    smr_node::files::write_new_secret(&passphrase, b"words").expect("a file");
+    let with_keys = ["--passphrase-file", path(&passphrase)];
     let description = "name = 'kv'\n[application]\nprogram = 'kv'\n[wish]\nfaults = 0\nagainst = 'crash'\n";
     fs::write(service.description(), description).expect("a file");
     service.up_again();
     assert!(service.run(&["call", "kv", "put", "a", "1"]).status.success());
-    let made = service.run(&["backup", "kv", "-", "--json"]);
+    let made = service.run(&[&["backup", "kv", "-", "--json", "--with-keys"], &with_keys[..]].concat());
     let result: serde_json::Value = serde_json::from_slice(&made.stderr).expect("JSON");
     assert_eq!((made.status.code(), &result["bytes"]), (Some(0), &made.stdout.len().into()));
     let (reader, writer) = std::io::pipe().expect("a pipe");
@@ -250,16 +256,18 @@ fn a_backup_passes_through_pipes_and_a_program_that_cannot_read_it_is_named_at_o
     assert!(unread.status.code() == Some(1) && said(&unread).contains("Broken pipe"), "{}", said(&unread));
     assert!(service.run(&["down", "kv", "--erase"]).status.success());
 
-    let restore = |program: &Path| {
+    let restore = |program: &Path, keys: &[&str]| {
         let mut command = service.command(&["restore", "-", "--program", path(program)]);
-        let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let command = command.args(keys).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut restore = command.spawn().expect("the program runs");
         restore.stdin.take().expect("a pipe").write_all(&made.stdout).expect("it reads all");
         restore.wait_with_output().expect("it ends")
     };
-    let wrong = restore(&bank);
+    let wrong = restore(&bank, &["--new-key"]);
     assert!(!wrong.status.success() && said(&wrong).contains("cannot read the state"), "{}", said(&wrong));
-    let right = restore(&kv);
+    let ended = restore(&broken, &with_keys);
+    assert!(!ended.status.success() && said(&ended).contains("exit code 1"), "{}", said(&ended));
+    let right = restore(&kv, &with_keys);
     assert!(right.status.success(), "{}", said(&right));
     assert_eq!(service.run(&["call", "kv", "get", "a", "--out", "-"]).stdout, b"1");
 }
