@@ -16,7 +16,8 @@ type Cell[V any] struct {
 // NewCell declares a cell that has the value first until a command sets it.
 func NewCell[V any](app *Application, name string, first V) *Cell[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_CELL, Json: true}
-	codec := jsonCodec[V]{container: name, allowsNull: true}
+	codec := newJSONCodec[V](name)
+	codec.allowsNull = true
 	return &Cell[V]{app.addContainer(declared), codec, codec.encode(first)}
 }
 

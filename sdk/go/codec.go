@@ -30,6 +30,13 @@ func (bytesCodec) decode(stored []byte) []byte { return bytes.Clone(stored) }
 type jsonCodec[V any] struct {
 	container  string
 	allowsNull bool
+	// floatBits is the result of [narrowestFloat] for V.
+	floatBits int
+}
+
+func newJSONCodec[V any](container string) jsonCodec[V] {
+	floatBits := narrowestFloat(reflect.TypeFor[V](), map[reflect.Type]bool{})
+	return jsonCodec[V]{container: container, floatBits: floatBits}
 }
 
 func (c jsonCodec[V]) encode(value V) []byte {
@@ -49,7 +56,7 @@ func (c jsonCodec[V]) encode(value V) []byte {
 }
 
 func (c jsonCodec[V]) decode(stored []byte) (value V) {
-	if err := json.Unmarshal(stored, &value); err != nil {
+	if err := unmarshalExactly(stored, &value, c.floatBits); err != nil {
 		panic(fmt.Sprintf("smrcloud: a value in %q does not fit the type %T: %v", c.container, value, err))
 	}
 	return value

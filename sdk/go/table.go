@@ -19,7 +19,7 @@ type Table[V any] struct {
 // which other languages cannot tell from a missing one. A nil slice or map is stored as an empty one.
 func NewTable[V any](app *Application, name string) *Table[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
-	return &Table[V]{app.addContainer(declared), jsonCodec[V]{container: name}}
+	return &Table[V]{app.addContainer(declared), newJSONCodec[V](name)}
 }
 
 // NewBytesTable declares a table whose values are stored unchanged. A nil slice is an empty value.

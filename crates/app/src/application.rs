@@ -14,6 +14,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 use smr_wire::{ClientId, Slot, Timestamp};
 
+use crate::host::JsonNumbers;
 use crate::state::{Chunk, Cut, State};
 
 pub use crate::state::RestoreError;
@@ -139,6 +140,9 @@ pub struct Context {
 
 /// The services of a host for the command to which it gave a context.
 pub(crate) trait Surroundings: Send + Sync {
+    /// The rule of the command's block.
+    fn json_numbers(&self) -> JsonNumbers;
+
     /// Starts a command now, at `place`.
     fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_>;
 
@@ -246,6 +250,13 @@ impl Context {
         let mut place = self.place.clone();
         place.path.push(number);
         Ok(place)
+    }
+
+    /// For the host of applications in other languages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn json_numbers(&self) -> JsonNumbers {
+        self.surroundings.as_ref().map_or(JsonNumbers::Exact, |surroundings| surroundings.json_numbers())
     }
 
     /// The client that signed the command. Commands that it starts have the same client.

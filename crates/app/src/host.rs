@@ -27,7 +27,7 @@ use kept::Kept;
 pub use kept::without_waiting;
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
-pub use rulings::{Correction, Rulings};
+pub use rulings::{Correction, JsonNumbers, Rulings};
 use timers::Timers;
 pub use times::Deadlines;
 
@@ -556,14 +556,17 @@ impl<A: Application> Inner<A> {
                 // Until this task ends, it keeps a dropped host in memory. It never waits for anything but
                 // locks.
                 let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
-                let Some((own, now)) = host.queue().begins(ticket) else { return Ok(Vec::new()) };
+                let Some((own, now, json_numbers)) = host.queue().begins(ticket) else {
+                    return Ok(Vec::new());
+                };
+                let around = Around { host: Arc::downgrade(&host), ticket, now, json_numbers };
                 if let Some(times) = own.pending().times {
                     times.begin(now)?;
                     smr_uds::wake_due().await;
                 }
                 for (index, (caller, command)) in (0..).zip(host.timers.take_due(now).await) {
                     let place = Place { path: vec![index], ..own.place().clone() };
-                    host.spawn(ticket, now, PendingCommand::child(place, caller, command)).await;
+                    host.spawn(&around, PendingCommand::child(place, caller, command)).await;
                 }
                 Ok(Vec::new())
             }
@@ -601,19 +604,20 @@ impl<A: Application> Inner<A> {
 
     /// The command of `ticket` and its context. `None` if a restore has dropped it.
     fn begins(self: &Arc<Self>, ticket: Ticket) -> Option<(Context, Arc<Activity>)> {
-        let (activity, now) = self.queue().begins(ticket)?;
-        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now });
+        let (activity, now, json_numbers) = self.queue().begins(ticket)?;
+        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, json_numbers });
         let PendingCommand { caller, place, times, .. } = activity.pending();
         let decided = times.map_or(now, |times| times.decided);
         let context = Context::hosted(*caller, now, place.clone(), surroundings);
         Some((context.decided_at(decided), activity))
     }
 
-    /// Starts a command in the block of `parent`.
-    async fn spawn(self: &Arc<Self>, parent: Ticket, now: Timestamp, pending: PendingCommand) {
+    /// Starts a command in the block of its parent.
+    async fn spawn(self: &Arc<Self>, around_parent: &Around<A>, pending: PendingCommand) {
+        let Around { ticket: parent, now, .. } = *around_parent;
         let activity = self.queue().spawned(parent, pending);
         let child = Child { host: Arc::downgrade(self), parent };
-        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket: parent, now });
+        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ..*around_parent });
         let application = Arc::clone(&self.application);
         smr_uds::spawn(async move {
             let _child = child;
@@ -719,13 +723,18 @@ struct Around<A> {
     host: Weak<Inner<A>>,
     ticket: Ticket,
     now: Timestamp,
+    json_numbers: JsonNumbers,
 }
 
 impl<A: Application> Surroundings for Around<A> {
+    fn json_numbers(&self) -> JsonNumbers {
+        self.json_numbers
+    }
+
     fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_> {
         Box::pin(async move {
             let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
-            host.spawn(self.ticket, self.now, PendingCommand::child(place, caller, command)).await;
+            host.spawn(self, PendingCommand::child(place, caller, command)).await;
             Ok(())
         })
     }

@@ -120,7 +120,7 @@ fn execute(
     let mut last = slot;
     let mut open = |timers| {
         last = last.next();
-        let rulings = Rulings::default();
+        let rulings = Rulings { json_numbers: system.version.json_numbers(), ..Rulings::default() };
         let work = SlotWork { slot: last, time, seed, commands: Vec::new(), timers, fill: true, rulings };
         host.execute(work).map_err(|error| error.to_string())
     };

@@ -91,7 +91,8 @@ pub struct Container {
     #[prost(enumeration = "container::Kind", tag = "2")]
     pub kind: i32,
     /// Values are JSON. The host stores one form of each (sorted keys, no spaces, `1` for `1.0`), so that all
-    /// languages have the same state. Otherwise values are bytes.
+    /// languages have the same state. A number keeps its value, so write a float with the fewest digits that
+    /// identify it. Otherwise values are bytes.
     #[prost(bool, tag = "3")]
     pub json: bool,
 }

@@ -1,27 +1,98 @@
 //! The one stored form of a JSON value, whichever library wrote it: no spaces, keys sorted by their bytes,
-//! the fewest escapes, and numbers with the fewest digits and without an exponent.
+//! the fewest escapes, and numbers without an exponent or needless zeros.
 
-use std::io;
+mod number;
+
+use std::io::{self, Write};
 
 use serde::Serialize;
+use serde::de::Error as _;
 use serde_json::ser::Formatter;
-use serde_json::{Serializer, Value};
+use serde_json::{Error, Serializer, Value};
+use smr_app::host::JsonNumbers;
+use smr_app::state::VALUE_BYTES_MAX;
 
-pub(crate) fn canonical(text: &[u8]) -> serde_json::Result<Vec<u8>> {
+pub(crate) fn canonical(text: &[u8], numbers: JsonNumbers) -> Result<Vec<u8>, Error> {
+    if numbers == JsonNumbers::Rounded {
+        return rewrite(text, Rounded);
+    }
+    let (indexed, exact) = Exact::extract(text)?;
+    rewrite(&indexed, exact)
+}
+
+fn rewrite(text: &[u8], numbers: impl Formatter) -> Result<Vec<u8>, Error> {
     let mut value: Value = serde_json::from_slice(text)?;
     value.sort_all_objects();
     let mut stored = Vec::with_capacity(text.len());
-    value.serialize(&mut Serializer::with_formatter(&mut stored, Numbers))?;
+    value.serialize(&mut Serializer::with_formatter(&mut stored, numbers))?;
     Ok(stored)
 }
 
-struct Numbers;
+/// The numbers of a text, in their stored form. They bypass `serde_json`, which would round them. Its feature
+/// `arbitrary_precision` would apply to the whole program, and to [`Rounded`] too.
+struct Exact(Vec<String>);
+
+impl Exact {
+    /// Returns `text` with the index of each number in its place, and the numbers.
+    fn extract(mut text: &[u8]) -> Result<(Vec<u8>, Exact), Error> {
+        let (mut indexed, mut numbers) = (Vec::with_capacity(text.len()), Vec::new());
+        let mut bytes = 0;
+        while let Some(first) = text.first() {
+            let is_number = matches!(first, b'-' | b'0'..=b'9');
+            let token;
+            (token, text) = text.split_at(if is_number { number_length(text) } else { other_length(text) });
+            if !is_number {
+                indexed.extend(token);
+                continue;
+            }
+            let number = number::canonical(token).map_err(Error::custom)?;
+            // Exponents let a short text take any amount of memory.
+            bytes += number.len();
+            if bytes > VALUE_BYTES_MAX {
+                return Err(Error::custom(format!("its numbers take more than {VALUE_BYTES_MAX} bytes")));
+            }
+            write!(indexed, "{}", numbers.len()).map_err(Error::io)?;
+            numbers.push(number);
+        }
+        Ok((indexed, Exact(numbers)))
+    }
+}
+
+impl Formatter for Exact {
+    fn write_u64<W: Write + ?Sized>(&mut self, writer: &mut W, index: u64) -> io::Result<()> {
+        let number = usize::try_from(index).ok().and_then(|index| self.0.get(index));
+        writer.write_all(number.expect("each number was replaced by its index").as_bytes())
+    }
+}
+
+fn number_length(text: &[u8]) -> usize {
+    text.iter().take_while(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E')).count()
+}
+
+/// The length of the string with which `text` begins, or 1 for any other byte.
+fn other_length(text: &[u8]) -> usize {
+    if !text.starts_with(b"\"") {
+        return 1;
+    }
+    let mut at = 1;
+    while let Some(byte) = text.get(at) {
+        match byte {
+            b'"' => return at + 1,
+            b'\\' => at += 2,
+            _ => at += 1,
+        }
+    }
+    text.len()
+}
+
+/// Writes a fraction as the fewest digits of its nearest float.
+struct Rounded;
 
 /// 2^63. An integer beyond 64 bits arrives as a rounded fraction, and storing that would change it unnoticed.
 const FRACTIONS_BELOW: f64 = 9_223_372_036_854_775_808.0;
 
-impl Formatter for Numbers {
-    fn write_f64<W: io::Write + ?Sized>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
+impl Formatter for Rounded {
+    fn write_f64<W: Write + ?Sized>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
         if value.abs() >= FRACTIONS_BELOW {
             return Err(io::Error::other("a number is too large to stay exact; store it as text"));
         }
@@ -34,25 +105,54 @@ impl Formatter for Numbers {
 mod tests {
     use super::*;
 
-    fn stored(text: &str) -> Option<String> {
-        canonical(text.as_bytes()).ok().map(|bytes| String::from_utf8(bytes).unwrap())
+    fn stored(text: &str, numbers: JsonNumbers) -> Option<String> {
+        canonical(text.as_bytes(), numbers).ok().map(|bytes| String::from_utf8(bytes).unwrap())
     }
 
     #[test]
     fn what_libraries_write_differently_is_stored_alike() {
         let one = r#"{"a":{"x":"é<\n","y":null},"b":[1,0,0.0000001,10000000000000000,0.1]}"#;
         let other = r#"{"b": [1.0, -0.0, 1e-07, 1.0E16, 0.1], "a": {"y": null, "x": "\u00e9\u003c\u000a"}}"#;
-        assert_eq!(stored(other).unwrap(), one);
-        assert_eq!(stored(one).unwrap(), one);
+        for numbers in [JsonNumbers::Rounded, JsonNumbers::Exact] {
+            assert_eq!(stored(other, numbers).unwrap(), one);
+            assert_eq!(stored(one, numbers).unwrap(), one);
+        }
     }
 
     #[test]
-    fn a_number_stays_the_same_or_is_refused() {
+    fn a_number_keeps_its_value_and_its_place_and_strings_stay_as_they_are() {
+        let text = r#"{"2.0\\": 98765432109876.54, "1.0": [true, "\"1e1", -1e20, 1.000000000000000001]}"#;
+        let exact =
+            r#"{"1.0":[true,"\"1e1",-100000000000000000000,1.000000000000000001],"2.0\\":98765432109876.54}"#;
+        assert_eq!(stored(text, JsonNumbers::Exact).unwrap(), exact);
+    }
+
+    #[test]
+    fn slots_before_version_10_round_and_refuse_as_their_release_did() {
+        let stored = |text| stored(text, JsonNumbers::Rounded);
         for exact in ["18446744073709551615", "-9223372036854775808", "0.30000000000000004"] {
             assert_eq!(stored(exact).unwrap(), exact);
         }
-        for refused in ["18446744073709551617", "-9223372036854775809", "NaN", "", &"[".repeat(100_000)] {
+        let rounded = stored("[98765432109876.54, 1.000000000000000001, 1e-400, 1125899906842624.2]");
+        assert_eq!(rounded.unwrap(), "[98765432109876.55,1,0,1125899906842624.3]");
+        for refused in ["18446744073709551617", "-9223372036854775809", "1e19"] {
             assert_eq!(stored(refused), None);
         }
+    }
+
+    #[test]
+    fn malformed_text_is_refused() {
+        let deep = "[".repeat(100_000);
+        for text in ["NaN", "", "1 2", "[1,]", "{1:2}", "true1", "+1", ".5", "-", "\"1", "\"\\", &deep] {
+            assert_eq!(stored(text, JsonNumbers::Rounded), None, "{text:.9}");
+            assert_eq!(stored(text, JsonNumbers::Exact), None, "{text:.9}");
+        }
+    }
+
+    #[test]
+    fn exponents_do_not_expand_beyond_the_size_of_a_value() {
+        let text = format!("[{}0]", "1e4000,".repeat(1000));
+        let error = canonical(text.as_bytes(), JsonNumbers::Exact).unwrap_err();
+        assert_eq!(error.to_string(), "its numbers take more than 1048576 bytes");
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use smr_app::Context;
+use smr_app::host::JsonNumbers;
 use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Table, VALUE_BYTES_MAX, Whole};
 use smr_app::text::write_word;
 use smr_proto::v1::container::Kind;
@@ -51,9 +52,9 @@ impl Entries {
     }
 
     /// The form in which the table stores `value`.
-    fn stored(&self, mut value: Bytes) -> Result<Bytes, Broken> {
+    fn stored(&self, mut value: Bytes, numbers: JsonNumbers) -> Result<Bytes, Broken> {
         if self.declared.json {
-            value = json::canonical(&value).map_err(|error| Broken::Json(error.to_string()))?;
+            value = json::canonical(&value, numbers).map_err(|error| Broken::Json(error.to_string()))?;
         }
         // The table stores the length too.
         let bytes = size_of::<u32>() + value.len();
@@ -160,7 +161,7 @@ impl<'a> Run<'a> {
     }
 
     async fn write(&mut self, of: &Entries, Entry { key, value }: Entry) -> Result<(), Broken> {
-        let value = value.map(|value| of.stored(value)).transpose()?;
+        let value = value.map(|value| of.stored(value, self.ctx.json_numbers())).transpose()?;
         match (self.lock_of(of, &key)?, &value) {
             (None, Some(value)) => of.table.insert(&key, value).await,
             (None, None) => _ = of.table.remove(&key).await,

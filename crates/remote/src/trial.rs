@@ -7,6 +7,7 @@ mod replica;
 
 use std::time::Duration;
 
+use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, CommandOutcome, Deadlines, HostCommand, Rulings, SlotWork};
 use smr_crypto::Digest;
@@ -94,7 +95,8 @@ impl Trial {
         self.slot = self.slot.next();
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
+        let json_numbers = JsonNumbers::Exact;
+        let rulings = Rulings { deadlines: Some(Deadlines::new()), json_numbers, ..Rulings::default() };
         let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
         let [first, second] = self.decide(work)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();

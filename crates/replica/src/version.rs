@@ -17,6 +17,7 @@ use std::fmt;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
+use smr_app::host::JsonNumbers;
 use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
 use smr_wire::ServiceId;
 
@@ -62,6 +63,7 @@ impl Version {
     /// - A genesis can name its version.
     /// - If the first n-f reports on a command differ, the log waits for the others
     ///   ([`crate::settling::waits`]).
+    /// - Stored JSON numbers keep their value.
     pub const V0_3_0: Version = Version(10);
 
     /// The latest version that this program follows.
@@ -70,6 +72,11 @@ impl Version {
     /// This version, if this program follows it.
     pub fn followed(self) -> Result<Version, Outdated> {
         self.release().map(|_| self).ok_or(Outdated(self))
+    }
+
+    /// How slots of this version store JSON numbers.
+    pub fn json_numbers(self) -> JsonNumbers {
+        if self < Version::V0_3_0 { JsonNumbers::Rounded } else { JsonNumbers::Exact }
     }
 
     /// Whether only development builds before the release of this program had it.

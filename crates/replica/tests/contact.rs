@@ -439,6 +439,21 @@ fn a_session_is_closed_without_an_answer_once_the_service_has_that_version() {
 }
 
 #[test]
+fn json_numbers_are_exact_from_version_10_on() {
+    use smr_app::host::JsonNumbers::{Exact, Rounded};
+    let mut bench = Bench::new(Config::default());
+    let session = bench.open();
+    let versions = [(Version::V0_1_0, Rounded), (Version::V0_2_0, Rounded), (Version::V0_3_0, Exact)];
+    for (number, (version, rule)) in (1..).zip(versions) {
+        bench.upgrade(version);
+        bench.held = Some(VecDeque::new());
+        bench.command(session, number..=number);
+        assert_eq!(bench.held.as_ref().expect("held")[0].rulings.json_numbers, rule, "{version}");
+        bench.execute_held();
+    }
+}
+
+#[test]
 fn a_replica_executes_nothing_behind_a_version_that_it_does_not_follow() {
     for next in [Version(2), Version(8), Version(Version::LATEST.0 + 1)] {
         let mut bench = Bench::new(Config::default());

@@ -4,6 +4,7 @@ import json
 import os
 import sys
 from datetime import timedelta
+from decimal import Decimal
 
 from smrcloud import Application, Cell, Context, OutOfRange, Refusal
 
@@ -262,5 +263,31 @@ def with_own_memory() -> Application:
     return app
 
 
+def with_numbers() -> Application:
+    app = Application("stub")
+    floats = app.table("floats")
+    amounts = app.table("amounts", exact_numbers=True)
+
+    @app.command("store KEY JSON")
+    def store(ctx: Context, key: str, text: str) -> None:
+        floats.put(ctx, key, json.loads(text))
+
+    @app.command("rewrite KEY")
+    def rewrite(ctx: Context, key: str) -> None:
+        floats.put(ctx, key, floats.get(ctx, key))
+
+    @app.command("keep KEY NUMBER")
+    def keep(ctx: Context, key: str, number: str) -> None:
+        amounts.put(ctx, key, {"amount": [Decimal(number)]})
+
+    @app.command("amount KEY")
+    def amount(ctx: Context, key: str) -> str:
+        value = amounts.get(ctx, key)
+        return MISSING if value is None else f"{Decimal(value['amount'][0]):f}"
+
+    return app
+
+
 if __name__ == "__main__":
-    (with_own_memory() if sys.argv[1:] == ["memory"] else app).run()
+    variants = {"memory": with_own_memory, "numbers": with_numbers}
+    (variants[sys.argv[1]]() if sys.argv[1:] else app).run()

@@ -1,5 +1,5 @@
 import { Cell, Counter, Mutex } from "./containers.js";
-import { bytesCodec, checkText, jsonCodec, withoutNull } from "./encoding.js";
+import { bytesCodec, checkText, withoutNull } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import { type Command, type Container, Container_Kind as Kind } from "./generated/smrcloud/v1/application.js";
 import {
@@ -10,6 +10,7 @@ import {
   type Handlers,
   type Memory,
 } from "./handler.js";
+import { jsonCodec, type JsonOptions } from "./json.js";
 import { liveFor } from "./lifetime.js";
 import { attach } from "./stream.js";
 import { Table } from "./table.js";
@@ -32,8 +33,9 @@ export class Application {
   }
 
   /** A table of JSON values other than null. Stored values are not checked against `Value`. */
-  table<Value>(name: string): Table<Value> {
-    return new Table(this.#declare({ name, kind: Kind.TABLE, json: true }), withoutNull(jsonCodec<Value>()));
+  table<Value>(name: string, options?: JsonOptions): Table<Value> {
+    const codec = withoutNull(jsonCodec<Value>(options));
+    return new Table(this.#declare({ name, kind: Kind.TABLE, json: true }), codec);
   }
 
   bytesTable(name: string): Table<Uint8Array> {
@@ -41,8 +43,8 @@ export class Application {
   }
 
   /** One JSON value, which is `first` until a command sets it. */
-  cell<Value>(name: string, first: Value): Cell<Value> {
-    return new Cell(this.#declare({ name, kind: Kind.CELL, json: true }), first);
+  cell<Value>(name: string, first: Value, options?: JsonOptions): Cell<Value> {
+    return new Cell(this.#declare({ name, kind: Kind.CELL, json: true }), jsonCodec<Value>(options), first);
   }
 
   counter(name: string): Counter {

@@ -2,7 +2,7 @@
 
 import { Access } from "./access.js";
 import type { Context } from "./context.js";
-import { bytesCodec, checkInteger, jsonCodec } from "./encoding.js";
+import { bytesCodec, checkInteger, type Codec } from "./encoding.js";
 import { OutOfRange } from "./errors.js";
 import type { Condition, Entry, Lock } from "./lock.js";
 
@@ -15,8 +15,7 @@ export class Cell<Value> {
   readonly #access: Access<Value, Value>;
 
   /** @internal */
-  constructor(container: number, first: Value) {
-    const codec = jsonCodec<Value>();
+  constructor(container: number, codec: Codec<Value>, first: Value) {
     const stored = codec.encode(first);
     this.#access = new Access(container, codec, () => codec.decode(stored));
   }

@@ -9,16 +9,6 @@ export interface Codec<Value> {
 
 export const bytesCodec: Codec<Uint8Array> = { encode: copyBytes, decode: copyBytes };
 
-export function jsonCodec<Value>(): Codec<Value> {
-  return {
-    encode(value) {
-      if (value === undefined) throw notJson("undefined");
-      return Buffer.from(JSON.stringify(value, checkJson));
-    },
-    decode: (stored) => JSON.parse(decodeText(stored)) as Value,
-  };
-}
-
 /** For tables: other languages cannot tell null from a missing value. */
 export function withoutNull<Value>(codec: Codec<Value>): Codec<Value> {
   return {
@@ -72,21 +62,6 @@ export function encodeDuration(name: string, ms: number): bigint {
   throw new RangeError(`${name} must be from 0 to 2^53 - 1 ms, not ${ms}`);
 }
 
-const JSON_TYPES = new Set(["Null", "Boolean", "Number", "String", "Array", "Object"]);
-
-/** Left alone, JSON.stringify writes `null` for NaN, `{}` for a Map or a Promise, and text for a Date. */
-function checkJson(this: Record<string, unknown>, key: string, converted: unknown): unknown {
-  const value = this[checkText(key)];
-  if (value === undefined && !Array.isArray(this)) return undefined;
-  if (!JSON_TYPES.has(typeName(value))) throw notJson(typeName(value));
-  if (typeof converted === "number" && !Number.isFinite(converted)) throw notJson(String(converted));
-  return typeof converted === "string" ? checkText(converted) : converted;
-}
-
-function notJson(what: string): TypeError {
-  return new TypeError(`${what} cannot be stored as JSON`);
-}
-
-function typeName(value: unknown): string {
+export function typeName(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }

@@ -5,6 +5,8 @@ export type { Cell, Counter, Mutex } from "./containers.js";
 export type { Context } from "./context.js";
 export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";
 export type { Arguments, Handler, Memory, Reply } from "./handler.js";
+export type { JsonOptions } from "./json.js";
 export type { Condition, Entry, Lock } from "./lock.js";
+export { ExactNumber } from "./number.js";
 export type { Random } from "./random.js";
 export type { Range, Table } from "./table.js";

@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { bytesCodec, encodeReply, jsonCodec } from "#internal/encoding.js";
+import { bytesCodec, encodeReply } from "#internal/encoding.js";
 import { FromApplication, type Step } from "#internal/generated/smrcloud/v1/application.js";
+import { jsonCodec } from "#internal/json.js";
+import { ExactNumber } from "#internal/number.js";
 import { Outbox } from "#internal/outbox.js";
 import { Run } from "#internal/run.js";
 
@@ -20,6 +22,38 @@ test("values that JSON would change are refused", () => {
     assert.throws(() => json.encode(value), TypeError);
     assert.throws(() => json.encode({ inner: [value] }), TypeError);
   }
+});
+
+test("a stored number is read if a number can hold it, and fails otherwise", () => {
+  const read = (text: string) => json.decode(Buffer.from(`["9007199254740993\\"", ${text}]`));
+  for (const text of ["0.30000000000000004", "1152921504606847000", "1e+21", "1125899906842624.3"]) {
+    assert.deepEqual(read(text), ['9007199254740993"', Number(text)]);
+  }
+  for (const text of ["98765432109876.54", "9007199254740993", "0.10000000000000001", "1e400", "1e-400"]) {
+    assert.throws(() => read(text), /exactNumbers/);
+  }
+});
+
+test("with exactNumbers, each number keeps its digits", () => {
+  const exact = jsonCodec({ exactNumbers: true });
+  const stored = exact.encode({ 7: "1 \\", a: [new ExactNumber("98765432109876.54"), 2n ** 64n, 0.5] });
+  assert.equal(
+    Buffer.from(stored).toString(),
+    '{"7":"1 \\\\","a":[98765432109876.54,18446744073709551616,0.5]}',
+  );
+  const a = ["98765432109876.54", "18446744073709551616", "0.5"].map((text) => new ExactNumber(text));
+  assert.deepEqual(exact.decode(stored), { 7: "1 \\", a });
+  assert.throws(() => exact.encode([NaN]), TypeError);
+  assert.throws(() => json.encode(a), /exactNumbers/);
+});
+
+test("an exact number is converted only without a loss", () => {
+  assert.equal(new ExactNumber("-1.20e22").toBigInt(), -12n * 10n ** 21n);
+  assert.equal(new ExactNumber("0.000").toBigInt(), 0n);
+  assert.equal(new ExactNumber("10.50").toNumber(), 10.5);
+  assert.throws(() => new ExactNumber("10.50").toBigInt(), RangeError);
+  assert.throws(() => new ExactNumber("9007199254740993").toNumber(), RangeError);
+  for (const text of ["", "1,2", "01", "NaN", "1\n"]) assert.throws(() => new ExactNumber(text), TypeError);
 });
 
 test("stored bytes do not follow later changes", () => {

@@ -1,6 +1,6 @@
 // The application of the conformance kit: ../../conformance/README.md.
 
-import { Application, type Entry, OutOfRange, Refusal } from "smrcloud";
+import { Application, type Entry, ExactNumber, OutOfRange, Refusal } from "smrcloud";
 
 const NONE = "(none)";
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString();
@@ -10,6 +10,8 @@ const optionalNumber = (word: string | undefined) => (word === undefined ? undef
 const app = new Application("stub");
 if (process.argv[2] === "memory") {
   declareMemory();
+} else if (process.argv[2] === "numbers") {
+  declareNumbers();
 } else {
   declareItems();
   declareOtherContainers();
@@ -193,6 +195,18 @@ function declareMemory(): void {
     await lock.waitWhile(() => total < BigInt(goal));
     return String(total);
   });
+}
+
+function declareNumbers(): void {
+  const floats = app.table<unknown>("floats");
+  const amounts = app.table<{ amount: [ExactNumber] }>("amounts", { exactNumbers: true });
+
+  app.command("store KEY JSON", (ctx, key, json) => floats.put(ctx, key, JSON.parse(json)));
+  app.command("rewrite KEY", async (ctx, key) => floats.put(ctx, key, await floats.get(ctx, key)));
+  app.command("keep KEY NUMBER", (ctx, key, number) =>
+    amounts.put(ctx, key, { amount: [new ExactNumber(number)] }),
+  );
+  app.command("amount KEY", async (ctx, key) => (await amounts.get(ctx, key))?.amount[0].text ?? NONE);
 }
 
 function replace(entry: Entry<Uint8Array>, value: Uint8Array | undefined): void {

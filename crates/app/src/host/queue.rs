@@ -28,8 +28,8 @@ use super::pending::PendingCommand;
 use super::recent::Recent;
 use super::times::Times;
 use super::{
-    CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, Rulings, SlotWork, Strategy,
-    WhichCommand,
+    CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, JsonNumbers, Rulings,
+    SlotWork, Strategy, WhichCommand,
 };
 use crate::application::Place;
 use crate::state::Chunk;
@@ -134,9 +134,9 @@ impl ExecutionQueue {
         self.waiting.push_back(Operation::Restore(slot, chunks));
     }
 
-    /// The command of `ticket`, which begins from the top, and its agreed time. `None` if a restore has
-    /// dropped it.
-    pub(super) fn begins(&mut self, ticket: Ticket) -> Option<(Arc<Activity>, Timestamp)> {
+    /// The command of `ticket`, which begins from the top, with the agreed time and the rule for numbers of
+    /// its block. `None` if a restore has dropped it.
+    pub(super) fn begins(&mut self, ticket: Ticket) -> Option<(Arc<Activity>, Timestamp, JsonNumbers)> {
         let restores = self.restores;
         let running = self.running.get_mut(&ticket).filter(|running| running.restores == restores)?;
         let block = running.block.expect("what runs is in a block");
@@ -147,7 +147,7 @@ impl ExecutionQueue {
         let pending = &running.pending;
         let new = || Activity::new(block, Arc::clone(pending), open.may(&pending.place));
         let activity = Arc::clone(running.activity.insert(known.unwrap_or_else(new)));
-        Some((activity, open.time))
+        Some((activity, open.time, open.json_numbers))
     }
 
     /// A command has spawned `pending`, which runs in the same block.
@@ -398,7 +398,7 @@ impl ExecutionQueue {
 
     fn begin(&mut self, work: SlotWork) {
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
-        let Rulings { stops, corrections, deadlines, readers } = rulings;
+        let Rulings { stops, corrections, deadlines, readers, json_numbers } = rulings;
         self.compares = deadlines.is_some();
         let times = |position| {
             deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })
@@ -411,6 +411,7 @@ impl ExecutionQueue {
             commands.len(),
             reply_bytes_max,
             (stops, self.compares),
+            json_numbers,
         ));
         if matches!(self.rest, Rest::Suspended(_)) {
             self.entering.push_back(Entry::Resume);

@@ -21,6 +21,19 @@ pub struct Rulings {
     /// The slot's commands whose clients may only read, by position. Those that may write end with
     /// [`super::CommandFault::ReadsOnly`].
     pub readers: BTreeSet<u32>,
+    /// Applies to all commands in the block of the slot, also to those that an earlier slot has decided.
+    pub json_numbers: JsonNumbers,
+}
+
+/// How the host of an application in another language stores the numbers of a JSON value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum JsonNumbers {
+    /// As integers or floats of 64 bits, up to release 0.2.0.
+    #[default]
+    Rounded,
+    /// With all their digits.
+    Exact,
 }
 
 /// An entry that a command wrote differently on the replicas. It changes only where that write was the last.

@@ -786,6 +786,38 @@ fn a_loop_around_a_lock_ends_from_version_3_on() {
     assert_eq!(plain(bench.run()), [executed(1, vec![endless, answer], vec![])]);
 }
 
+/// Notes the rule for numbers that each command sees at its end.
+struct NotesNumbers(Ledger, Arc<Mutex<Vec<JsonNumbers>>>);
+
+impl Application for NotesNumbers {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        let reply = self.0.execute(ctx, command).await;
+        self.1.lock().unwrap().push(ctx.json_numbers());
+        reply
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        self.0.snapshot()
+    }
+
+    fn restore(&self, snapshot: &[u8]) -> Result<(), RestoreError> {
+        self.0.restore(snapshot)
+    }
+}
+
+#[test]
+fn woken_delayed_and_spawned_commands_store_numbers_by_the_rule_of_their_block() {
+    let seen = Arc::default();
+    let application = NotesNumbers(Ledger::default(), Arc::clone(&seen));
+    let mut bench = Bench::of(application, HostConfig::new(preset::sequential()));
+    bench.host.execute(work(1, &["pay 1 5", "after 1 time", "spawn time"])).unwrap();
+    let rulings = Rulings { json_numbers: JsonNumbers::Exact, ..Rulings::default() };
+    bench.host.execute(SlotWork { timers: true, rulings, ..work(2, &["move 0 1 5", "spawn time"]) }).unwrap();
+    bench.run();
+    let count = |rule| seen.lock().unwrap().iter().filter(|seen| **seen == rule).count();
+    assert_eq!([JsonNumbers::Rounded, JsonNumbers::Exact].map(count), [3, 5]);
+}
+
 /// Executes slots whose commands know their times.
 fn timed(bench: &mut Bench, work: SlotWork, deadline: Option<u64>) -> Vec<HostEvent> {
     let deadlines = deadline.into_iter().map(|deadline| (0, Timestamp(deadline))).collect();

@@ -78,7 +78,9 @@ impl Replica {
         let Commands { commands, deadlines, readers } = commands;
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
-        let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
+        let json_numbers = self.system.version.json_numbers();
+        let rulings =
+            Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers, json_numbers };
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
         let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };

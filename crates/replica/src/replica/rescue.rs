@@ -107,7 +107,11 @@ impl Replica {
             commands: Vec::new(),
             timers: false,
             fill: true,
-            rulings: Rulings { deadlines, ..Rulings::default() },
+            rulings: Rulings {
+                deadlines,
+                json_numbers: self.system.version.json_numbers(),
+                ..Rulings::default()
+            },
         };
         self.executing.insert(
             slot,

@@ -14,6 +14,8 @@ func main() {
 	app := smrcloud.New("stub")
 	if slices.Contains(os.Args[1:], "memory") {
 		declareMemory(app)
+	} else if slices.Contains(os.Args[1:], "numbers") {
+		declareNumbers(app)
 	} else {
 		items := smrcloud.NewBytesTable(app, "items")
 		declareUnlocked(app, items)

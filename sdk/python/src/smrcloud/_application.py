@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._codec import BYTES, JSON_NOT_NULL
+from ._codec import BYTES, json_codec, without_none
 from ._containers import Cell, Counter, Mutex, Table
 from ._context import Context
 from ._generated import application_pb2 as pb
@@ -26,18 +26,22 @@ class Application:
         self._handlers = Handlers()
         self._has_started = False
 
-    def table(self, name: str) -> Table[Any]:
-        """A table of JSON values. An annotation types them: `slots: Table[Slot] = app.table("slots")`."""
+    def table(self, name: str, *, exact_numbers: bool = False) -> Table[Any]:
+        """A table of JSON values. An annotation types them: `slots: Table[Slot] = app.table("slots")`.
+
+        With `exact_numbers`, values may contain `Decimal`, and each fraction is read as one.
+        """
         index = self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True))
-        return Table(index, JSON_NOT_NULL)
+        return Table(index, without_none(json_codec(exact_numbers=exact_numbers)))
 
     def bytes_table(self, name: str) -> Table[bytes]:
         """A table whose values are stored as they are."""
         return Table(self._declare(pb.Container(name=name, kind=pb.Container.TABLE)), BYTES)
 
-    def cell(self, name: str, first: T) -> Cell[T]:
-        """One JSON value, which is `first` until a command sets it."""
-        return Cell(self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True)), first)
+    def cell(self, name: str, first: T, *, exact_numbers: bool = False) -> Cell[T]:
+        """One JSON value, which is `first` until a command sets it. `exact_numbers` is as for `table`."""
+        index = self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True))
+        return Cell(index, json_codec(exact_numbers=exact_numbers), first)
 
     def counter(self, name: str) -> Counter:
         """A number that commands change without a lock."""

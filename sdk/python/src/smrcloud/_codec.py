@@ -4,12 +4,10 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Generic, TypeVar
+from decimal import ROUND_HALF_UP, Context, Decimal
+from typing import Any, Generic, NoReturn, TypeVar
 
 T = TypeVar("T")
-
-# With `ensure_ascii`, a lone surrogate would pass as an escape.
-_ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(",", ":"))
 
 
 @dataclass(frozen=True)
@@ -18,19 +16,22 @@ class Codec(Generic[T]):
     decode: Callable[[bytes], T]
 
 
-JSON: Codec[Any] = Codec(
-    lambda value: _ENCODER.encode(value).encode(), lambda data: json.loads(data.decode())
-)
+def json_codec(*, exact_numbers: bool) -> Codec[Any]:
+    write = _write_exactly if exact_numbers else _ENCODER.encode
+    read = json.JSONDecoder(parse_float=Decimal if exact_numbers else _read_float).decode
+    return Codec(lambda value: write(value).encode(), lambda data: read(data.decode()))
 
 
-def _encode_not_null(value: object) -> bytes:
-    if value is None:
-        raise TypeError("a table cannot hold None; delete the key instead")
-    return JSON.encode(value)
+def without_none(codec: Codec[Any]) -> Codec[Any]:
+    """For tables, where None stands for a missing value."""
 
+    def encode(value: object) -> bytes:
+        if value is None:
+            raise TypeError("a table cannot hold None; delete the key instead")
+        return codec.encode(value)
 
-# For tables, where None stands for a missing value.
-JSON_NOT_NULL: Codec[Any] = Codec(_encode_not_null, JSON.decode)
+    return Codec(encode, codec.decode)
+
 
 # `bytes(value)` would also take a number, and make that many zeros.
 BYTES: Codec[bytes] = Codec(lambda value: memoryview(value).tobytes(), bytes)
@@ -43,3 +44,43 @@ def milliseconds(duration: timedelta) -> int:
     if duration < timedelta(0):
         raise ValueError(f"a duration must not be negative, but is {duration.total_seconds()} s")
     return duration // timedelta(milliseconds=1)
+
+
+_ADVICE = "declare the table or cell with exact_numbers=True"
+
+
+def _refuse(value: object) -> NoReturn:
+    advice = f"; {_ADVICE}" if isinstance(value, Decimal) else ""
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable{advice}")
+
+
+# With `ensure_ascii`, a lone surrogate would pass as an escape.
+_ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(",", ":"), default=_refuse)
+
+
+def _write_exactly(value: object) -> str:
+    """`json` cannot write a Decimal as a number."""
+    if isinstance(value, Decimal):
+        if not value.is_finite():
+            raise ValueError("JSON cannot hold NaN or an infinite number")
+        return str(value)
+    if isinstance(value, list | tuple):
+        return f"[{','.join(map(_write_exactly, value))}]"
+    if isinstance(value, dict):
+        # `json` converts each key to text, by its own rules.
+        members = (_ENCODER.encode({key: 0})[1:-2] + _write_exactly(item) for key, item in value.items())
+        return f"{{{','.join(members)}}}"
+    return _ENCODER.encode(value)
+
+
+def _read_float(text: str) -> float:
+    """Refuses a number that the float would not write again."""
+    value = float(text)
+    stored, shortest = Decimal(text), Decimal(repr(value))
+    if stored == shortest:
+        return value
+    # A float can lie halfway between two shortest forms. Python writes the even one; 0.2.0 stored the larger.
+    half_up = Context(prec=len(shortest.as_tuple().digits), rounding=ROUND_HALF_UP)
+    if stored == half_up.create_decimal_from_float(value):
+        return value
+    raise ValueError(f"a stored number has more digits than a float holds; {_ADVICE}")

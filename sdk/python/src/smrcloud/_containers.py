@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Generic, TypeVar
 
-from ._codec import JSON, Codec
+from ._codec import Codec
 from ._context import Context
 from ._errors import OutOfRange
 from ._generated import application_pb2 as pb
@@ -90,9 +90,9 @@ class Table(Generic[T]):
 class Cell(Generic[T]):
     """One JSON value. Made by `Application.cell`."""
 
-    def __init__(self, index: int, first: T) -> None:
+    def __init__(self, index: int, codec: Codec[T], first: T) -> None:
         self._index = index
-        self._codec: Codec[T] = JSON
+        self._codec = codec
         self._first = self._codec.encode(first)
 
     def get(self, ctx: Context) -> T:

@@ -7,7 +7,7 @@ use smr_wire::{Slot, Timestamp};
 
 use crate::application::Place;
 use crate::host::activity::{Activity, May};
-use crate::host::{CommandFault, CommandOutcome, HostEvent, LateOutcome};
+use crate::host::{CommandFault, CommandOutcome, HostEvent, JsonNumbers, LateOutcome};
 use crate::reply_room::ReplyRoom;
 
 #[derive(Debug)]
@@ -15,6 +15,7 @@ pub(super) struct OpenSlot {
     pub(super) slot: Slot,
     /// The agreed time for all commands in the block.
     pub(super) time: Timestamp,
+    pub(super) json_numbers: JsonNumbers,
     outcomes: Vec<Option<CommandOutcome>>,
     late: BTreeMap<Place, CommandOutcome>,
     /// Limits the replies in `outcomes` and `late`. Faults are small and do not count.
@@ -65,10 +66,12 @@ impl OpenSlot {
         commands: usize,
         reply_bytes_max: u64,
         (stops, is_limited): (Vec<Place>, bool),
+        json_numbers: JsonNumbers,
     ) -> OpenSlot {
         OpenSlot {
             slot,
             time,
+            json_numbers,
             outcomes: vec![None; commands],
             late: BTreeMap::new(),
             room: ReplyRoom::new(reply_bytes_max),
@@ -152,7 +155,8 @@ mod tests {
     /// The block after 100 replies of at least 300 bytes, starting with number `first`. Every second one is
     /// late.
     fn report(first: u32) -> HostEvent {
-        let mut open = OpenSlot::new(Slot(2), Timestamp(0), 100, 2000, (Vec::new(), false));
+        let mut open =
+            OpenSlot::new(Slot(2), Timestamp(0), 100, 2000, (Vec::new(), false), JsonNumbers::Exact);
         for number in (first..100).chain(0..first) {
             let part = if number % 2 == 0 { Part::Own(number as usize) } else { Part::Late };
             let reply = vec![0; 300 + number as usize / 10];

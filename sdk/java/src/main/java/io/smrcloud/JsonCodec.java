@@ -5,7 +5,6 @@ import java.util.Locale;
 import tools.jackson.core.JacksonException;
 import tools.jackson.core.StreamReadConstraints;
 import tools.jackson.core.json.JsonFactory;
-import tools.jackson.core.json.JsonWriteFeature;
 import tools.jackson.core.type.TypeReference;
 import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JavaType;
@@ -15,15 +14,23 @@ import tools.jackson.databind.json.JsonMapper;
 
 /** Values as JSON. Missing and unknown fields are accepted, so a new version can read old state. */
 final class JsonCodec<V> implements Codec<V> {
-  // By default, Jackson writes long keys of a map and then refuses to read them.
+  // By default, Jackson writes long numbers and keys of a map, and then refuses to read them.
   private static final StreamReadConstraints LIMITS =
-      StreamReadConstraints.builder().maxNameLength(Integer.MAX_VALUE).build();
+      StreamReadConstraints.builder()
+          .maxNameLength(Integer.MAX_VALUE)
+          .maxNumberLength(Integer.MAX_VALUE)
+          .build();
+  private static final JsonFactory FACTORY =
+      JsonFactory.builder()
+          .streamReadConstraints(LIMITS)
+          .addDecorator((factory, generator) -> new ShortestGenerator(generator))
+          .build();
   private static final JsonMapper MAPPER =
-      JsonMapper.builder(JsonFactory.builder().streamReadConstraints(LIMITS).build())
+      JsonMapper.builder(FACTORY)
+          .addModule(ExactParser.forBufferedValues())
           .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
           .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
           .disable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
-          .disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS)
           .defaultLocale(Locale.ROOT)
           .build();
 
@@ -60,6 +67,8 @@ final class JsonCodec<V> implements Codec<V> {
 
   @Override
   public V decode(ByteString stored) {
-    return reader.readValue(stored.toByteArray());
+    try (var parser = new ExactParser(reader.createParser(stored.toByteArray()))) {
+      return reader.readValue(parser);
+    }
   }
 }

@@ -38,10 +38,10 @@ public final class Stub {
   private Stub() {}
 
   public static void main(String[] args) {
-    if (List.of(args).contains("memory")) {
-      new MemoryStub().run();
-    } else {
-      new Stub().run();
+    switch (String.join(" ", args)) {
+      case "memory" -> new MemoryStub().run();
+      case "numbers" -> new NumbersStub().run();
+      default -> new Stub().run();
     }
   }
 

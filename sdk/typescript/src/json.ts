@@ -1,0 +1,84 @@
+// Values as JSON. A value that would change on its way is refused.
+//
+// Before Node 21, JSON.parse and JSON.stringify hide the text of numbers. So exact numbers pass them as
+// indexes into a list.
+
+import { checkText, type Codec, decodeText, typeName } from "./encoding.js";
+import { ExactNumber, fitsNumber } from "./number.js";
+
+export interface JsonOptions {
+  /** Values may contain `ExactNumber` and `bigint`, and each number is read as an `ExactNumber`. */
+  exactNumbers?: boolean;
+}
+
+export function jsonCodec<Value>({ exactNumbers = false }: JsonOptions = {}): Codec<Value> {
+  const [write, read] = exactNumbers ? [stringifyExactly, parseExactly] : [stringify, parse];
+  return {
+    encode(value) {
+      if (value === undefined) throw notJson("undefined");
+      return Buffer.from(write(value));
+    },
+    decode: (stored) => read(decodeText(stored)) as Value,
+  };
+}
+
+const ADVICE = "declare the table or cell with { exactNumbers: true }";
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+/** A `number` holds each shorter number that has no exponent. */
+const LONG_NUMBER = /[\d.]{16}|\d[eE]/;
+const JSON_TYPES = new Set(["Null", "Boolean", "Number", "String", "Array", "Object"]);
+
+function stringify(root: unknown): string {
+  return JSON.stringify(root, function (this: Record<string, unknown>, key, converted: unknown) {
+    const value = this[key];
+    if (isExact(value)) throw new TypeError(`to store a bigint or an ExactNumber, ${ADVICE}`);
+    return checkJson(this, key, converted);
+  });
+}
+
+function parse(json: string): unknown {
+  for (const [token] of LONG_NUMBER.test(json) ? json.matchAll(STRING_OR_NUMBER) : []) {
+    if (!token.startsWith('"') && !fitsNumber(token)) {
+      throw new RangeError(`a stored number has more digits than a JavaScript number holds; ${ADVICE}`);
+    }
+  }
+  return JSON.parse(json);
+}
+
+function stringifyExactly(root: unknown): string {
+  const numbers: string[] = [];
+  const indexed = JSON.stringify(root, function (this: Record<string, unknown>, key, converted: unknown) {
+    const original = this[checkText(key)];
+    const value = isExact(original) ? original : checkJson(this, key, converted);
+    const isNumber = isExact(value) || typeof value === "number" || value instanceof Number;
+    return isNumber ? numbers.push(String(value)) - 1 : value;
+  });
+  return replaceNumbers(indexed, (index) => String(numbers[Number(index)]));
+}
+
+function parseExactly(json: string): unknown {
+  const numbers: ExactNumber[] = [];
+  const indexed = replaceNumbers(json, (text) => String(numbers.push(new ExactNumber(text)) - 1));
+  return JSON.parse(indexed, (_, value: unknown) => (typeof value === "number" ? numbers[value] : value));
+}
+
+function replaceNumbers(json: string, replace: (text: string) => string): string {
+  return json.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : replace(token)));
+}
+
+function isExact(value: unknown): value is ExactNumber | bigint {
+  return value instanceof ExactNumber || typeof value === "bigint";
+}
+
+/** Left alone, JSON.stringify writes `null` for NaN, `{}` for a Map or a Promise, and text for a Date. */
+function checkJson(parent: Record<string, unknown>, key: string, converted: unknown): unknown {
+  const value = parent[checkText(key)];
+  if (value === undefined && !Array.isArray(parent)) return undefined;
+  if (!JSON_TYPES.has(typeName(value))) throw notJson(typeName(value));
+  if (typeof converted === "number" && !Number.isFinite(converted)) throw notJson(String(converted));
+  return typeof converted === "string" ? checkText(converted) : converted;
+}
+
+function notJson(what: string): TypeError {
+  return new TypeError(`${what} cannot be stored as JSON`);
+}
