@@ -5,8 +5,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
+	mathrand "math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -19,8 +19,10 @@ import (
 const DefaultTimeout = 30 * time.Second
 
 const (
-	firstPause         = 20 * time.Millisecond
-	longestPause       = time.Second
+	firstPause   = 20 * time.Millisecond
+	longestPause = time.Second
+	// shortestAttempt is the least time for a repeat. With less, it would likely end as Unknown.
+	shortestAttempt    = 100 * time.Millisecond
 	maxIdleConnections = 256
 	// idleTimeout is below the gateway's: a call on a connection that it closes just then ends as Unknown.
 	idleTimeout = time.Minute
@@ -39,8 +41,12 @@ func New(gateway string) (*Client, error) {
 		return nil, fmt.Errorf("the gateway %q is not a URL such as http://127.0.0.1:8080", gateway)
 	}
 	return &Client{
-		endpoint:  base.JoinPath("v1/call").String(),
-		transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: idleTimeout},
+		endpoint: base.JoinPath("v1/call").String(),
+		transport: &http.Transport{
+			DialContext:         dial,
+			MaxIdleConnsPerHost: maxIdleConnections,
+			IdleConnTimeout:     idleTimeout,
+		},
 	}, nil
 }
 
@@ -56,8 +62,8 @@ func (c *Client) Call(ctx context.Context, words ...string) (string, error) {
 	return string(reply.Bytes), nil
 }
 
-// Do runs a command at most once. It repeats the request only while the gateway is [Busy], until the deadline
-// of ctx. Each error is an [*Error].
+// Do runs a command at most once. It repeats the request only while the gateway is [Busy], not before its
+// Retry-After, and until the deadline of ctx. Each error is an [*Error].
 func (c *Client) Do(ctx context.Context, request Request) (*Reply, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -68,11 +74,11 @@ func (c *Client) Do(ctx context.Context, request Request) (*Reply, error) {
 		request.IdempotencyKey = rand.Text()
 	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		reply, failure := c.attempt(ctx, request)
+		reply, failure, wait := c.attempt(ctx, request)
 		if failure == nil {
 			return reply, nil
 		}
-		if failure.Code != Busy || !backOff(ctx, pause) {
+		if failure.Code != Busy || !backOff(ctx, max(pause, wait)) {
 			failure.IdempotencyKey = request.IdempotencyKey
 			return nil, failure
 		}
@@ -82,42 +88,41 @@ func (c *Client) Do(ctx context.Context, request Request) (*Reply, error) {
 // CloseIdleConnections closes the connections that the client keeps for later calls.
 func (c *Client) CloseIdleConnections() { c.transport.CloseIdleConnections() }
 
-func (c *Client) attempt(ctx context.Context, request Request) (*Reply, *Error) {
+// attempt also returns the pause that the gateway asks for.
+func (c *Client) attempt(ctx context.Context, request Request) (*Reply, *Error, time.Duration) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	post, err := c.newPost(httptrace.WithClientTrace(ctx, trace), request)
+	body, failure := request.encode(timeLeft(ctx))
+	if failure != nil {
+		return nil, failure, 0
+	}
+	post, err := c.newPost(httptrace.WithClientTrace(ctx, trace), body, request.IdempotencyKey)
 	if err != nil {
-		return nil, &Error{Code: Invalid, Err: err}
+		return nil, &Error{Code: Invalid, Err: err}, 0
 	}
 	response, err := c.transport.RoundTrip(post)
 	switch {
 	case err == nil:
 		defer response.Body.Close()
-		return readReply(response)
+		reply, failure := readReply(response)
+		return reply, failure, retryAfter(response)
 	case connected.Load():
-		return nil, &Error{Code: Unknown, Err: fmt.Errorf("the command may have run: %w", err)}
+		return nil, &Error{Code: Unknown, Err: fmt.Errorf("the command may have run: %w", err)}, 0
 	case ctx.Err() != nil:
-		return nil, &Error{Code: Expired, Err: ctx.Err()}
+		return nil, &Error{Code: Expired, Err: ctx.Err()}, 0
 	default:
-		return nil, &Error{Code: Unreachable, Err: err}
+		return nil, &Error{Code: Unreachable, Err: err}, 0
 	}
 }
 
-func (c *Client) newPost(ctx context.Context, request Request) (*http.Request, error) {
-	if err := request.validate(); err != nil {
-		return nil, err
-	}
-	body, err := json.Marshal(request.body(timeLeft(ctx)))
-	if err != nil {
-		return nil, err
-	}
+func (c *Client) newPost(ctx context.Context, body []byte, key string) (*http.Request, error) {
 	post, err := http.NewRequestWithContext(ctx, http.MethodPost, c.endpoint, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	post.Header.Set("Content-Type", "application/json")
-	if request.IdempotencyKey != "" {
-		post.Header.Set("Idempotency-Key", request.IdempotencyKey)
+	if key != "" {
+		post.Header.Set("Idempotency-Key", key)
 	}
 	// With GetBody and this header, net/http repeats a request after a lost connection. A restarted gateway
 	// has forgotten the key, and would run the command twice.
@@ -125,9 +130,10 @@ func (c *Client) newPost(ctx context.Context, request Request) (*http.Request, e
 	return post, nil
 }
 
-// backOff pauses, and reports whether to try again. An attempt just before the deadline would end as Unknown.
+// backOff pauses, and reports whether to try again.
 func backOff(ctx context.Context, pause time.Duration) bool {
-	if timeLeft(ctx) < 2*pause {
+	pause += mathrand.N(pause / 4)
+	if timeLeft(ctx) < pause+shortestAttempt {
 		return false
 	}
 	select {

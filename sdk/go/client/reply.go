@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
+	"time"
 )
 
 // maxResponseBytes holds a reply of 512 KiB as escaped text, in base64 and in its proof.
@@ -38,4 +40,10 @@ func readReply(response *http.Response) (*Reply, *Error) {
 	}
 	err = fmt.Errorf("the command may have run: cannot read the response %q: %w", response.Status, err)
 	return nil, &Error{Code: Unknown, Err: err}
+}
+
+// retryAfter is 0 unless the header is a number of seconds. ParseUint saturates, so it cannot overflow.
+func retryAfter(response *http.Response) time.Duration {
+	seconds, _ := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 32)
+	return time.Duration(seconds) * time.Second
 }

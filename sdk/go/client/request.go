@@ -1,6 +1,8 @@
 package client
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +15,8 @@ const (
 	verdictTime = 2 * time.Second
 	// maxDeadline is the longest that a gateway accepts.
 	maxDeadline = time.Hour
+	// maxBodyBytes is the most that a gateway accepts.
+	maxBodyBytes = 2 << 20
 )
 
 // Request is a command, given by exactly one of Words and Raw.
@@ -34,6 +38,23 @@ type requestBody struct {
 	Raw        []byte   `json:"command_base64,omitzero"`
 	DeadlineMs int64    `json:"deadline_ms"`
 	Proof      bool     `json:"proof,omitzero"`
+}
+
+func (r Request) encode(left time.Duration) ([]byte, *Error) {
+	if err := r.validate(); err != nil {
+		return nil, &Error{Code: Invalid, Err: err}
+	}
+	var body bytes.Buffer
+	encoder := json.NewEncoder(&body)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(r.body(left)); err != nil {
+		return nil, &Error{Code: Invalid, Err: err}
+	}
+	if body.Len() > maxBodyBytes {
+		err := fmt.Errorf("the call takes %d bytes, and a gateway accepts at most %d", body.Len(), maxBodyBytes)
+		return nil, &Error{Code: TooLarge, Err: err}
+	}
+	return body.Bytes(), nil
 }
 
 func (r Request) validate() error {

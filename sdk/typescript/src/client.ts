@@ -4,6 +4,7 @@
 import { randomUUID } from "node:crypto";
 import http from "node:http";
 import https from "node:https";
+import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
 
@@ -16,8 +17,12 @@ const DEFAULT_DEADLINE_MS = 30_000;
 const VERDICT_MS = 10_000;
 /** Node's timers count up to 2^31 - 1 ms. */
 const MAX_DEADLINE_MS = 2 ** 31 - 1 - VERDICT_MS;
+const MAX_GATEWAY_DEADLINE_MS = 3_600_000;
+const MAX_BODY_BYTES = 2 << 20;
 const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1000;
+/** An attempt with less time would likely end as `unknown`. */
+const MIN_ATTEMPT_MS = 100;
 
 export class Client {
   readonly #url: URL;
@@ -29,7 +34,7 @@ export class Client {
   }
 
   /**
-   * Gives a command, as words or raw bytes. Sends it again only if the gateway says that it did not run.
+   * Gives a command, as words or raw bytes. Sends it again only after `busy`, not before `Retry-After`.
    * Rejects with a `CallError` if there is no reply.
    */
   call(command: Command, options: CallOptions & { proof: true }): Promise<Reply & { proof: string }>;
@@ -43,35 +48,46 @@ export class Client {
     const leftMs = () => Math.max(1, Math.ceil(deadline - performance.now()));
 
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-      const outcome = await this.#attempt({ ...fields, deadline_ms: leftMs() }, idempotencyKey);
+      const body = { ...fields, deadline_ms: Math.min(leftMs(), MAX_GATEWAY_DEADLINE_MS) };
+      const { outcome, retryAfterMs = 0 } = await this.#attempt(body, idempotencyKey);
       if (!(outcome instanceof CallError)) return outcome;
-      if (!REPEATED.has(outcome.code) || leftMs() <= pauseMs) throw outcome;
-      await setTimeout(pauseMs);
+      const waitMs = Math.max(pauseMs, retryAfterMs) * (1 + Math.random() / 4);
+      if (outcome.code !== "busy" || waitMs + MIN_ATTEMPT_MS > leftMs()) throw outcome;
+      await setTimeout(Math.ceil(waitMs));
     }
   }
 
-  async #attempt(body: Body, idempotencyKey: string): Promise<Reply | CallError> {
+  async #attempt(body: Body, idempotencyKey: string): Promise<Attempt> {
+    const bytes = Buffer.from(JSON.stringify(body));
+    if (bytes.length > MAX_BODY_BYTES) {
+      const message = `the call takes ${bytes.length} bytes, and a gateway accepts at most ${MAX_BODY_BYTES}`;
+      return { outcome: new CallError(message, { code: "too_large", idempotencyKey }) };
+    }
     try {
-      const response = await this.#post(body, idempotencyKey);
+      const response = await this.#post(bytes, body.deadline_ms, idempotencyKey);
       const fields = parse(await text(response)) as Record<string, unknown>;
-      if (response.statusCode === 200) return readReply(fields, body);
-      return new CallError(checkText(fields.error), { code: checkText(fields.code), idempotencyKey });
+      if (response.statusCode === 200) return { outcome: readReply(fields, body) };
+      const outcome = new CallError(checkText(fields.error), {
+        code: checkText(fields.code),
+        idempotencyKey,
+      });
+      return { outcome, retryAfterMs: readRetryAfterMs(response) };
     } catch (cause) {
       const code = neverConnected(cause) ? "unreachable" : "unknown";
       const verdict = code === "unknown" ? "may have run" : "was not sent";
       const message = `no valid answer from the gateway at ${this.#url.origin}; the command ${verdict}`;
-      return new CallError(message, { code, idempotencyKey, cause });
+      return { outcome: new CallError(message, { code, idempotencyKey, cause }) };
     }
   }
 
-  #post(body: Body, idempotencyKey: string): Promise<http.IncomingMessage> {
+  #post(body: Buffer, deadlineMs: number, idempotencyKey: string): Promise<http.IncomingMessage> {
     const { request } = this.#url.protocol === "https:" ? https : http;
     const headers = { "Content-Type": "application/json", "Idempotency-Key": idempotencyKey };
-    const signal = AbortSignal.timeout(body.deadline_ms + VERDICT_MS);
+    const signal = AbortSignal.timeout(deadlineMs + VERDICT_MS);
     return new Promise((resolve, reject) => {
-      request(this.#url, { method: "POST", headers, signal }, resolve)
-        .on("error", reject)
-        .end(JSON.stringify(body));
+      const post = request(this.#url, { method: "POST", headers, signal }, resolve);
+      post.on("socket", (socket) => post.once("close", ignoreWriteErrors(socket)));
+      post.on("error", reject).end(body);
     });
   }
 }
@@ -127,7 +143,11 @@ const NOT_RUN = [
   "expired",
   "unreachable",
 ] as const;
-const REPEATED = new Set<ErrorCode>(["busy", "expired"]);
+
+interface Attempt {
+  outcome: Reply | CallError;
+  retryAfterMs?: number;
+}
 
 type Body = ReturnType<typeof commandField> & { deadline_ms: number; proof: boolean };
 
@@ -144,6 +164,23 @@ function readReply(fields: Record<string, unknown>, asked: Body): Reply {
     refused: fields.refused === true,
     ...(asked.proof && { proof: checkText(stringify(fields.proof)) }),
   };
+}
+
+function readRetryAfterMs({ headers }: http.IncomingMessage): number {
+  const seconds = headers["retry-after"] ?? "";
+  return /^\d+$/.test(seconds) ? 1000 * Number(seconds) : 0;
+}
+
+/**
+ * A gateway may answer and close before a body ends. After a failed write, Node would drop that answer, or
+ * end the process with an unhandled error. The next read reports the closed connection instead.
+ * Returns a function that undoes the change.
+ */
+function ignoreWriteErrors(socket: Socket): () => void {
+  const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)];
+  socket._write = (chunk, encoding, done) => write(chunk, encoding, () => done());
+  if (writev) socket._writev = (chunks, done) => writev(chunks, () => done());
+  return () => ["_write", "_writev"].forEach((name) => Reflect.deleteProperty(socket, name));
 }
 
 function neverConnected(error: unknown): boolean {

@@ -49,8 +49,8 @@ test("raw bytes and the integers of a proof pass unchanged", async () => {
   assert.equal(gateway.requests[0]?.command_base64, "AP8=");
 });
 
-test("a command that did not run is sent again, with its key and the remaining time", async () => {
-  await using gateway = await startGateway(failure(503, "busy"), failure(504, "expired"), OK);
+test("a command is sent again after busy, with its key and the remaining time", async () => {
+  await using gateway = await startGateway(failure(503, "busy"), failure(503, "busy"), OK);
   assert.equal((await gateway.client.call(["list"])).text, "ok");
   const [first, , third] = gateway.requests;
   assert.equal(first?.key, third?.key);
@@ -59,7 +59,7 @@ test("a command that did not run is sent again, with its key and the remaining t
 
 test("attempts end at the deadline", async () => {
   await using gateway = await startGateway(failure(503, "busy"));
-  await assert.rejects(gateway.client.call(["list"], { deadlineMs: 100 }), {
+  await assert.rejects(gateway.client.call(["list"], { deadlineMs: 300 }), {
     code: "busy",
     mayHaveRun: false,
   });
@@ -72,6 +72,7 @@ const FINAL: [name: string, answer: Answer, code: string, mayHaveRun: boolean][]
   ["an unknown outcome", failure(504, "unknown"), "unknown", true],
   ["a fault", failure(500, "fault"), "fault", true],
   ["a new code", failure(503, "novel"), "novel", true],
+  ["its expiry", failure(504, "expired"), "expired", false],
   ["a denial", failure(403, "forbidden"), "forbidden", false],
 ];
 

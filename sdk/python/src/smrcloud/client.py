@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from datetime import timedelta
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
 from ._call_errors import CallError, Fault, NotRun, Rejected, Unknown, error_type
@@ -21,9 +21,16 @@ __all__ = ["CallError", "Client", "Fault", "NotRun", "Rejected", "Unknown"]
 
 _T = TypeVar("_T")
 
+# The gateway's limits.
+_BODY_BYTES_MAX = 2 << 20
+_DEADLINE_MAX_MS = 3_600_000
+
 # Pauses after `busy`.
 _PAUSE_FIRST_S = 0.02
 _PAUSE_MAX_S = 1.0
+
+# An attempt with less time than this would likely end as `Unknown`.
+_ATTEMPT_MIN_S = 0.1
 
 # The gateway's answer at the deadline tells whether the command ran. The client waits this much longer.
 _GRACE_S = 5.0
@@ -32,8 +39,9 @@ _GRACE_S = 5.0
 class Client:
     """A client of one gateway. Threads may share it.
 
-    It repeats a call only after `busy`, until the deadline. A lost connection raises `Unknown`, since a
-    restarted gateway has forgotten the idempotency key and would run the command again.
+    It repeats a call only after `busy`, not before `Retry-After`, and until the deadline. A lost connection
+    raises `Unknown`, since a restarted gateway has forgotten the idempotency key and would run the command
+    again.
     """
 
     def __init__(self, url: str, *, deadline: timedelta = timedelta(seconds=30)) -> None:
@@ -70,17 +78,22 @@ class Client:
         end_s = time.monotonic() + left_ms / 1000
         pause_s = _PAUSE_FIRST_S
         while True:
+            body = json.dumps({**request, "deadline_ms": min(left_ms, _DEADLINE_MAX_MS)}).encode()
+            response = self._post(body, left_ms, key)
             try:
-                return _interpret(*self._post(request, left_ms, key), read, key)
+                return _interpret(response, read, key)
             except NotRun as error:
-                if error.code != "busy" or time.monotonic() + pause_s >= end_s:
+                wait_s = max(pause_s, response.retry_after_s) * random.uniform(1, 1.25)
+                if error.code != "busy" or time.monotonic() + wait_s + _ATTEMPT_MIN_S > end_s:
                     raise
-            time.sleep(random.uniform(pause_s / 2, pause_s))
+            time.sleep(wait_s)
             pause_s = min(2 * pause_s, _PAUSE_MAX_S)
             left_ms = max(1, int((end_s - time.monotonic()) * 1000))
 
-    def _post(self, request: dict[str, Any], deadline_ms: int, key: str) -> tuple[int, bytes]:
-        body = json.dumps({**request, "deadline_ms": deadline_ms}).encode()
+    def _post(self, body: bytes, deadline_ms: int, key: str) -> "_Response":
+        if len(body) > _BODY_BYTES_MAX:
+            message = f"the call takes {len(body)} bytes, and a gateway accepts at most {_BODY_BYTES_MAX}"
+            raise Rejected(message, "too_large", key)
         headers = {"Content-Type": "application/json", "Idempotency-Key": key}
         address = self._url.netloc
         connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
@@ -91,24 +104,32 @@ class Client:
             except OSError as error:
                 raise NotRun(f"cannot reach the gateway at {address}: {error}", "unreachable", key) from error
             try:
-                # The gateway refuses a large body before its end. That answer can still be read.
+                # The gateway may answer and close before the body ends. That answer can still be read.
                 with suppress(BrokenPipeError, ConnectionResetError):
                     connection.request("POST", f"{self._url.path.rstrip('/')}/v1/call", body, headers)
                 with connection.getresponse() as response:
-                    return response.status, response.read()
+                    retry_after = response.getheader("Retry-After", "").strip()
+                    retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
+                    return _Response(response.status, retry_after_s, response.read())
             except (OSError, HTTPException) as error:
                 message = f"the gateway at {address} did not answer, and the command may have run: {error}"
                 raise Unknown(message, "unknown", key) from error
 
 
-def _interpret(status: int, body: bytes, read: Callable[[Any], _T], key: str) -> _T:
+class _Response(NamedTuple):
+    status: int
+    retry_after_s: float
+    body: bytes
+
+
+def _interpret(response: _Response, read: Callable[[Any], _T], key: str) -> _T:
     try:
-        answer = json.loads(body)
-        if status == HTTPStatus.OK:
+        answer = json.loads(response.body)
+        if response.status == HTTPStatus.OK:
             return read(answer)
         code, message = str(answer["code"]), str(answer["error"])
     except (ValueError, KeyError, TypeError) as error:
-        message = f"the answer with status {status} is not a gateway's, and the command may have run"
+        message = f"the answer with status {response.status} is not a gateway's, and the command may have run"
         raise Unknown(message, "unknown", key) from error
     raise error_type(code)(message, code, key)
 

@@ -9,6 +9,7 @@ import java.net.http.HttpResponse;
 import java.time.Duration;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import tools.jackson.core.JacksonException;
@@ -21,6 +22,10 @@ public final class Client {
   private static final Duration GRACE = Duration.ofSeconds(5);
   private static final long FIRST_PAUSE_MS = 20;
   private static final long MAX_PAUSE_MS = 1000;
+  private static final double MAX_JITTER = 1.25;
+  // An attempt with less time would likely end as UNKNOWN.
+  private static final Duration MIN_ATTEMPT = Duration.ofMillis(100);
+  private static final int MAX_BODY_BYTES = 2 << 20;
   private static final int OK = 200;
 
   private final URI endpoint;
@@ -49,9 +54,9 @@ public final class Client {
   }
 
   /**
-   * Sends a request. Repeats it until its deadline while the gateway says that it did not run.
-   * Never repeats it after a lost connection: a restarted gateway has forgotten the idempotency
-   * key.
+   * Sends a request. Repeats it while the gateway is busy, not before its {@code Retry-After}, and
+   * until the deadline. Never repeats it after a lost connection: a restarted gateway has forgotten
+   * the idempotency key.
    *
    * @throws RefusedException if the reply begins with {@code error: }
    * @throws CallException if there is no reply
@@ -62,32 +67,56 @@ public final class Client {
     long begin = System.nanoTime();
     Duration left = request.deadline();
     for (long pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+      double retryAfterMs = 0;
       try {
-        return read(post(request, key, left), key);
+        HttpResponse<byte[]> response = post(request.body(left), key, left);
+        retryAfterMs = retryAfterMs(response);
+        return read(response, key);
       } catch (CallException failure) {
-        left = request.deadline().minusNanos(System.nanoTime() - begin).minusMillis(pauseMs);
-        boolean mayRepeat = failure.code() == Code.BUSY || failure.code() == Code.EXPIRED;
-        if (!mayRepeat || left.toMillis() <= 0) {
+        double jitter = ThreadLocalRandom.current().nextDouble(1, MAX_JITTER);
+        long waitMs = (long) (Math.max(pauseMs, retryAfterMs) * jitter);
+        left = request.deadline().minusNanos(System.nanoTime() - begin).minusMillis(waitMs);
+        if (failure.code() != Code.BUSY || left.compareTo(MIN_ATTEMPT) < 0) {
           throw failure;
         }
-        Thread.sleep(pauseMs);
+        Thread.sleep(waitMs);
       }
     }
   }
 
-  private HttpResponse<byte[]> post(Request request, String key, Duration left)
+  private static double retryAfterMs(HttpResponse<?> response) {
+    String seconds = response.headers().firstValue("Retry-After").orElse("");
+    return seconds.matches("[0-9]+") ? 1000 * Double.parseDouble(seconds) : 0;
+  }
+
+  private HttpResponse<byte[]> post(byte[] body, String key, Duration left)
       throws CallException, InterruptedException {
+    if (body.length > MAX_BODY_BYTES) {
+      String message =
+          "the call takes "
+              + body.length
+              + " bytes, and a gateway accepts at most "
+              + MAX_BODY_BYTES;
+      throw new CallException(Code.TOO_LARGE, message, key, null);
+    }
+    var upload = new Upload(body);
     HttpRequest post =
         HttpRequest.newBuilder(endpoint)
             .header("Content-Type", "application/json")
             .header("Idempotency-Key", key)
-            .POST(HttpRequest.BodyPublishers.ofByteArray(request.body(left)))
+            .POST(upload.publisher())
             .build();
     // HttpRequest.timeout would not cover the body of the response.
     var response = http.sendAsync(post, HttpResponse.BodyHandlers.ofByteArray());
     try {
       return response.get(left.plus(GRACE).toMillis(), TimeUnit.MILLISECONDS);
     } catch (ExecutionException failure) {
+      if (upload.isCutShort()) {
+        // HttpClient drops an answer that precedes a failed write. A gateway answers early when it
+        // is busy.
+        String message = endpoint + " closed the connection before it had read the call";
+        throw new CallException(Code.BUSY, message, key, failure.getCause());
+      }
       throw unanswered(failure.getCause(), key);
     } catch (TimeoutException failure) {
       throw unanswered(failure, key);

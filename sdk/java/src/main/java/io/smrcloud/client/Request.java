@@ -12,6 +12,7 @@ import tools.jackson.databind.node.ObjectNode;
 /** A command and the options of its call. Immutable. */
 public final class Request {
   private static final Duration DEFAULT_DEADLINE = Duration.ofSeconds(30);
+  private static final long MAX_GATEWAY_DEADLINE_MS = 3_600_000;
 
   private final ObjectNode fields;
   private final Duration deadline;
@@ -70,7 +71,7 @@ public final class Request {
   }
 
   byte[] body(Duration left) {
-    return JsonMapper.shared()
-        .writeValueAsBytes(fields.deepCopy().put("deadline_ms", left.toMillis()));
+    long deadlineMs = Math.min(left.toMillis(), MAX_GATEWAY_DEADLINE_MS);
+    return JsonMapper.shared().writeValueAsBytes(fields.deepCopy().put("deadline_ms", deadlineMs));
   }
 }

@@ -66,8 +66,8 @@ class ClientTest {
   }
 
   @Test
-  void commandsThatDidNotRunAreRepeatedWithTheirKey() throws Exception {
-    answers.addAll(List.of(error(503, "busy"), error(504, "expired"), OK));
+  void commandsAreRepeatedWithTheirKeyAfterBusy() throws Exception {
+    answers.addAll(List.of(error(503, "busy"), error(503, "busy"), OK));
     assertEquals("ok", client.call("list"));
     assertEquals(Collections.nCopies(3, keys.get(0)), keys);
   }
@@ -75,7 +75,7 @@ class ClientTest {
   @Test
   void theDeadlineEndsTheRepeats() {
     answers.addAll(Collections.nCopies(10, error(503, "busy")));
-    var request = Request.of("list").withDeadline(Duration.ofMillis(100));
+    var request = Request.of("list").withDeadline(Duration.ofMillis(300));
     assertEquals(Code.BUSY, assertThrows(CallException.class, () -> client.call(request)).code());
   }
 
