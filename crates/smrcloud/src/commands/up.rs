@@ -169,7 +169,7 @@ pub(super) async fn run(
         log.event(&Change::Departed(&departure), |_| deployment_words::of_departure(&departure));
         log.finish()
             .map_err(|lost| lost.but(format!("{} continues without a supervisor", blueprint.name)))?;
-        return Ok(ExitCode::SUCCESS);
+        return outcome(&deployed);
     }
     log.progress(&format!("\nending {}", blueprint.name));
     let removed = remove(&home, &blueprint.name, &provider, down::PATIENCE, false, Losses::Refused)
