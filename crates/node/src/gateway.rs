@@ -7,9 +7,10 @@ pub(crate) mod checking;
 pub(crate) mod clients;
 mod openings;
 mod receiving;
+mod sending;
 mod socket;
 
-use std::io;
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,27 +20,27 @@ use smr_consensus::batch::EntryBody;
 use smr_consensus::{Entry, Refused};
 use smr_crypto::Signature;
 use smr_replica::{ConnectionId, Event};
-use smr_transport::frame::add_frame;
 use smr_wire::client::{CommandId, FaultModel, WIRE_VERSION, channel_statement};
 use smr_wire::{Call, ClientId, FromContact, Hint, Request, ServiceId, ToContact};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
 
 use crate::channel::Hears;
-use crate::outbox::{Outbox, Put};
+use crate::outbox::Put;
 use crate::runtime::{Published, Runtime};
 use crate::sharing::network;
 use clients::{Opened, TurnedAway};
-use socket::{Ended, SocketId, say};
+use sending::Sending;
+use socket::{Ended, SocketId};
 
 struct Connection<'a> {
     runtime: &'a Runtime,
     socket: SocketId,
     /// As [`network`] returns it.
     address: IpAddr,
-    outbox: Arc<Outbox<FromContact>>,
+    outbox: Arc<Sending>,
     hears: Hears,
     /// Notified once the client has its welcome, which must be the first message.
     welcomed: Notify,
@@ -47,14 +48,14 @@ struct Connection<'a> {
 
 impl Connection<'_> {
     fn say(&self, message: FromContact) -> Result<(), Ended> {
-        match say(&self.outbox, message) {
+        match self.outbox.say(message) {
             Put::Queued => Ok(()),
             Put::Overflowed | Put::Closed => Err(Ended::Lagging),
         }
     }
 
     fn is_waiting(&self) -> bool {
-        self.runtime.clients.is_waiting(self.socket, Instant::now())
+        self.runtime.clients.is_waiting(self.socket, Instant::now()) || !self.outbox.is_written()
     }
 }
 
@@ -74,7 +75,7 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
     tell_closed(&runtime, gone).await;
     let (reader, writer) = tokio::io::split(stream);
     let ended = {
-        let mut writing = pin!(write_all(&outbox, writer));
+        let mut writing = pin!(outbox.write_all(writer));
         let address = network(address);
         let (outbox, welcomed) = (outbox.clone(), Notify::new());
         let connection = Connection { runtime: &runtime, socket, address, outbox, hears, welcomed };
@@ -155,6 +156,7 @@ async fn read_all<R: AsyncRead + Unpin>(connection: &Connection<'_>, reader: R) 
     let mut reader = BufReader::new(reader);
     let mut shown = Shown::default();
     loop {
+        connection.outbox.room().await;
         let patience = if shown.hello { limits.client_idle } else { limits.handshake };
         let read = next_frame(connection, &mut reader, patience).await;
         let result = match read {
@@ -176,6 +178,9 @@ async fn next_frame<R: AsyncRead + Unpin>(
     let runtime = connection.runtime;
     loop {
         match timeout(patience, reader.fill_buf()).await {
+            Ok(Err(error)) if error.kind() == ErrorKind::TimedOut && !connection.outbox.is_written() => {
+                return Err(Ended::Lagging);
+            }
             Ok(Ok([]) | Err(_)) => return Err(Ended::Closed),
             Ok(Ok(_)) => break,
             Err(_) if connection.is_waiting() => {}
@@ -278,7 +283,9 @@ async fn take_request(
         runtime.metrics.counters.clients_refused.one();
         return say(Hint::Unacceptable(format!("{client} is not the key of a client that is let in")));
     }
-    let Some(place) = runtime.clients.admission.enter(bytes).await else {
+    let is_congested = connection.outbox.is_congested();
+    let place = if is_congested { None } else { runtime.clients.admission.enter(bytes).await };
+    let Some(place) = place else {
         runtime.metrics.counters.requests_turned_away.one();
         return say(Hint::Busy);
     };
@@ -334,34 +341,6 @@ async fn queue(runtime: &Runtime, request: Event, bytes: usize) -> Result<(), En
     if runtime.sources.requests.put(request, bytes, None).await { Ok(()) } else { Err(Ended::Closed) }
 }
 
-/// Bytes that are combined into one write. Low, because each client may have such a buffer.
-const WRITE_BYTES: usize = 16 << 10;
-
-async fn write_all<W: AsyncWrite + Unpin>(outbox: &Outbox<FromContact>, mut writer: W) -> Ended {
-    while let Some(messages) = outbox.take(WRITE_BYTES).await {
-        let written = tokio::select! {
-            biased;
-            written = write(&mut writer, &messages) => written,
-            // Otherwise a client that does not read would keep the connection after another one replaced it.
-            () = outbox.closed() => break,
-        };
-        if written.is_err() {
-            return Ended::Closed;
-        }
-    }
-    Ended::Lagging
-}
-
-async fn write<W: AsyncWrite + Unpin>(writer: &mut W, messages: &[FromContact]) -> io::Result<()> {
-    let mut bytes =
-        Vec::with_capacity(messages.iter().map(|message| 4 + smr_wire::encoded_len(message)).sum());
-    for message in messages {
-        add_frame(&mut bytes, |bytes| smr_wire::encode_onto(bytes, message));
-    }
-    writer.write_all(&bytes).await?;
-    writer.flush().await
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
@@ -371,7 +350,6 @@ mod tests {
     use smr_wire::SessionId;
 
     use super::*;
-    use crate::outbox::OutboxLimits;
     use crate::outside;
 
     #[tokio::test]
@@ -418,17 +396,5 @@ mod tests {
             let news = heard.contains(&"replica-1.example.org:7000".to_owned());
             assert_eq!((heard[0].as_str(), news), ("welcome", hears == Hears::Addresses));
         }
-    }
-
-    #[tokio::test]
-    async fn a_client_that_reads_nothing_does_not_keep_its_connection_once_it_gave_way() {
-        let outbox = Outbox::new(OutboxLimits { frames_max: 2, bytes_max: 1024 });
-        let (contact, _client) = tokio::io::duplex(1);
-        let welcome = FromContact::Welcome { version: WIRE_VERSION, certificate: None };
-        assert_eq!(outbox.put_or_close(welcome, 1), Put::Queued);
-        let mut writing = pin!(write_all(&outbox, contact));
-        assert!(timeout(Duration::ZERO, &mut writing).await.is_err(), "no byte more is taken");
-        outbox.close();
-        assert_eq!(timeout(Duration::from_secs(10), writing).await, Ok(Ended::Lagging));
     }
 }

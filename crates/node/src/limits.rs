@@ -35,7 +35,8 @@ pub struct Limits {
     /// Frames from clients: the largest one, and all incomplete ones together. An incomplete frame has the
     /// grace period, and additional time for each received byte.
     pub client_frames: FrameLimits,
-    /// Replies that wait for one client. Beyond that, the connection is closed.
+    /// Messages that wait for one client. Beyond the frames, its requests wait. Beyond the bytes, replies use
+    /// a reserve of 128 MiB for all clients. Without room there, the client gets `Busy` and asks again.
     pub client_outbox: OutboxLimits,
     /// Most connections of clients. Beyond that, a new connection replaces the one that was quiet for
     /// longest.

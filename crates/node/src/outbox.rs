@@ -56,8 +56,8 @@ impl<T> Outbox<T> {
         dropped
     }
 
-    /// Puts a frame if there is room, and closes the queue otherwise. For clients: a client that does not
-    /// read is disconnected, because no reply may be missing between others.
+    /// Puts a frame if there is room, and closes the queue otherwise. For clients: no message may be
+    /// missing between others.
     #[must_use]
     pub fn put_or_close(&self, frame: T, bytes: usize) -> Put {
         let mut inner = self.lock();
@@ -94,6 +94,11 @@ impl<T> Outbox<T> {
         inner.closed = true;
         drop(inner);
         self.changed.notify_one();
+    }
+
+    pub(crate) fn size(&self) -> Size {
+        let inner = self.lock();
+        Size { frames: inner.frames.len(), bytes: inner.bytes }
     }
 
     /// Whether every frame was written to the connection.
@@ -158,6 +163,12 @@ impl<T> Inner<T> {
         self.frames.push_back((frame, bytes));
         self.bytes += bytes;
     }
+}
+
+/// The frames that wait in an [`Outbox`].
+pub(crate) struct Size {
+    pub(crate) frames: usize,
+    pub(crate) bytes: usize,
 }
 
 /// Result of [`Outbox::put_or_close`].

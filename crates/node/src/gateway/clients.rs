@@ -16,14 +16,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use smr_replica::ConnectionId;
 use smr_wire::client::{CommandId, SESSION_WINDOW_MAX};
 use smr_wire::{ClientId, FromContact, Hint, Reply, SessionId};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::admission::{Admission, Admitted};
 use super::openings::{Openings, Source};
 use super::receiving::Receiving;
-use super::socket::{Asked, Key, Socket, SocketId, say};
+use super::sending::{RESERVE_BYTES, Sending};
+use super::socket::{Asked, Key, Socket, SocketId};
 use crate::limits::Limits;
-use crate::outbox::{Outbox, Put};
 use crate::sharing::{Holder, gives_way, network};
 
 pub(crate) struct Clients {
@@ -32,6 +33,8 @@ pub(crate) struct Clients {
     pub(super) admission: Arc<Admission>,
     pub(super) openings: Openings,
     pub(super) receiving: Receiving,
+    /// Memory for replies that exceed the memory of their connection.
+    reserve: Arc<Semaphore>,
 }
 
 /// Most replies that a connection remembers: a full window, whose replies may all come in one block.
@@ -40,7 +43,7 @@ const ANSWERED_MAX: usize = SESSION_WINDOW_MAX as usize;
 /// A new connection.
 pub(super) struct Opened {
     pub(super) socket: SocketId,
-    pub(super) outbox: Arc<Outbox<FromContact>>,
+    pub(super) outbox: Arc<Sending>,
     /// Clients that lost their last connection to this one.
     pub(super) gone: Vec<ConnectionId>,
 }
@@ -78,6 +81,7 @@ impl Clients {
             admission: Arc::default(),
             openings: Openings::new(limits.openings),
             receiving: Receiving::new(limits.client_frames),
+            reserve: Arc::new(Semaphore::new(RESERVE_BYTES)),
             limits: limits.clone(),
         }
     }
@@ -100,7 +104,7 @@ impl Clients {
         } else {
             Vec::new()
         };
-        let outbox = Arc::new(Outbox::new(limits.client_outbox));
+        let outbox = Arc::new(Sending::new(limits, self.reserve.clone()));
         let socket = Socket {
             outbox: outbox.clone(),
             in_flight: BTreeMap::new(),
@@ -197,23 +201,22 @@ impl Clients {
         self.table().sockets.get(&socket).is_some_and(|socket| socket.is_waiting(now, &self.limits))
     }
 
-    /// Sends a reply to all connections that wait for it. Returns the number of those that it closed, because
-    /// their client does not read.
-    pub(crate) fn reply(&self, client: ConnectionId, reply: Reply) -> usize {
+    /// Sends a reply to all connections that wait for it.
+    pub(crate) fn reply(&self, client: ConnectionId, reply: Reply) {
         let mut table = self.table();
-        let Some(client) = table.named.get(&client).copied() else { return 0 };
+        let Some(client) = table.named.get(&client).copied() else { return };
         if reply.about.session == SessionId(0) {
             self.openings.answered(client, reply.about, &reply.outcome);
         }
         let askers = table.settle((client, reply.about));
-        table.tell(askers, FromContact::Reply(reply))
+        table.tell(askers, FromContact::Reply(reply));
     }
 
     /// Sends a hint about a request, or about all requests of a client, to all connections that wait for the
-    /// replies. Returns the same as [`Clients::reply`].
-    pub(crate) fn hint(&self, client: ConnectionId, about: Option<CommandId>, hint: Hint) -> usize {
+    /// replies.
+    pub(crate) fn hint(&self, client: ConnectionId, about: Option<CommandId>, hint: Hint) {
         let mut table = self.table();
-        let Some(client) = table.named.get(&client).copied() else { return 0 };
+        let Some(client) = table.named.get(&client).copied() else { return };
         if about.is_none_or(|about| about.session == SessionId(0)) {
             self.openings.not_taken(client, about);
         }
@@ -221,7 +224,7 @@ impl Clients {
             Some(about) => table.take_back((client, about)),
             None => table.take_back_all(client),
         };
-        table.tell(askers, FromContact::Hint { about, hint })
+        table.tell(askers, FromContact::Hint { about, hint });
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -312,17 +315,18 @@ impl Table {
         }
         if let Some(socket) = displaced.and_then(|other| self.sockets.get_mut(&other)) {
             socket.in_flight.remove(&key);
-            // If the client does not read, the task of its connection finds the queue closed.
-            let _ = say(&socket.outbox, FromContact::Hint { about: Some(about), hint: Hint::Busy });
+            socket.outbox.say(FromContact::Hint { about: Some(about), hint: Hint::Busy });
         }
     }
 
-    /// Sends a message on these connections. Returns the number of those that it closed.
-    fn tell(&self, sockets: Vec<SocketId>, message: FromContact) -> usize {
+    /// Sends a message on these connections. If a queue is closed, the task of its connection notices that.
+    fn tell(&self, sockets: Vec<SocketId>, message: FromContact) {
         // The last connection, which usually is the only one, gets the message without a copy.
-        let told = std::iter::repeat_n(message, sockets.len()).zip(sockets);
-        let puts = told.filter_map(|(message, id)| Some(say(&self.sockets.get(&id)?.outbox, message)));
-        puts.filter(|put| *put == Put::Overflowed).count()
+        for (message, id) in std::iter::repeat_n(message, sockets.len()).zip(sockets) {
+            if let Some(socket) = self.sockets.get(&id) {
+                socket.outbox.say(message);
+            }
+        }
     }
 
     /// Notes the reply to `key`. Returns the connections that waited for it.
@@ -410,10 +414,9 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gateway::sending::tests::take;
     use smr_crypto::{Digest, PublicKey, merkle, threshold::ServiceSignature};
     use smr_wire::{Outcome, ReplyProof, RequestNumber, Slot};
-    use std::time::Duration;
-    use tokio::time::timeout;
 
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
     const ALICE: ClientId = ClientId(PublicKey([1; 32]));
@@ -436,15 +439,13 @@ mod tests {
         Reply { about: about(number), outcome: Outcome::Answer(Vec::new()), proof }
     }
 
-    fn open(clients: &Clients, address: IpAddr) -> Option<(SocketId, Arc<Outbox<FromContact>>)> {
+    fn open(clients: &Clients, address: IpAddr) -> Option<(SocketId, Arc<Sending>)> {
         clients.open(address, Instant::now()).map(|opened| (opened.socket, opened.outbox))
     }
 
     /// The messages on a socket so far: `true` for a reply, and the number of its command.
-    async fn said(outbox: &Outbox<FromContact>) -> Vec<(bool, Option<u64>)> {
-        let end = FromContact::Welcome { version: 0, certificate: None };
-        assert_eq!(outbox.put_or_close(end, 0), Put::Queued);
-        let said = outbox.take(usize::MAX).await.unwrap();
+    async fn said(outbox: &Sending) -> Vec<(bool, Option<u64>)> {
+        let said = take(outbox).await.unwrap();
         let read = |message: FromContact| match message {
             FromContact::Reply(reply) => Some((true, Some(reply.about.number.0))),
             FromContact::Hint { about, .. } => Some((false, about.map(|about| about.number.0))),
@@ -465,9 +466,9 @@ mod tests {
         assert_eq!(clients.begin(third, ALICE, &abouts(7..=7), now), Ok(name));
         assert_eq!(said(&his).await, [(false, Some(7))], "displaced, and told so");
         assert!(clients.close(third).is_empty(), "others speak for her");
-        assert_eq!(clients.reply(name, reply(7)), 0);
+        clients.reply(name, reply(7));
         assert_eq!((said(&hers).await, said(&his).await), (vec![(true, Some(7))], vec![]));
-        assert!(!clients.is_waiting(alice, now) && its.take(1).await.is_none());
+        assert!(!clients.is_waiting(alice, now) && take(&its).await.is_none());
         assert_eq!((clients.close(thief), clients.close(alice)), (vec![], vec![name]));
         assert_eq!(clients.count(), 0);
         let table = clients.table();
@@ -512,8 +513,8 @@ mod tests {
     }
 
     /// Reads like the task of a socket: takes messages until the queue is empty.
-    async fn write(outbox: &Outbox<FromContact>) {
-        while let Ok(Some(_)) = timeout(Duration::ZERO, outbox.take(usize::MAX)).await {}
+    async fn write(outbox: &Sending) {
+        while take(outbox).await.is_some_and(|taken| !taken.is_empty()) {}
     }
 
     #[tokio::test]
@@ -529,7 +530,7 @@ mod tests {
         let outbox = ask(open(now).unwrap(), now);
         let later = now + limits.client_quiet;
         assert!(open(later).is_none(), "the reply waits");
-        assert!(outbox.take(usize::MAX).await.is_some());
+        assert_eq!(said(&outbox).await, [(true, Some(1))]);
         assert!(open(later).is_none(), "the reply is being written");
         write(&outbox).await;
         let _unread = ask(open(later).unwrap(), later);

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use smr_wire::ClientId;
 use smr_wire::client::CommandId;
-use smr_wire::{ClientId, FromContact};
 use tokio::time::Instant;
 
 use super::admission::Admitted;
+use super::sending::Sending;
 use crate::limits::Limits;
-use crate::outbox::{Outbox, Put};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct SocketId(pub(super) u64);
@@ -19,7 +19,7 @@ pub(super) struct SocketId(pub(super) u64);
 pub(super) type Key = (ClientId, CommandId);
 
 pub(super) struct Socket {
-    pub(super) outbox: Arc<Outbox<FromContact>>,
+    pub(super) outbox: Arc<Sending>,
     /// Commands without a reply. Limited by `client_in_flight_max`.
     pub(super) in_flight: BTreeMap<Key, Asked>,
     /// Clients whose requests came on this connection. Limited by `client_identities_max`.
@@ -79,10 +79,4 @@ pub(super) enum Ended {
     Lagging,
     /// The client violated the protocol, and was told how.
     Refused,
-}
-
-/// Queues a message for a client. Closes the connection of a client that does not read.
-pub(super) fn say(outbox: &Outbox<FromContact>, message: FromContact) -> Put {
-    let bytes = smr_wire::encoded_len(&message);
-    outbox.put_or_close(message, bytes)
 }

@@ -418,11 +418,11 @@ impl EventLoop {
             }
             Effect::Reply { connection, reply } => {
                 self.runtime.metrics.counters.replies.one();
-                let_go(self.runtime.clients.reply(connection, reply));
+                self.runtime.clients.reply(connection, reply);
             }
             Effect::Hint { connection, about, hint } => {
                 self.runtime.metrics.counters.hints.one();
-                let_go(self.runtime.clients.hint(connection, about, hint));
+                self.runtime.clients.hint(connection, about, hint);
             }
             Effect::Parked { connection, about } => self.runtime.clients.parked(connection, about),
             Effect::Arm { timer, after_ms } => {
@@ -460,12 +460,6 @@ impl EventLoop {
 async fn reached(at: Option<Instant>) {
     if let Some(at) = at.filter(|at| *at > Instant::now()) {
         tokio::time::sleep_until(at).await;
-    }
-}
-
-fn let_go(connections: usize) {
-    if connections > 0 {
-        debug!(connections, "closed connections of clients that do not read");
     }
 }
 
