@@ -84,6 +84,19 @@ fn a_read_takes_a_slot_if_its_reply_is_signed_or_a_replica_may_not_know_the_quer
 }
 
 #[test]
+fn reads_whose_replies_exceed_the_room_of_a_slot_are_all_answered() {
+    let mut world = service(Paxos, Version::LATEST, |config| {
+        (config.reply_bytes_max, config.slot_reply_bytes_max) = (1 << 10, 1 << 10);
+    });
+    let value = "v".repeat(600);
+    assert_eq!(call(&mut world, 0, &format!("put k {value}")), "ok");
+    let written = world.observer().last_command();
+    let reads = [(); 6].map(|()| ask(&mut world, 0, "get k"));
+    assert_eq!(reads.map(|read| answer(&mut world, read)), [value.as_str(); 6]);
+    assert_eq!(world.observer().last_command(), written);
+}
+
+#[test]
 fn a_read_sees_the_write_that_another_contact_has_just_answered() {
     for protocol in [Paxos, Mencius] {
         // An application that takes a checkpoint is not at rest, so a read would go through the log then.

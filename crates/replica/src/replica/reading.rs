@@ -21,7 +21,7 @@ use smr_app::HostCommand;
 use smr_consensus::{Entry, EntryBody};
 use smr_crypto::Digest;
 use smr_wire::client::{CommandId, FaultModel};
-use smr_wire::{ConfigurationNumber, Outcome, ReplicaId, Reply, ReplyProof, Request, Slot};
+use smr_wire::{ConfigurationNumber, Hint, Outcome, ReplicaId, Reply, ReplyProof, Request, Slot};
 
 use super::Replica;
 use crate::effect::{ConnectionId, Effect};
@@ -172,26 +172,33 @@ impl Replica {
             && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
     }
 
-    /// Handles the result of [`Effect::Read`].
+    /// Handles the result of [`Effect::Read`]. The answers end where they fill the room of a slot. The log
+    /// would turn as many into faults, so the clients of the other commands are asked to repeat them.
     pub(super) fn on_read(
         &mut self,
         slot: Slot,
         requests: Vec<(ConnectionId, Entry)>,
         answers: Vec<Vec<u8>>,
     ) {
+        let needs_log = answers.is_empty() || self.is_silent();
         let mut answers = answers.into_iter();
         for (connection, entry) in requests {
-            let keys = keys_of(&entry);
-            let own: Vec<Vec<u8>> = answers.by_ref().take(keys.len()).collect();
-            if own.len() < keys.len() || self.is_silent() {
+            if needs_log {
                 self.order_read(Read { connection, entry });
                 continue;
             }
-            for (key, answer) in keys.into_iter().zip(own) {
+            let keys = keys_of(&entry);
+            let own: Vec<Vec<u8>> = answers.by_ref().take(keys.len()).collect();
+            let (answered, rest) = keys.split_at(own.len());
+            for (&key, answer) in answered.iter().zip(own) {
                 let (outcome, proof) = (Outcome::Answer(answer), ReplyProof::Channel { slot });
                 let reply = Reply { about: key.1, outcome, proof };
                 self.effects
                     .extend(self.waiting.take(&key).map(|connection| Effect::Reply { connection, reply }));
+            }
+            if let Some(key) = rest.iter().find(|key| self.waiting.connection(key) == Some(connection)) {
+                self.forget(rest);
+                self.effects.push(Effect::Hint { connection, about: Some(key.1), hint: Hint::Busy });
             }
         }
     }
