@@ -215,6 +215,9 @@ impl Engine {
         while !events.is_empty() {
             let mut effects = Vec::new();
             let clock = u64::try_from(self.clock.now().as_millis()).unwrap_or(u64::MAX);
+            for (contact, _) in self.links.iter().filter(|(_, link)| link.has_received()) {
+                self.invocation.receives(Timestamp(clock), *contact);
+            }
             self.invocation.step(Timestamp(clock), std::mem::take(&mut events), &mut effects);
             for effect in effects {
                 self.act(effect, &mut events);

@@ -9,7 +9,10 @@
 //! is used.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use smr_crypto::{Digest, PublicKey};
@@ -17,9 +20,10 @@ use smr_wire::client::{
     BadCertificate, EndpointCertificate, FaultModel, FromContact, ProofKind, ToContact, WIRE_VERSION,
 };
 use smr_wire::{ServiceId, Timestamp};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, BufWriter, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 
 use crate::invocation::ContactId;
 use crate::proof::{ProofCheck, ServiceProofs};
@@ -27,8 +31,9 @@ use smr_transport::dial::{dial, first};
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::{self, ALPN_CLIENT, ALPN_CLIENT_KNOWN, ClientConfig};
 
-/// Largest number of frames that wait for a slow contact. Beyond that, the client drops the link.
-pub(super) const FRAMES_MAX: usize = 1024;
+/// Largest number of frames that wait for a slow contact. Beyond that, requests count as lost, and the
+/// client repeats them after their timeout.
+const FRAMES_MAX: usize = 1024;
 
 /// Time limit for the last frames.
 const LAST_WORDS: Duration = Duration::from_millis(100);
@@ -84,6 +89,7 @@ pub(super) struct Link {
     pub(super) id: u64,
     /// `None` once nothing more is sent.
     outbox: Option<mpsc::Sender<ToContact>>,
+    is_receiving: Arc<AtomicBool>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -97,19 +103,30 @@ impl Link {
         said: mpsc::Sender<Said>,
     ) -> Link {
         let (outbox, frames) = mpsc::channel(FRAMES_MAX);
-        let says = Says { contact, link: id, said };
+        let is_receiving = Arc::default();
+        let says = Says { contact, link: id, said, is_receiving: Arc::clone(&is_receiving) };
         let task = tokio::spawn(async move {
             let own = routes.last().map(|route| route.address.clone()).unwrap_or_default();
             let trouble = run(&settings, routes, frames, &says).await;
             let why = format!("{own}: {trouble}");
             says.say(if trouble.is_estrangement() { What::Estranged(why) } else { What::Ended(why) }).await;
         });
-        Link { id, outbox: Some(outbox), task }
+        Link { id, outbox: Some(outbox), is_receiving, task }
     }
 
-    /// Queues `frame` for the contact. Returns false if the queue is full.
+    /// Queues `frame` for the contact. Returns false if the link is of no more use.
     pub(super) fn send(&self, frame: ToContact) -> bool {
-        self.outbox.as_ref().is_some_and(|outbox| outbox.try_send(frame).is_ok())
+        let Some(outbox) = &self.outbox else { return false };
+        match outbox.try_send(frame) {
+            // No timeout repeats `Identify`, and the contact would refuse the requests behind it.
+            Err(TrySendError::Closed(_) | TrySendError::Full(ToContact::Identify { .. })) => false,
+            Ok(()) | Err(TrySendError::Full(_)) => true,
+        }
+    }
+
+    /// Whether bytes of an incomplete frame have arrived since the last call.
+    pub(super) fn has_received(&self) -> bool {
+        self.is_receiving.swap(false, Ordering::Relaxed)
     }
 
     /// Waits until all queued frames are written, at most for [`LAST_WORDS`].
@@ -129,12 +146,30 @@ struct Says {
     contact: ContactId,
     link: u64,
     said: mpsc::Sender<Said>,
+    is_receiving: Arc<AtomicBool>,
 }
 
 impl Says {
     async fn say(&self, what: What) {
         // An error means that the engine has ended.
         let _gone = self.said.send(Said { contact: self.contact, link: self.link, what }).await;
+    }
+}
+
+/// A reader that sets a flag whenever bytes arrive.
+struct Watched<'a, R>(&'a mut R, &'a AtomicBool);
+
+impl<R: AsyncRead + Unpin> AsyncRead for Watched<'_, R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let read = Pin::new(&mut *self.0).poll_read(cx, buf);
+        if read.is_ready() {
+            self.1.store(true, Ordering::Relaxed);
+        }
+        read
     }
 }
 
@@ -235,11 +270,13 @@ async fn receive<R: AsyncRead + Unpin>(
     says: &Says,
 ) -> Trouble {
     loop {
+        let mut reader = Watched(&mut reader, &says.is_receiving);
         let frame = match read_frame(&mut reader, settings.frame_bytes_max).await {
             Ok(Some(bytes)) => decode(&bytes),
             Ok(None) => return Trouble::Ended,
             Err(error) => return error.into(),
         };
+        says.is_receiving.store(false, Ordering::Relaxed);
         match frame {
             Ok(FromContact::Welcome { certificate: Some(certificate), .. }) => {
                 if let Err(trouble) = check(settings, &certificate, &key) {

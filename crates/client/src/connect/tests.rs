@@ -236,6 +236,21 @@ async fn many_callers_of_one_client_each_get_their_own_certified_answer() {
 }
 
 #[tokio::test]
+async fn more_requests_than_a_link_queues_do_not_end_it() {
+    let (_service, descriptor, _tasks) = service(&[Manner::Silent]).await;
+    let client = Client::connect(descriptor, key(1), Config { retry_ms: 5000, ..quick() }).unwrap();
+    let ask = |number| {
+        let unknown =
+            Unknown { session: SessionId(5), number: RequestNumber(number), command: vec![], last: None };
+        let client = client.clone();
+        async move { client.ask_again_within(unknown, Duration::from_secs(1)).await }
+    };
+    // Each is a request of its own, and all wait for the connection.
+    (1..=4000).map(ask).collect::<tokio::task::JoinSet<_>>().join_all().await;
+    assert_eq!(client.stats().last_lost, None);
+}
+
+#[tokio::test]
 async fn a_client_that_closes_gives_its_session_back() {
     let (service, descriptor, _tasks) = service(&[Manner::Honest; 3]).await;
     let client = Client::connect(descriptor, key(1), quick()).unwrap();

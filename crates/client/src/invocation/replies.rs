@@ -1,7 +1,7 @@
 //! Judges the frames of contacts: replies, which must be certified, and hints.
 
 use smr_wire::client::{CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, ToContact};
-use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId};
+use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId, Timestamp};
 
 use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
@@ -9,7 +9,18 @@ use super::exchange::Held;
 use super::{Asked, Invocation, Session};
 use crate::outcome::{Certified, Failure, Lie, Trouble};
 
+/// Size from which a reply can delay the replies behind it noticeably, in bytes.
+const LARGE_REPLY_BYTES: usize = 16 << 10;
+
+/// Rate of the slowest link on which large replies cause no repeated requests, in bytes per ms.
+const BYTES_PER_MS_MIN: u64 = 64;
+
 impl Invocation {
+    /// Notes that a part of a frame of `contact` has arrived, so its channel works.
+    pub(crate) fn receives(&mut self, clock: Timestamp, contact: ContactId) {
+        self.contacts.heard(clock, contact);
+    }
+
     pub(super) fn frame(&mut self, contact: ContactId, frame: FromContact) {
         // After a wrong reply, further frames of the contact may still arrive. They are not worth a
         // verification.
@@ -47,6 +58,11 @@ impl Invocation {
         self.contacts.was_good(contact);
         self.last = None;
         self.learn_pace(contact, asked.exchange);
+        if let Outcome::Answer(answer) = &reply.outcome
+            && answer.len() >= LARGE_REPLY_BYTES
+        {
+            self.wait_behind(asked.exchange, answer.len());
+        }
         // If the request was sent twice, the service may have executed the first copy and refused the second.
         let is_new = self.exchanges.get(&asked.exchange).is_some_and(|exchange| {
             exchange.sends == 1 && self.clock.since(exchange.sent_at) < SESSION_KEPT_MS
@@ -111,6 +127,18 @@ impl Invocation {
             let sample = self.clock.since(exchange.sent_at);
             let usual = self.usual_ms.unwrap_or(sample);
             self.usual_ms = Some((usual * 7 + sample) / 8);
+        }
+    }
+
+    /// Gives a request and all later ones the time for another reply of this size. A repeated request would
+    /// bring each reply twice over a link that is full. A faulty contact may be slow on purpose, so half of
+    /// the time to the next deadline stays for the others.
+    fn wait_behind(&mut self, exchange: u64, bytes: usize) {
+        let Some((deadline, _)) = self.deadlines.first() else { return };
+        let next = self.clock.plus_ms(self.config.retry_ms + bytes as u64 / BYTES_PER_MS_MIN);
+        for (_, exchange) in self.exchanges.range_mut(exchange..).filter(|(_, of)| of.held == Held::Yes) {
+            let latest = exchange.sent_at.plus_ms(deadline.since(exchange.sent_at) / 2);
+            exchange.due = exchange.due.max(next.min(latest));
         }
     }
 

@@ -403,6 +403,32 @@ fn a_channel_that_was_silent_for_long_is_made_anew() {
 }
 
 #[test]
+fn a_channel_on_which_a_frame_arrives_slowly_stays() {
+    let mut bench = Bench::open(Config { silence_ms: 1000, ..Config::default() }, 1);
+    bench.step([call(1)]);
+    for _ in 0..10 {
+        bench.pass(500);
+        assert!(!bench.effects.contains(&Effect::Disconnect(A)));
+        bench.client.receives(Timestamp(bench.clock), A);
+    }
+}
+
+#[test]
+fn requests_behind_large_replies_are_repeated_only_after_half_of_their_time() {
+    let config = Config::default();
+    let mut bench = Bench::open(config.clone(), 3);
+    bench.step((1..=20).map(call));
+    bench.step([call(21)]);
+    let (contact, began) = (bench.asked(), bench.clock);
+    let repeated = (1..=20).find(|number| {
+        bench.certify(contact, 2, &[(at(*number), Outcome::Answer(vec![7; 200_000]))]);
+        bench.pass(1100);
+        !bench.requests().is_empty()
+    });
+    assert_eq!(repeated, Some(config.deadline_ms / 2 / 1100 + 1), "after {} ms", bench.clock - began);
+}
+
+#[test]
 fn a_hint_makes_another_contact_come_sooner_and_settles_nothing() {
     let mut bench = Bench::open(Config::default(), 3);
     bench.step([call(1)]);
