@@ -38,7 +38,7 @@ paths:
       summary: Name the service behind the gateway.
       responses:
         "200":
-          description: The descriptor with which the gateway was started.
+          description: The descriptor with which the gateway was started, and the last known limit.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Descriptor" }
@@ -49,7 +49,7 @@ paths:
       summary: Tell whether the gateway runs, without asking the service.
       responses:
         "200":
-          description: The gateway takes requests.
+          description: The gateway runs. HEAD is answered too.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Health" }
@@ -69,6 +69,10 @@ components:
         | 503 | busy | did not run; may be sent again |
         | 504 | expired | did not run; may be sent again |
         | 504 | unknown | may have run; repeat it with the same Idempotency-Key |
+      headers:
+        Retry-After:
+          description: With `busy`, the seconds to wait before the next attempt.
+          schema: { type: integer, minimum: 1 }
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Failure" }
@@ -128,6 +132,7 @@ components:
       properties:
         calls: { type: integer, description: "Commands in progress, without repeats." }
         keys_bytes: { type: integer, description: The room that idempotency keys take. }
+        bodies_bytes: { type: integer, description: The room that requests and unread responses take. }
     Failure:
       type: object
       required: [code, error]

@@ -1,10 +1,13 @@
 //! Reasons why a call has no answer, and their forms in HTTP and gRPC.
 
-use hyper::StatusCode;
+use axum::http::StatusCode;
 use smr_client::Failure;
 use smr_wire::Refusal;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
+
+/// The pause that a caller should make after `busy`, in seconds.
+const RETRY_AFTER_S: &str = "1";
 
 /// A code for programs, and a sentence for people.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +32,11 @@ pub(crate) enum Code {
 impl Code {
     pub(crate) fn because(self, text: impl Into<String>) -> Error {
         Error { code: self, text: text.into() }
+    }
+
+    /// The value of the header `Retry-After`.
+    pub(crate) fn retry_after(self) -> Option<&'static str> {
+        (self == Code::Busy).then_some(RETRY_AFTER_S)
     }
 
     /// The name, and the status in both protocols.
@@ -58,11 +66,15 @@ impl From<&Failure> for Error {
                      not tell more, so ask the service what it holds",
                 );
             }
+            Failure::Refused(Refusal::TooLarge) => {
+                return Code::TooLarge
+                    .because("the command is larger than `command_bytes_max` of the service");
+            }
             Failure::Unknown(_) | Failure::Abandoned => Code::Unknown,
             Failure::Fault(_) => Code::Fault,
             Failure::Expired => Code::Expired,
             Failure::Forbidden { .. } | Failure::Unwelcome { .. } => Code::Forbidden,
-            Failure::TooLarge { .. } | Failure::Refused(Refusal::TooLarge) => Code::TooLarge,
+            Failure::TooLarge { .. } => Code::TooLarge,
             Failure::Refused(Refusal::Full)
             | Failure::Unreachable { .. }
             | Failure::Strangers { .. }
@@ -78,6 +90,9 @@ impl From<Error> for Status {
         let (name, _, code) = error.code.forms();
         let mut status = Status::new(code, error.text);
         status.metadata_mut().insert("smrcloud-code", MetadataValue::from_static(name));
+        if let Some(seconds) = error.code.retry_after() {
+            status.metadata_mut().insert("retry-after", MetadataValue::from_static(seconds));
+        }
         status
     }
 }

@@ -12,9 +12,10 @@ use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::ProofKind;
 use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
+use crate::budget::Budget;
 use crate::error::{Code, Error};
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
@@ -30,7 +31,9 @@ pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 pub struct Gateway {
     pub(crate) config: Config,
     pub(crate) client: ClientId,
+    pub(crate) bodies: Budget,
     sessions: Vec<Client>,
+    limit: tokio::sync::Mutex<Limit>,
     state: Mutex<State>,
     began: Instant,
 }
@@ -51,8 +54,28 @@ impl Gateway {
             sessions: (0..SESSIONS).map(connect).collect::<Result<_, _>>()?,
             state: Mutex::new(State { keys: Keys::new(config.keys), windows: Windows::default() }),
             began: Instant::now(),
+            bodies: Budget::default(),
+            limit: Limit { command_bytes_max: config.command_bytes_max, source: None }.into(),
             config,
         })
+    }
+
+    /// Lets the gateway report the current [`Config::command_bytes_max`]. It calls `source` whenever a caller
+    /// asks for the descriptor. `source` may block; if it returns `None`, the last value holds.
+    #[must_use]
+    pub fn following(mut self, source: impl Fn() -> Option<u32> + Send + Sync + 'static) -> Gateway {
+        self.limit.get_mut().source = Some(Arc::new(source));
+        self
+    }
+
+    pub(crate) async fn command_bytes_max(&self) -> u32 {
+        let mut limit = self.limit.lock().await;
+        if let Some(source) = limit.source.clone()
+            && let Ok(Some(current)) = spawn_blocking(move || source()).await
+        {
+            limit.command_bytes_max = current;
+        }
+        limit.command_bytes_max
     }
 
     pub(crate) async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
@@ -78,7 +101,11 @@ impl Gateway {
 
     pub(crate) fn load(&self) -> Load {
         let state = self.state();
-        Load { calls: state.windows.pending(), keys_bytes: state.keys.bytes() }
+        Load {
+            calls: state.windows.pending(),
+            keys_bytes: state.keys.bytes(),
+            bodies_bytes: self.bodies.used(),
+        }
     }
 
     /// Gives each session back when its calls have ended.
@@ -87,20 +114,13 @@ impl Gateway {
         closing.collect::<JoinSet<()>>().join_all().await;
     }
 
+    /// The service judges the size, because only it knows its current limit.
     fn bytes_of(&self, command: Command) -> Result<Vec<u8>, Error> {
-        let bytes = match command {
-            Command::Bytes(bytes) => bytes,
-            Command::Words(words) if words.is_empty() => {
-                return Err(Code::Invalid.because("`words` is empty"));
-            }
-            Command::Words(words) => command_of(&words, self.config.usages),
-        };
-        let (length, length_max) = (bytes.len(), self.config.command_bytes_max as usize);
-        if length > length_max {
-            let text = format!("the command has {length} bytes, and the service takes {length_max} at most");
-            return Err(Code::TooLarge.because(text));
+        match command {
+            Command::Bytes(bytes) => Ok(bytes),
+            Command::Words(words) if words.is_empty() => Err(Code::Invalid.because("`words` is empty")),
+            Command::Words(words) => Ok(command_of(&words, self.config.usages)),
         }
-        Ok(bytes)
     }
 
     /// Finds or begins the attempt that answers a call. One lock covers both, so a key has one at a time.
@@ -169,7 +189,7 @@ impl Gateway {
 pub struct Config {
     /// The service.
     pub descriptor: Descriptor,
-    /// The size of the largest command that the service takes.
+    /// The size of the largest command that the service takes, as the gateway reports it.
     pub command_bytes_max: u32,
     /// The usages of its application, as far as they are known; see [`command_of`].
     pub usages: &'static [Usage],
@@ -201,6 +221,12 @@ pub(crate) struct Answer {
 pub(crate) struct Load {
     calls: usize,
     keys_bytes: usize,
+    bodies_bytes: usize,
+}
+
+struct Limit {
+    command_bytes_max: u32,
+    source: Option<Arc<dyn Fn() -> Option<u32> + Send + Sync>>,
 }
 
 struct State {

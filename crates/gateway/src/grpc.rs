@@ -3,36 +3,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::Full;
-use hyper::body::Bytes;
-use hyper::http::request::Parts;
-use hyper::service::Service;
-use hyper_util::service::TowerToHyperService;
+use axum::response::Response as HttpResponse;
 use smr_proto::v1::call_request::Form;
 use smr_proto::v1::gateway_server::{self, GatewayServer};
 use smr_proto::v1::{CallRequest, CallResponse, DescribeRequest, DescribeResponse};
-use tonic::body::Body;
 use tonic::{Request, Response, Status};
 
 use crate::error::{Code, Error};
 use crate::gateway::{Answer, Call, Command, DEADLINE, DEADLINE_MAX, Gateway};
 use crate::headers;
+use crate::protocol::Protocol;
 
-pub(crate) fn is_grpc(head: &Parts) -> bool {
-    ["application/grpc", "application/grpc+proto"].iter().any(|media| headers::has_type(&head.headers, media))
+pub(crate) fn service(gateway: Arc<Gateway>) -> GatewayServer<Methods> {
+    GatewayServer::new(Methods(gateway))
 }
 
-pub(crate) async fn respond(gateway: &Arc<Gateway>, head: Parts, body: Bytes) -> hyper::Response<Body> {
-    let service = TowerToHyperService::new(GatewayServer::new(Methods(Arc::clone(gateway))));
-    let Ok(response) = service.call(hyper::Request::from_parts(head, Full::new(body))).await;
-    response
+pub(crate) async fn not_found() -> HttpResponse {
+    let methods = "there are Call and Describe of smrcloud.v1.Gateway, health and reflection";
+    Protocol::Grpc.refuse(Code::NotFound.because(methods))
 }
 
-pub(crate) fn refuse(error: Error) -> hyper::Response<Body> {
-    Status::from(error).into_http()
-}
-
-struct Methods(Arc<Gateway>);
+pub(crate) struct Methods(Arc<Gateway>);
 
 #[tonic::async_trait]
 impl gateway_server::Gateway for Methods {
@@ -49,7 +40,7 @@ impl gateway_server::Gateway for Methods {
             service: smr_wire::encode(&config.descriptor.service),
             service_key: smr_wire::encode(&config.descriptor.service_key),
             client: smr_wire::encode(client),
-            command_bytes_max: config.command_bytes_max,
+            command_bytes_max: self.0.command_bytes_max().await,
         }))
     }
 }

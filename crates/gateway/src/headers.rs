@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use hyper::HeaderMap;
-use hyper::header::{CONTENT_TYPE, HOST, ORIGIN};
-use hyper::http::request::Parts;
-use hyper::http::uri::Authority;
+use axum::http::HeaderMap;
+use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
 
 use crate::error::{Code, Error};
 use crate::keys::Key;
@@ -16,7 +16,7 @@ const KEY_BYTES_MAX: usize = 255;
 ///
 /// A browser sends `Origin` with each POST. It does not with a GET to the page's own name, which the page's
 /// author can point to this machine (DNS rebinding). So a gateway that listens on loopback accepts no name
-/// but `localhost`.
+/// but `localhost`. A request without any name, such as a probe in HTTP/1.0, comes from no browser.
 pub(crate) fn refuse_browsers(head: &Parts, listen: IpAddr) -> Result<(), Error> {
     if head.headers.contains_key(ORIGIN) {
         return Err(Code::Forbidden.because("web pages may not call the gateway: the request has an Origin"));
@@ -26,7 +26,8 @@ pub(crate) fn refuse_browsers(head: &Parts, listen: IpAddr) -> Result<(), Error>
         let host = authority.host();
         host.eq_ignore_ascii_case("localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
     });
-    if listen.to_canonical().is_loopback() && !is_fixed {
+    let is_named = head.uri.authority().is_some() || head.headers.contains_key(HOST);
+    if listen.to_canonical().is_loopback() && is_named && !is_fixed {
         return Err(Code::Forbidden.because("on loopback, the Host must be `localhost` or an IP address"));
     }
     Ok(())
@@ -67,6 +68,7 @@ mod tests {
             assert_eq!(passes(&[("host", host)]), [true, true], "{host}");
             assert_eq!(passes(&[("host", host), ("origin", "null")]), [false, false], "{host}");
         }
+        assert_eq!(passes(&[]), [true, true]);
         for host in ["page.example", "localhost.example", "127.0.0.1.example:80", ""] {
             assert_eq!(passes(&[("host", host)]), [false, true], "{host}");
         }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::{IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::http::request::Parts;
-use hyper::{Method, Response};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tonic::body::Body;
 
 use crate::error::{Code, Error};
 use crate::gateway::{Answer, Call, Command, DEADLINE, DEADLINE_MAX, Gateway};
@@ -18,39 +19,49 @@ use crate::keys::Key;
 
 const JSON: &str = "application/json";
 
-pub(crate) async fn respond(
-    gateway: &Arc<Gateway>,
-    head: &Parts,
-    body: &[u8],
-) -> Result<Response<Body>, Error> {
-    let document = match (&head.method, head.uri.path()) {
-        (&Method::POST, "/v1/call") => {
-            // Web pages may send other types to any address without asking.
-            if !headers::has_type(&head.headers, JSON) {
-                return Err(Code::Invalid.because("a call needs the header `Content-Type: application/json`"));
-            }
-            answer(&gateway.call(call(body, headers::idempotency_key(&head.headers)?)?).await?)
-        }
-        (&Method::GET, "/v1/descriptor") => descriptor(gateway),
-        (&Method::GET, "/v1/health") => json!(gateway.load()),
-        _ => {
-            return Err(
-                Code::NotFound.because("there are POST /v1/call, GET /v1/descriptor and GET /v1/health")
-            );
-        }
-    };
-    Ok(response(&document))
+pub(crate) async fn call(
+    State(gateway): State<Arc<Gateway>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Error> {
+    // Web pages may send other types to any address without asking.
+    if !headers::has_type(&headers, JSON) {
+        return Err(Code::Invalid.because("a call needs the header `Content-Type: application/json`"));
+    }
+    let call = parse(&body, headers::idempotency_key(&headers)?)?;
+    drop(body);
+    Ok(response(&answer(&gateway.call(call).await?)))
 }
 
-pub(crate) fn refuse(error: &Error) -> Response<Body> {
-    let (code, status, _) = error.code.forms();
-    let mut response = response(&json!({ "code": code, "error": error.text }));
-    *response.status_mut() = status;
-    response
+pub(crate) async fn descriptor(State(gateway): State<Arc<Gateway>>) -> Response {
+    let mut document = json!(gateway.config.descriptor);
+    document["client"] = json!(gateway.client);
+    document["command_bytes_max"] = gateway.command_bytes_max().await.into();
+    response(&document)
+}
+
+pub(crate) async fn health(State(gateway): State<Arc<Gateway>>) -> Response {
+    response(&json!(gateway.load()))
+}
+
+pub(crate) async fn not_found() -> Error {
+    Code::NotFound.because("there are POST /v1/call, GET /v1/descriptor and GET /v1/health")
+}
+
+impl IntoResponse for Error {
+    fn into_response(self) -> Response {
+        let (code, status, _) = self.code.forms();
+        let mut response = response(&json!({ "code": code, "error": self.text }));
+        *response.status_mut() = status;
+        if let Some(seconds) = self.code.retry_after() {
+            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static(seconds));
+        }
+        response
+    }
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object")]
+#[serde(deny_unknown_fields)]
 struct CallRequest {
     command: Option<String>,
     words: Option<Vec<String>>,
@@ -59,7 +70,11 @@ struct CallRequest {
     proof: Option<bool>,
 }
 
-fn call(body: &[u8], key: Option<Key>) -> Result<Call, Error> {
+fn parse(body: &[u8], key: Option<Key>) -> Result<Call, Error> {
+    // `serde` would also take an array, as the fields in their order.
+    if !body.trim_ascii_start().starts_with(b"{") {
+        return Err(Code::Invalid.because("the body is no call: expected a JSON object"));
+    }
     let request: CallRequest = serde_json::from_slice(body)
         .map_err(|error| Code::Invalid.because(format!("the body is no call: {error}")))?;
     let command = match (request.command, request.words, request.command_base64) {
@@ -90,17 +105,11 @@ fn answer(answer: &Answer) -> Value {
     document
 }
 
-fn descriptor(gateway: &Gateway) -> Value {
-    let mut document = json!(gateway.config.descriptor);
-    document["client"] = json!(gateway.client);
-    document["command_bytes_max"] = json!(gateway.config.command_bytes_max);
-    document
-}
-
-fn response(document: &Value) -> Response<Body> {
-    let mut response = Response::new(Body::new(format!("{document}\n")));
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
-    response
+fn response(document: &Value) -> Response {
+    let mut text = format!("{document}\n");
+    // The budget counts the length.
+    text.shrink_to_fit();
+    ([(CONTENT_TYPE, HeaderValue::from_static(JSON))], text).into_response()
 }
 
 #[cfg(test)]
@@ -109,11 +118,13 @@ mod tests {
 
     #[test]
     fn a_call_has_one_command_a_possible_deadline_and_no_other_field() {
-        let good = call(br#"{"command_base64": "AP8="}"#, None).unwrap();
+        let good = parse(br#" {"command_base64": "AP8="}"#, None).unwrap();
         assert_eq!((good.command, good.deadline), (Command::Bytes(vec![0, 255]), DEADLINE));
         for wrong in [
             "",
             "{}",
+            r#"["a", null, null, null, null]"#,
+            r#""a""#,
             r#"{"command": "a", "words": ["a"]}"#,
             r#"{"command": "a", "command": "b"}"#,
             r#"{"words": [1]}"#,
@@ -122,7 +133,7 @@ mod tests {
             r#"{"command": "a", "deadline_ms": 3600001}"#,
             r#"{"command": "a", "idempotency_key": "k"}"#,
         ] {
-            assert_eq!(call(wrong.as_bytes(), None).unwrap_err().code, Code::Invalid, "{wrong}");
+            assert_eq!(parse(wrong.as_bytes(), None).unwrap_err().code, Code::Invalid, "{wrong}");
         }
     }
 }

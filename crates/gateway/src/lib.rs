@@ -2,11 +2,13 @@
 //! verifies each reply for them.
 //!
 //! ```text
-//!   server -> routes -> json | grpc -> gateway -> smr_client::Client, one for each session
-//!                                         |- keys (pure): is this call a repeat?
-//!                                         `- windows (pure): which session has room for it?
+//!   server -> routes -> admission -> json | grpc -> gateway -> smr_client::Client, one for each session
+//!               |          `- budget of all bodies     |- keys (pure): is this call a repeat?
+//!               `- standard: health, reflection        `- windows (pure): which session has room for it?
 //! ```
 
+mod admission;
+mod budget;
 mod error;
 mod gateway;
 mod grpc;
@@ -14,8 +16,11 @@ mod headers;
 mod json;
 mod keys;
 mod proof;
+mod protocol;
 mod routes;
 mod server;
+mod standard;
+mod unread;
 mod windows;
 mod words;
 

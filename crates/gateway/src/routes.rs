@@ -1,54 +1,82 @@
-//! The way of each request to its protocol, with the limits that hold for both.
+//! The way of each request to its handler. The content type chooses the protocol, and the path the handler.
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::http::request::Parts;
-use hyper::{Request, Response};
-use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
-use tonic::body::Body;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::middleware::from_fn_with_state;
+use axum::response::Response;
+use axum::routing::{get, post};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::service::Service;
+use hyper_util::service::TowerToHyperService;
+use tokio::sync::watch;
 
-use crate::error::{Code, Error};
+use crate::admission::Admission;
+use crate::budget::Budget;
+use crate::error::Code;
 use crate::gateway::Gateway;
+use crate::protocol::Protocol;
+use crate::unread::ReadToEnd;
 use crate::{grpc, headers, json};
 
-/// Most requests in progress.
-pub(crate) const REQUESTS_MAX: u32 = 2048;
-
-/// Room for a command of 256 KiB even if JSON takes six bytes for each of its bytes.
-const BODY_BYTES_MAX: usize = 2 << 20;
-
-/// Time for a body to arrive.
-const BODY_PATIENCE: Duration = Duration::from_secs(10);
-
 pub(crate) struct Routes {
-    gateway: Arc<Gateway>,
+    json: TowerToHyperService<Router>,
+    grpc: TowerToHyperService<Router>,
+    bodies: Budget,
     listen: IpAddr,
-    requests: Semaphore,
     is_given_up: watch::Sender<bool>,
 }
 
 impl Routes {
-    pub(crate) fn new(gateway: Arc<Gateway>, listen: IpAddr) -> Routes {
-        let requests = Semaphore::new(REQUESTS_MAX as usize);
-        Routes { gateway, listen, requests, is_given_up: watch::Sender::new(false) }
+    /// `standard` has the further services of gRPC.
+    pub(crate) fn new(gateway: &Arc<Gateway>, standard: Router, listen: IpAddr) -> Routes {
+        let admission = Arc::new(Admission::new(Arc::clone(gateway)));
+        let whole = from_fn_with_state(Arc::clone(&admission), Admission::whole);
+        let json = Router::new()
+            .route("/v1/call", post(json::call).route_layer((whole.clone(), DefaultBodyLimit::disable())))
+            .route("/v1/descriptor", get(json::descriptor))
+            .route("/v1/health", get(json::health))
+            .method_not_allowed_fallback(json::not_found)
+            .fallback(json::not_found)
+            .with_state(Arc::clone(gateway));
+        let service = grpc::service(Arc::clone(gateway));
+        let grpc = Router::new()
+            .route_service("/smrcloud.v1.Gateway/Call", service.clone())
+            .route_service("/smrcloud.v1.Gateway/Describe", service)
+            .route_layer(whole)
+            .merge(standard.route_layer(from_fn_with_state(admission, Admission::streamed)))
+            .fallback(grpc::not_found)
+            .with_state(());
+        Routes {
+            json: TowerToHyperService::new(json),
+            grpc: TowerToHyperService::new(grpc),
+            bodies: gateway.bodies.clone(),
+            listen,
+            is_given_up: watch::Sender::new(false),
+        }
     }
 
-    pub(crate) async fn respond(&self, request: Request<Incoming>) -> Response<Body> {
-        let (head, body) = request.into_parts();
-        let is_grpc = grpc::is_grpc(&head);
+    pub(crate) async fn respond(&self, request: Request<Incoming>) -> Response {
+        let (head, body) = request.map(ReadToEnd::new).into_parts();
+        let protocol = Protocol::of(&head.headers);
+        if let Err(error) = headers::refuse_browsers(&head, self.listen) {
+            return protocol.refuse(error);
+        }
+        let router = match protocol {
+            Protocol::Json => &self.json,
+            Protocol::Grpc => &self.grpc,
+        };
         let mut is_given_up = self.is_given_up.subscribe();
-        let response = tokio::select! {
-            response = self.route(head, body) => response,
-            _ = is_given_up.wait_for(|is| *is) => Err(Code::Unknown.because(
+        tokio::select! {
+            Ok(response) = router.call(Request::from_parts(head, body)) => self.count(response),
+            _ = is_given_up.wait_for(|is| *is) => protocol.refuse(Code::Unknown.because(
                 "the gateway ends and loses its idempotency keys; the command may have run, or may still",
             )),
-        };
-        response.unwrap_or_else(|error| if is_grpc { grpc::refuse(error) } else { json::refuse(&error) })
+        }
     }
 
     /// Ends all requests in progress.
@@ -56,36 +84,9 @@ impl Routes {
         self.is_given_up.send_replace(true);
     }
 
-    async fn route(&self, head: Parts, body: Incoming) -> Result<Response<Body>, Error> {
-        headers::refuse_browsers(&head, self.listen)?;
-        let _request = self.requests.try_acquire().map_err(|_| self.overloaded(&head))?;
-        let body = read(body).await?;
-        if grpc::is_grpc(&head) {
-            Ok(grpc::respond(&self.gateway, head, body).await)
-        } else {
-            json::respond(&self.gateway, &head, &body).await
-        }
-    }
-
-    /// `busy` promises that the command did not run, which does not hold for a repeat.
-    fn overloaded(&self, head: &Parts) -> Error {
-        let code = match headers::idempotency_key(&head.headers) {
-            Ok(Some(key)) if self.gateway.knows(key) => Code::Unknown,
-            _ => Code::Busy,
-        };
-        code.because(format!(
-            "the gateway is at its limit of {REQUESTS_MAX} requests in progress; call later"
-        ))
-    }
-}
-
-async fn read(body: Incoming) -> Result<Bytes, Error> {
-    match timeout(BODY_PATIENCE, Limited::new(body, BODY_BYTES_MAX).collect()).await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => {
-            Err(Code::TooLarge.because(format!("a body has {BODY_BYTES_MAX} bytes at most")))
-        }
-        Ok(Err(error)) => Err(Code::Invalid.because(format!("the body cannot be read: {error}"))),
-        Err(_) => Err(Code::Invalid.because(format!("the body did not end within {BODY_PATIENCE:?}"))),
+    /// Lets the body of a response count against the budget until it is written.
+    fn count(&self, response: Response) -> Response {
+        let bodies = self.bodies.clone();
+        response.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(|data| bodies.count(data)))))
     }
 }

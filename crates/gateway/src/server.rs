@@ -9,13 +9,16 @@ use std::time::Duration;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use smr_transport::dial::prepare_for;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::admission::REQUESTS_MAX;
 use crate::gateway::{DEADLINE_MAX, Gateway};
-use crate::routes::{REQUESTS_MAX, Routes};
+use crate::routes::Routes;
+use crate::standard::Standard;
 
 /// Most open connections. Further ones wait in the queue of the listener.
 const CONNECTIONS_MAX: usize = 4096;
@@ -24,6 +27,9 @@ const HEAD_BYTES_MAX: u32 = 16 << 10;
 
 /// Time without a new request after which a connection is closed, once its requests have ended.
 const IDLE: Duration = Duration::from_secs(120);
+
+/// Time for which a caller may take no byte of a response. Then its connection ends, and frees the budget.
+const STALL_MAX: Duration = Duration::from_secs(60);
 
 /// Pause after a failed `accept`, which would fail again at once while no file can be opened.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -44,7 +50,8 @@ pub async fn serve(
     stop: impl Future<Output = ()>,
 ) -> io::Result<()> {
     let gateway = Arc::new(gateway);
-    let routes = Arc::new(Routes::new(Arc::clone(&gateway), listener.local_addr()?.ip()));
+    let standard = Standard::new().await;
+    let routes = Arc::new(Routes::new(&gateway, standard.routes.clone(), listener.local_addr()?.ip()));
     let stopping = watch::Sender::new(());
     let mut connections = JoinSet::new();
     let mut stop = pin!(stop);
@@ -59,6 +66,7 @@ pub async fn serve(
         }
     }
     drop(listener);
+    standard.stop().await;
     stopping.send_replace(());
     // Each connection holds a receiver until it ends.
     if timeout(GRACE, stopping.closed()).await.is_err() {
@@ -76,7 +84,7 @@ fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, routes: &Arc<Routes>, stopp
 
 /// Serves one connection. Its errors concern only the caller, which sees them itself.
 async fn converse(stream: TcpStream, routes: Arc<Routes>, mut stopping: watch::Receiver<()>) {
-    let _ = stream.set_nodelay(true);
+    let _ = prepare_for(&stream, STALL_MAX);
     let requested = Notify::new();
     let service = service_fn(|request| {
         requested.notify_one();

@@ -7,3 +7,6 @@
 #[allow(clippy::all, reason = "generated")]
 #[rustfmt::skip]
 pub mod v1;
+
+/// `gateway.proto` as an encoded `FileDescriptorSet`, for reflection.
+pub const GATEWAY_DESCRIPTORS: &[u8] = include_bytes!("gateway.binpb");

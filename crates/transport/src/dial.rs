@@ -80,7 +80,11 @@ pub fn prepare(stream: &TcpStream) -> io::Result<()> {
     prepare_for(stream, SILENCE_MAX)
 }
 
-fn prepare_for(stream: &TcpStream, silence: Duration) -> io::Result<()> {
+/// As [`prepare`], with `silence` in place of [`SILENCE_MAX`].
+///
+/// # Errors
+/// As [`prepare`].
+pub fn prepare_for(stream: &TcpStream, silence: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     // An idle connection has nothing to acknowledge, so it needs probes.
     let second = Duration::from_secs(1);

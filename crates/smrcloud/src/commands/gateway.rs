@@ -1,7 +1,7 @@
 //! `smrcloud gateway`: lets programs call a service over HTTP and gRPC.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use smr_gateway::{Config, KeyLimits};
 use smr_plan::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
-use smr_wire::ClientId;
+use smr_wire::{ClientId, ServiceId};
 use tokio::net::TcpListener;
 
 use crate::arguments::{duration, size};
@@ -107,10 +107,22 @@ impl Gateway {
         }
         let ready =
             Ready { name: config.descriptor.name.clone(), listen, client: ClientId(key.identity().public()) };
+        let (name_or_file, service) = (self.service.clone(), config.descriptor.service);
         let gateway = smr_gateway::Gateway::connect(config, || key.identity()).map_err(Trouble::new)?;
+        let gateway = gateway.following(move || command_bytes_max(&name_or_file, service));
         output.event(&ready, |Ready { name, listen, .. }| {
             format!("{name}: HTTP and gRPC at http://{listen}; Ctrl-C ends the gateway")
         })?;
         Ok((gateway, listener))
     }
+}
+
+/// The limit of `service` in its record or descriptor file as it is now.
+fn command_bytes_max(name_or_file: &str, service: ServiceId) -> Option<u32> {
+    // Reading a pipe again would wait for ever.
+    if services::is_file(name_or_file) && !Path::new(name_or_file).is_file() {
+        return None;
+    }
+    let callee = Callee::find(name_or_file).ok()?;
+    (callee.descriptor.service == service).then_some(callee.command_bytes_max)
 }

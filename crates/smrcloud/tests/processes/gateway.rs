@@ -1,12 +1,16 @@
 //! `smrcloud gateway` in front of a real service, over HTTP and gRPC.
 
+use std::convert::Infallible;
 use std::io::{BufRead, BufReader};
+use std::pin::Pin;
 use std::process::{Child, Stdio};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http_body_util::BodyExt;
-use hyper::Request;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body, Bytes, Frame, Incoming};
 use hyper::client::conn::{http1, http2};
+use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use rustix::process::Signal;
@@ -15,8 +19,14 @@ use smr_proto::v1::call_request::{Form, Words};
 use smr_proto::v1::{CallRequest, CallResponse, DescribeRequest, DescribeResponse};
 use smr_wire::client::{CommandId, SESSION_WINDOW_MAX};
 use smr_wire::{Outcome, Reply, ReplyProof};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
+use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
+use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
 use crate::processes::deadlines::bank;
 use crate::processes::deployed::{Deployed, PAXOS, PBFT, is_stopped, signal};
@@ -61,6 +71,11 @@ async fn refused_requests_execute_nothing() {
     let padded = r#"{"command":"put k v"}"#.chars().chain(std::iter::repeat(' ')).take((2 << 20) + 1);
     assert_eq!(gateway.http(Request::post("/v1/call"), &[], padded.collect()).await.0, 413);
     assert_eq!(brief(gateway.call(&[], json!({"command": "put k v", "proof": true})).await), "400 invalid");
+    let huge = gateway.raw(&head_of_call(32 << 20), 32 << 20).await;
+    assert!(huge.starts_with("HTTP/1.1 413 ") && huge.contains("too_large"), "{huge}");
+    let huge = CallRequest { form: Some(Form::Command(vec![b'v'; 8 << 20])), proof: false };
+    assert_eq!(gateway.grpc::<CallResponse>("Call", &[], huge).await.unwrap_err(), "11 too_large");
+    assert_eq!(brief(gateway.call(&[], json!(["put k v", null, null, null, null])).await), "400 invalid");
     assert_eq!(brief(gateway.get("/v1/call").await), "404 not_found");
     let empty = gateway.grpc::<CallResponse>("Call", &[], CallRequest::default()).await;
     assert_eq!(empty.unwrap_err(), "3 invalid");
@@ -69,12 +84,72 @@ async fn refused_requests_execute_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn probes_and_tools_are_answered_also_while_large_bodies_fill_the_budget() {
+    let deployed = Deployed::up(PAXOS);
+    let (mut process, gateway) = start(&deployed);
+    let mut unfinished = Vec::new();
+    for _ in 0..56 {
+        unfinished.push(gateway.begin(&head_of_call(2 << 20), (1 << 20) + 1).await);
+    }
+    gateway.reports("bodies_bytes", 112 << 20).await;
+    let refusal = gateway.raw(&head_of_call(1 << 20), 1 << 20).await;
+    assert!(refusal.starts_with("HTTP/1.1 503 ") && refusal.contains("retry-after: 1\r\n"), "{refusal}");
+    let large = CallRequest { form: Some(Form::Command(vec![b'v'; 100_000])), proof: false };
+    let refusal = gateway.open("smrcloud.v1.Gateway/Call", &[], Full::new(frame(&large))).await;
+    assert_eq!(["smrcloud-code", "retry-after"].map(|name| &refusal.headers()[name]), ["busy", "1"]);
+    assert_eq!(gateway.ask(&[], "put k v").await, "ok");
+    for probe in ["HEAD /v1/health HTTP/1.0\r\nHost: localhost\r\n\r\n", "GET /v1/health HTTP/1.0\r\n\r\n"] {
+        let response = gateway.raw(probe, 0).await;
+        assert!(response.starts_with("HTTP/1.0 200 ") && response.contains("content-length"), "{response}");
+    }
+    let check = Full::new(frame(&HealthCheckRequest { service: "smrcloud.v1.Gateway".into() }));
+    let mut watch = gateway.open("grpc.health.v1.Health/Watch", &[], check).await;
+    assert_eq!(next::<HealthCheckResponse>(&mut watch).await.status(), ServingStatus::Serving);
+    drop(unfinished);
+    gateway.reports("bodies_bytes", 0).await;
+
+    let message_request = Some(MessageRequest::FileContainingSymbol("smrcloud.v1.Gateway.Call".into()));
+    let question = frame(&ServerReflectionRequest { host: String::new(), message_request });
+    for version in ["v1", "v1alpha"] {
+        let method = format!("grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
+        let mut response = gateway.open(&method, &[], Endless(Some(question.clone()))).await;
+        let answer = next::<ServerReflectionResponse>(&mut response).await.message_response;
+        let Some(MessageResponse::FileDescriptorResponse(files)) = answer else { panic!("{answer:?}") };
+        assert!(smr_proto::GATEWAY_DESCRIPTORS.ends_with(&files.file_descriptor_proto[0]));
+    }
+    assert_eq!(gateway.open("other.Service/Stream", &[], Endless(None)).await.headers()["grpc-status"], "12");
+
+    signal(process.0.id(), Signal::TERM);
+    assert_eq!(next::<HealthCheckResponse>(&mut watch).await.status(), ServingStatus::NotServing);
+    assert!(process.0.wait().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_burst_of_large_reads_is_answered_and_the_limit_of_commands_follows_the_service() {
+    let deployed = Deployed::up(PAXOS);
+    let (_process, gateway) = start(&deployed);
+    let value = "v".repeat(200_000);
+    assert_eq!(gateway.ask(&[], &format!("put k {value}")).await, "ok");
+    let reads: JoinSet<_> = (0..64).map(|_| gateway.ask(&[], "get k")).collect();
+    for read in reads.join_all().await {
+        assert!(read == value, "{read:.80}");
+    }
+
+    let longer = format!("put k {}", "v".repeat(256 << 10));
+    assert_eq!(gateway.ask(&[], &longer).await, "413 too_large");
+    deployed.describe_also("[settings]\ncommand_bytes_max = 500_000\n");
+    deployed.up_again();
+    assert_eq!(gateway.ask(&[], &longer).await, "ok");
+    assert_eq!(gateway.get("/v1/descriptor").await.1["command_bytes_max"], 500_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_waiting_command_holds_up_no_other_and_runs_once_though_its_caller_hangs_up() {
     let deployed = bank(PAXOS).await;
     let (_process, gateway) = start(&deployed);
     let first = tokio::spawn(gateway.ask(KEY, "pay ann bob 5"));
-    gateway.has_a_call().await;
+    gateway.reports("calls", 1).await;
     first.abort();
     let repeats: JoinSet<_> = (0..3).map(|_| gateway.ask(KEY, "pay ann bob 5")).collect();
     let hasty = gateway.call(KEY, json!({"command": "pay ann bob 5", "deadline_ms": 1})).await;
@@ -139,7 +214,7 @@ async fn a_gateway_that_is_stopped_answers_its_callers_and_ends() {
     let deployed = bank(PAXOS).await;
     let (mut process, gateway) = start(&deployed);
     let pay = tokio::spawn(gateway.ask(&[], "pay ann bob 5"));
-    gateway.has_a_call().await;
+    gateway.reports("calls", 1).await;
     signal(process.0.id(), Signal::TERM);
     assert_eq!(pay.await.unwrap(), "504 unknown");
     assert!(process.0.wait().unwrap().success());
@@ -180,13 +255,28 @@ impl Gateway {
         self.http(Request::get(path), &[], String::new()).await
     }
 
-    async fn has_a_call(self) {
+    /// Waits until a field of the health has this value.
+    async fn reports(self, field: &str, value: u64) {
         let seen = async {
-            while self.get("/v1/health").await.1["calls"] != 1 {
+            while self.get("/v1/health").await.1[field] != value {
                 tokio::time::sleep(POLL).await;
             }
         };
-        tokio::time::timeout(DEADLINE, seen).await.expect("a call arrives");
+        tokio::time::timeout(DEADLINE, seen).await.unwrap_or_else(|_| panic!("{field} is not {value}"));
+    }
+
+    /// Sends a head and so many spaces.
+    async fn begin(self, head: &str, spaces: usize) -> TcpStream {
+        let mut stream = self.connect().await.into_inner();
+        stream.write_all(&[head.as_bytes(), &vec![b' '; spaces]].concat()).await.expect("the gateway reads");
+        stream
+    }
+
+    /// The response for a caller that reads only after it has sent all.
+    async fn raw(self, head: &str, spaces: usize) -> String {
+        let mut response = String::new();
+        self.begin(head, spaces).await.read_to_string(&mut response).await.expect("a response");
+        response
     }
 
     async fn http(self, head: hyper::http::request::Builder, headers: Headers, body: String) -> (u16, Value) {
@@ -205,18 +295,8 @@ impl Gateway {
         headers: Headers,
         message: impl Message,
     ) -> Result<T, String> {
-        let (mut sender, connection) =
-            http2::handshake(TokioExecutor::new(), self.connect().await).await.expect("HTTP/2");
-        tokio::spawn(connection);
-        let length = u32::try_from(message.encoded_len()).expect("it is short").to_be_bytes();
-        let frame = hyper::body::Bytes::from([&[0][..], &length, &message.encode_to_vec()].concat());
-        let head = Request::post(format!("http://{}/smrcloud.v1.Gateway/{method}", self.0));
-        let request = request(
-            head.header("content-type", "application/grpc"),
-            headers,
-            http_body_util::Full::new(frame),
-        );
-        let (head, body) = sender.send_request(request).await.expect("a response").into_parts();
+        let method = format!("smrcloud.v1.Gateway/{method}");
+        let (head, body) = self.open(&method, headers, Full::new(frame(&message))).await.into_parts();
         if head.headers.contains_key("grpc-status") {
             return Err(["grpc-status", "smrcloud-code"]
                 .map(|name| head.headers[name].to_str().expect("text"))
@@ -227,9 +307,53 @@ impl Gateway {
         Ok(T::decode(&body.to_bytes()[5..]).expect("a message"))
     }
 
+    /// The beginning of the response to a request in gRPC.
+    async fn open<B>(self, method: &str, headers: Headers, body: B) -> Response<Incoming>
+    where
+        B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static,
+    {
+        let (mut sender, connection) =
+            http2::handshake(TokioExecutor::new(), self.connect().await).await.expect("HTTP/2");
+        tokio::spawn(connection);
+        let head = Request::post(format!("http://{}/{method}", self.0));
+        let request = request(head.header("content-type", "application/grpc"), headers, body);
+        sender.send_request(request).await.expect("a response")
+    }
+
     async fn connect(self) -> TokioIo<TcpStream> {
         TokioIo::new(TcpStream::connect(self.0).await.expect("it listens"))
     }
+}
+
+/// A stream that stays open after its message.
+struct Endless(Option<Bytes>);
+
+impl Body for Endless {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        self.0.take().map_or(Poll::Pending, |message| Poll::Ready(Some(Ok(Frame::data(message)))))
+    }
+}
+
+fn frame(message: &impl Message) -> Bytes {
+    let length = u32::try_from(message.encoded_len()).expect("it is short").to_be_bytes();
+    [&[0][..], &length, &message.encode_to_vec()].concat().into()
+}
+
+/// The next message of a stream, which is short enough for one frame.
+async fn next<T: Message + Default>(response: &mut Response<Incoming>) -> T {
+    let frame = response.frame().await.expect("a frame").expect("an open stream");
+    T::decode(&frame.into_data().expect("data")[5..]).expect("a message")
+}
+
+fn head_of_call(length: usize) -> String {
+    let headers = "Host: localhost\r\nConnection: close\r\nContent-Type: application/json";
+    format!("POST /v1/call HTTP/1.1\r\n{headers}\r\nContent-Length: {length}\r\n\r\n")
 }
 
 /// A request in which `headers` replace those of `head`.

@@ -1,0 +1,124 @@
+//! The limits of requests in progress, as middleware for both protocols.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes, HttpBody};
+use axum::extract::{Request, State};
+use axum::http::HeaderMap;
+use axum::middleware::Next;
+use axum::response::Response;
+use http_body_util::BodyExt;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+use crate::budget::{BODIES_BYTES_MAX, Budget, Part, SMALL_BYTES_MAX};
+use crate::error::{Code, Error};
+use crate::gateway::Gateway;
+use crate::headers;
+use crate::protocol::Protocol;
+
+/// Most requests in progress.
+pub(crate) const REQUESTS_MAX: u32 = 2048;
+
+/// Most open requests for health and reflection. They have their own limit, so a gateway at its other limits
+/// is not taken for dead.
+const STREAMS_MAX: usize = 1024;
+
+/// Room for a command of 256 KiB even if JSON takes six bytes for each of its bytes, and for any command in
+/// Base64.
+const BODY_BYTES_MAX: usize = 2 << 20;
+
+/// Time for a body to arrive, besides the time for its bytes.
+const BODY_GRACE: Duration = Duration::from_secs(10);
+
+/// Slowest accepted caller. A lower rate lets a caller occupy the budget for longer.
+const BYTES_PER_MS_MIN: u64 = 16;
+
+pub(crate) struct Admission {
+    gateway: Arc<Gateway>,
+    requests: Semaphore,
+    streams: Arc<Semaphore>,
+}
+
+impl Admission {
+    pub(crate) fn new(gateway: Arc<Gateway>) -> Admission {
+        let requests = Semaphore::new(REQUESTS_MAX as usize);
+        Admission { gateway, requests, streams: Arc::new(Semaphore::new(STREAMS_MAX)) }
+    }
+
+    /// Passes a request on once its body is complete. The body counts until the response begins.
+    pub(crate) async fn whole(State(this): State<Arc<Admission>>, request: Request, next: Next) -> Response {
+        let (head, body) = request.into_parts();
+        let admitted = match this.requests.try_acquire() {
+            Ok(permit) => read(body, &this.gateway.bodies).await.map(|(body, part)| (body, (permit, part))),
+            Err(_) => Err(full(&format!("{REQUESTS_MAX} requests in progress"))),
+        };
+        match admitted {
+            Ok((body, _room)) => next.run(Request::from_parts(head, body.into())).await,
+            Err(error) => Protocol::of(&head.headers).refuse(this.for_repeats(error, &head.headers)),
+        }
+    }
+
+    /// Passes a request on at once. Its service must limit each message to [`SMALL_BYTES_MAX`].
+    pub(crate) async fn streamed(
+        State(this): State<Arc<Admission>>,
+        request: Request,
+        next: Next,
+    ) -> Response {
+        let Ok(permit) = this.streams.clone().try_acquire_owned() else {
+            return Protocol::Grpc.refuse(full(&format!("{STREAMS_MAX} requests for health and reflection")));
+        };
+        let room = (permit, this.gateway.bodies.overdraw(SMALL_BYTES_MAX));
+        let keep_room = move |frame| {
+            let _ = &room;
+            frame
+        };
+        next.run(request.map(|body| Body::new(body.map_frame(keep_room)))).await
+    }
+
+    /// `busy` promises that the command did not run, which does not hold for a repeat.
+    fn for_repeats(&self, error: Error, headers: &HeaderMap) -> Error {
+        match (error.code, headers::idempotency_key(headers)) {
+            (Code::Busy, Ok(Some(key))) if self.gateway.knows(key) => Code::Unknown.because(error.text),
+            _ => error,
+        }
+    }
+}
+
+async fn read(mut body: Body, budget: &Budget) -> Result<(Bytes, Part), Error> {
+    let too_large = || Code::TooLarge.because(format!("a body has {BODY_BYTES_MAX} bytes at most"));
+    let announced = body.size_hint().exact().map(|length| usize::try_from(length).unwrap_or(usize::MAX));
+    let length_max = announced.unwrap_or(BODY_BYTES_MAX);
+    if length_max > BODY_BYTES_MAX {
+        return Err(too_large());
+    }
+    let (mut bytes, mut part, began) = (Vec::new(), budget.part(), Instant::now());
+    loop {
+        let time = BODY_GRACE + Duration::from_millis(bytes.len() as u64 / BYTES_PER_MS_MIN);
+        let data = match timeout_at(began + time, body.frame()).await {
+            Ok(None) => return Ok((bytes.into(), part)),
+            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+            Ok(Some(Err(error))) => {
+                return Err(Code::Invalid.because(format!("the body cannot be read: {error}")));
+            }
+            Err(_) => return Err(Code::Invalid.because(format!("the body did not end within {time:.0?}"))),
+        };
+        let length = bytes.len() + data.len();
+        if length > length_max {
+            return Err(too_large());
+        }
+        if length > bytes.capacity() {
+            let capacity = length.next_power_of_two().min(length_max);
+            if !part.grow_to(capacity) {
+                return Err(full(&format!("{} MiB for bodies", BODIES_BYTES_MAX >> 20)));
+            }
+            bytes.reserve_exact(capacity - bytes.len());
+        }
+        bytes.extend_from_slice(&data);
+    }
+}
+
+fn full(limit: &str) -> Error {
+    Code::Busy.because(format!("the gateway is at its limit of {limit}; call later"))
+}
