@@ -177,6 +177,21 @@ fn newest(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Option<Configura
     Reports::of(replicas, blueprint.faults).reached(|status| status.configuration)
 }
 
+/// Whether fewer than n-f replicas vote in this configuration or a later one.
+fn lacks_voters(
+    blueprint: &Blueprint,
+    replicas: &[ReplicaHealth],
+    since: Option<ConfigurationNumber>,
+) -> bool {
+    let voters = statuses(replicas).filter(|status| status.votes && Some(status.configuration) >= since);
+    voters.count() < needed(blueprint)
+}
+
+/// Whether n-f replicas vote, whichever configuration a single one claims.
+pub(crate) fn has_voters(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> bool {
+    !lacks_voters(blueprint, replicas, newest(blueprint, replicas))
+}
+
 fn problems(
     record: &Record,
     watch: Watch,
@@ -206,22 +221,20 @@ fn problems(
     problems.extend(refusal.map(Problem::Refused));
     let newest = newest(blueprint, replicas);
     let may_revive = can_revive(blueprint) && statuses(replicas).count() >= needed(blueprint);
-    let lacks_voters = |since: Option<ConfigurationNumber>| {
-        let voters = statuses(replicas).filter(|status| status.votes && Some(status.configuration) >= since);
-        may_revive && voters.count() < needed(blueprint)
-    };
-    let lacks_cores = lacks_voters(newest);
-    // A restart certificate may have reached a single replica. A false claim costs nothing, because the next
-    // certificate needs equal reports of all replicas.
+    let lacks_cores = may_revive && lacks_voters(blueprint, replicas, newest);
+    // A restart certificate may have reached a single replica. A false claim leads to no further one, because
+    // that needs equal reports of all replicas.
     let claimed = statuses(replicas).map(|status| status.configuration).max();
-    problems.extend(lacks_voters(claimed).then_some(Problem::CoresLost));
+    problems.extend((may_revive && lacks_voters(blueprint, replicas, claimed)).then_some(Problem::CoresLost));
     for status in statuses(replicas) {
         let replica = status.replica;
         problems.extend(status.halted.clone().map(|why| Problem::Halted { replica, why }));
         problems.extend((status.heals >= HEALS_OFTEN).then_some(Problem::StateOftenWrong { replica }));
         // An earlier configuration accepts no readmission certificates. A replica in it first follows the
         // others.
-        if !status.votes && Some(status.configuration) == newest && !lacks_cores {
+        // The supervisor of a zone sees too few replicas to confirm the configuration.
+        let is_newest = newest.is_none_or(|newest| status.configuration == newest);
+        if !status.votes && is_newest && !lacks_cores {
             let (configuration, incarnation) = (status.configuration, status.incarnation);
             problems.push(Problem::Unadmitted(NewIncarnation { replica, configuration, incarnation }));
         }

@@ -1,11 +1,12 @@
 //! Lets the replicas of a service finish: they accept no more commands, and write a checkpoint that covers
 //! all accepted ones. No command is then executed again at the next start, so another program may take over.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use smr_crypto::IdentityKey;
+use smr_crypto::{IdentityKey, PublicKey};
 use smr_node::operator::{Client, OperatorError, Order};
 use smr_node::{NodeStatus, Public};
 use smr_plan::Blueprint;
@@ -20,6 +21,7 @@ use crate::blueprint::{counts_on_cores, needed};
 use crate::look::ASK_PATIENCE;
 use crate::provider::{Handle, Provider};
 use crate::record::Record;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 /// How long a service may take to finish before it is stopped.
@@ -59,8 +61,8 @@ pub(crate) async fn finish(
 ) -> bool {
     // Without the administrator's key no replica accepts the order, but replicas can still be stopped.
     let Ok(channel) = service.administrator() else { return false };
-    // Without a signature, finishing takes longer.
-    let keys = Arc::new((channel, service.signer(record).ok()));
+    let (signer, faults) = (service.signer(record).ok(), record.blueprint.faults);
+    let finisher = Arc::new(Finisher { channel, signer, faults, statuses: Mutex::default() });
     let mut running = Vec::new();
     for kept in &record.replicas {
         let Ok(seen) = provider.look(&kept.handle).await else { continue };
@@ -75,10 +77,10 @@ pub(crate) async fn finish(
     let (tell, mut told) = watch::channel(vec![Finishing::Under; members.len()]);
     let mut following = JoinSet::new();
     for (index, member) in members.into_iter().enumerate() {
-        let (tell, keys) = (tell.clone(), keys.clone());
+        let (tell, finisher) = (tell.clone(), finisher.clone());
         following.spawn(async move {
             let tell = |how| tell.send_modify(|told| told[index] = how);
-            while follow(&member, &keys, tell).await.is_err_and(|error| !error.is_unknown()) {
+            while follow(&member, &finisher, tell).await.is_err_and(|error| !error.is_unknown()) {
                 // A restarted process has forgotten the order.
                 tell(Finishing::Under);
                 sleep(LOOK).await;
@@ -118,13 +120,33 @@ fn is_over(told: &[Finishing], needed: usize) -> bool {
     able < needed || done(told) == able
 }
 
+/// Shared by the connections to all replicas.
+struct Finisher {
+    channel: ChannelKey,
+    /// Without a signature, finishing takes longer.
+    signer: Option<Signer>,
+    faults: u16,
+    /// The last report of each replica, by its identity key.
+    statuses: Mutex<BTreeMap<PublicKey, NodeStatus>>,
+}
+
+impl Finisher {
+    /// Notes a report, and returns the order for the next checkpoint.
+    fn order(&self, member: &Public, status: NodeStatus) -> Option<Order> {
+        let mut statuses = self.statuses.lock().expect("no holder panics");
+        statuses.insert(member.identity, status);
+        checkpoint_order(self.signer.as_ref()?, Reports::new(statuses.values(), self.faults))
+    }
+}
+
 /// Repeats the order to one replica and reports its progress, until the connection fails.
 async fn follow(
     member: &Public,
-    (channel, signer): &(ChannelKey, Option<Signer>),
+    finisher: &Finisher,
     tell: impl Fn(Finishing),
 ) -> Result<Infallible, OperatorError> {
-    let mut client = Client::connect(&member.address, member.channel, channel, ASK_PATIENCE).await?;
+    let mut client =
+        Client::connect(&member.address, member.channel, &finisher.channel, ASK_PATIENCE).await?;
     loop {
         client.order(Order::Finish).await?;
         let status = client.status().await?;
@@ -134,8 +156,8 @@ async fn follow(
             Some(slot) if status.waiting > 0 => Finishing::Waits(slot),
             Some(slot) => Finishing::Done(slot),
         });
-        let order = signer.as_ref().and_then(|signer| checkpoint_order(signer, &status));
-        if let Some(order) = order.filter(|_| status.finished.is_none()) {
+        let is_finished = status.finished.is_some();
+        if let Some(order) = finisher.order(member, status).filter(|_| !is_finished) {
             client.order(order).await?;
         }
         sleep(LOOK).await;
@@ -145,9 +167,10 @@ async fn follow(
 /// The administrator's key, and the service for which it signs.
 pub(crate) type Signer = (IdentityKey, ServiceId);
 
-/// Lets the service take a checkpoint at once. `None` if a replica with this status does not know the order.
-pub(crate) fn checkpoint_order((key, service): &Signer, status: &NodeStatus) -> Option<Order> {
-    let last = status.programs.last_checkpoint().filter(|_| status.version >= Version::V0_2_0)?;
+/// Lets the service take a checkpoint at once. `None` if too few replicas know the order.
+pub(crate) fn checkpoint_order((key, service): &Signer, reports: Reports<'_>) -> Option<Order> {
+    let reports = reports.only(|status| status.version >= Version::V0_2_0);
+    let last = reports.reached(|status| status.programs.last_checkpoint()).flatten()?;
     Some(Order::Checkpoint(CheckpointOrder::sign(key, *service, last)))
 }
 

@@ -18,6 +18,7 @@ use crate::finish::{Signer, checkpoint_order};
 use crate::given_up::GivenUp;
 use crate::look::ask_all;
 use crate::record::Record;
+use crate::reports::Reports;
 use crate::service::ServiceDir;
 
 /// Time limit for each answer of a replica.
@@ -132,15 +133,16 @@ impl Sources {
     /// early for this backup, so the caller repeats it. Fails if too many replicas have halted to certify
     /// one.
     async fn order_checkpoint(&mut self, signer: &Signer) -> Result<(), GivenUp> {
-        let order = async |client: &mut Client| {
-            let status = client.status().await?;
-            if let Some(order) = checkpoint_order(signer, &status) {
-                client.order(order).await?;
-            }
-            Ok(status.halted)
-        };
-        let answers = self.ask_each(order).await.into_iter();
-        let mut halted = answers.filter_map(|(replica, why)| Some(GivenUp { replica, why: why? }));
+        let answers = self.ask_each(async |client| client.status().await).await;
+        let faults = u16::try_from(self.faults).expect("from a blueprint");
+        if let Some(order) =
+            checkpoint_order(signer, Reports::new(answers.iter().map(|(_, status)| status), faults))
+        {
+            self.ask_each(async |client| client.order(order.clone()).await).await;
+        }
+        let mut halted = answers
+            .into_iter()
+            .filter_map(|(replica, status)| Some(GivenUp { replica, why: status.halted? }));
         halted.nth(self.faults).map_or(Ok(()), Err)
     }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::deployment::{Deployment, phases, ready};
 use crate::addresses::{follow, tell_all};
 use crate::certificates::{Revival, readmit, revive, size, standings};
-use crate::diagnosis::{Diagnosis, forgotten, lost_disks, statuses, unheard};
+use crate::diagnosis::{Diagnosis, forgotten, has_voters, lost_disks, statuses, unheard};
 use crate::error::DeployError;
 use crate::given_up;
 use crate::look::{ASK_PATIENCE, ask_all, running};
@@ -179,7 +179,11 @@ impl Deployment<'_> {
         match revive(self.service, self.provider, &mut self.record, &diagnosis.replicas, &self.without)
             .await?
         {
-            Revival::Needless => {
+            Revival::Waits(whom) if !has_voters(&self.record.blueprint, &diagnosis.replicas) => {
+                self.lack(&whom, &diagnosis.replicas).await?;
+            }
+            // A liar can claim a later configuration, for which the others seem to lag.
+            Revival::Needless | Revival::Waits(_) => {
                 for problem in &diagnosis.problems {
                     let Problem::Unadmitted(of) = problem else { continue };
                     let place = (of.replica, of.configuration);
@@ -191,7 +195,6 @@ impl Deployment<'_> {
                     }
                 }
             }
-            Revival::Waits(whom) => self.lack(&whom, &diagnosis.replicas).await?,
             Revival::Seals => self.tell(Progress::Asking { of: diagnosis.n }),
             Revival::Signed(configuration, slot) => self.tell(Progress::Restarting { configuration, slot }),
             Revival::Begins => {}

@@ -478,3 +478,13 @@ fn a_liar_hides_no_readmission_and_no_stall_and_invents_no_fault_of_the_program(
     assert!(matches!(diagnosis.problems[..], [Problem::Unadmitted(_)]), "{:?}", diagnosis.problems);
     assert_eq!(diagnosis.decided(), Some(Slot(9)));
 }
+
+#[test]
+fn the_only_replica_that_a_zone_sees_is_readmitted() {
+    let mut replicas = four_with(|status| status.votes = false);
+    for replica in &mut replicas[1..] {
+        replica.state = ReplicaState::Down { reason: String::new(), is_away: true };
+    }
+    let problems = Diagnosis::of(&Record::new(blueprint("kv", 1)), Watch::Kept, replicas).problems;
+    assert!(problems.iter().any(|problem| matches!(problem, Problem::Unadmitted(_))), "{problems:?}");
+}

@@ -46,16 +46,22 @@ impl Down {
         let removing = runtime.block_on(remove(&home, &name, &provider, PATIENCE, self.erase, losses));
         let removed = removing.map_err(|error| trouble(&error, error.help()))?;
         let written = output.result(&removed, words);
-        if !removed.left.is_empty() && !self.abandon {
-            let replicas = listed(removed.left.iter().map(|left| &left.replica));
-            let undone = if self.erase { "erased" } else { "stopped" };
-            return Err(Trouble::new(format!(
-                "these replicas are out of reach, and were not {undone}: {replicas}"
-            )));
+        if !self.abandon {
+            reached_all(&removed)?;
         }
         written.map_err(|lost| lost.but(format!("{name} is down")))?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Fails if replicas stay on machines that are out of reach.
+pub(super) fn reached_all(removed: &Removed) -> Result<(), Trouble> {
+    if removed.left.is_empty() {
+        return Ok(());
+    }
+    let replicas = listed(removed.left.iter().map(|left| &left.replica));
+    let undone = if removed.kept.is_none() { "erased" } else { "stopped" };
+    Err(Trouble::new(format!("these replicas are out of reach, and were not {undone}: {replicas}")))
 }
 
 /// An error with advice, if there is any.

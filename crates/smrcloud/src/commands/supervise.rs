@@ -103,7 +103,8 @@ impl Keeper {
         let stop = Stop::listen();
         let tell = |progress| self.say(&deployment_words::of_progress(&progress));
         match deploy(&self.home, &record.blueprint, &self.options, &self.provider, tell, stop.asked()).await {
-            Ok(_) | Err(DeployError::Running { .. }) => {}
+            Ok(deployed) => deployed.shortfalls().iter().for_each(|shortfall| self.say(shortfall)),
+            Err(DeployError::Running { .. }) => {}
             Err(_) if stop.is_asked() => return Ok(()),
             Err(error) => return Err(down::trouble(&error, error.help())),
         }

@@ -176,6 +176,7 @@ pub(super) async fn run(
         .await
         .map_err(Trouble::new)?;
     log.event(&Change::Ended(&removed), |_| down::words(&removed));
+    down::reached_all(&removed)?;
     finish(log, &deployed)
 }
 
