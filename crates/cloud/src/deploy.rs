@@ -13,6 +13,7 @@ mod candidate;
 mod change;
 mod deployment;
 mod first;
+mod replay;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -40,6 +41,7 @@ use crate::programs::Programs;
 use crate::progress::Progress;
 use crate::provider::{Handle, Lifetime, Provider, Remains, stop_all};
 use crate::record::Record;
+use crate::replica_health::ReplicaHealth;
 use crate::service::{Home, ServiceDir};
 use crate::settings::{self, Standing};
 use crate::start::spot;
@@ -295,7 +297,10 @@ async fn stopped(
         let waits = || health.replicas.iter().any(|of| of.waits() || of.is_unreleased());
         let standing = || settings::standing(service, &record, &health.replicas);
         let admits = || matches!(rights::standing(&record, &health.replicas), rights::Standing::Due(_));
-        Ok(health.watch == Watch::Left && (waits() || matches!(standing(), Standing::Due(_)) || admits()))
+        let is_due = || waits() || matches!(standing(), Standing::Due(_)) || admits();
+        // No supervisor restarts a replica whose replay differs.
+        Ok(health.replicas.iter().any(ReplicaHealth::replay_differs)
+            || (health.watch == Watch::Left && is_due()))
     };
     if is_same && (is_due || waits().await?) {
         Ok(Some(record))

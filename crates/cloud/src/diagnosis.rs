@@ -14,6 +14,7 @@ use crate::outliers::{dissent, wrong_clocks};
 use crate::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::record::Record;
 use crate::refusal::{Refusal, Rescue};
+use crate::replays::DifferingReplay;
 use crate::replica_health::{Part, ReplicaHealth, ReplicaState};
 use crate::reports::Reports;
 use crate::shares;
@@ -113,6 +114,8 @@ impl Diagnosis {
             Problem::StateLost { .. } => Some("too few replicas have its state"),
             _ => None,
         });
+        let differs =
+            |of: &Problem| matches!(of, Problem::ReplayDiffers(_) | Problem::Refused(Refusal::Replay(_)));
         match (self.verdict, state_lost) {
             (Verdict::Split, _) => format!("{head}, and they do not agree on what happened"),
             (Verdict::Forming, _) => format!("{head}, making the service's key"),
@@ -121,6 +124,9 @@ impl Diagnosis {
             }
             (Verdict::Unknown, _) => "its replicas run, but out of reach from here".to_owned(),
             (Verdict::Stopped, Some(state)) => format!("{head}: stopped for good; {state}"),
+            (Verdict::Stopped, _) if self.problems.iter().any(differs) => {
+                format!("{head}: stopped; a replay differs from what was answered")
+            }
             (Verdict::Stopped, _)
                 if is_on_disk(blueprint) && self.replicas.iter().all(ReplicaHealth::has_ended) =>
             {
@@ -219,6 +225,7 @@ fn problems(
         problems.extend(ended(blueprint, watch, replicas));
     }
     problems.extend(refusal.map(Problem::Refused));
+    problems.extend(DifferingReplay::of(replicas).map(Problem::ReplayDiffers));
     let newest = newest(blueprint, replicas);
     let may_revive = can_revive(blueprint) && statuses(replicas).count() >= needed(blueprint);
     let lacks_cores = may_revive && lacks_voters(blueprint, replicas, newest);

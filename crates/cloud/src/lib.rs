@@ -62,6 +62,7 @@ pub mod rekey;
 mod releases;
 pub mod remove;
 mod repair;
+pub mod replays;
 mod replica_health;
 mod reports;
 pub mod rescue;

@@ -40,6 +40,8 @@ pub struct DeployOptions {
     pub trusts_copies: bool,
     /// Whether another program takes over although the current one has not finished.
     pub replaces_program: bool,
+    /// Whether replicas continue although their replay differs from what they executed before.
+    pub accepts_replay: bool,
 }
 
 /// Whether a command may give up what it cannot reach.
@@ -70,6 +72,7 @@ impl DeployOptions {
             losses: Losses::Refused,
             trusts_copies: false,
             replaces_program: false,
+            accepts_replay: false,
         }
     }
 }

@@ -11,6 +11,7 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 use crate::blueprint::{is_away, is_on_disk};
 use crate::builds::suspects;
 use crate::refusal::Refusal;
+use crate::replays::{self, DifferingReplay};
 use crate::supervisor::REPLACE_AFTER;
 use crate::words::{names, span};
 
@@ -29,8 +30,10 @@ pub enum Problem {
     Unattended(Vec<ReplicaId>),
     /// Too few trusted cores are left to order a readmission, so they have to be replaced together.
     CoresLost,
-    /// The service cannot continue after a loss of disks.
+    /// The service cannot continue after a loss of disks, or with its replay.
     Refused(Refusal),
+    /// These replicas are silent until they have a state of the history that they witnessed.
+    ReplayDiffers(DifferingReplay),
     /// The replica runs, but will do nothing more.
     Halted { replica: ReplicaId, why: String },
     /// The replica replaced its own state several times.
@@ -207,6 +210,13 @@ impl Problem {
                 format!("{} {has} ended{goes_on}, and {why}.", names(replicas)?)
             }
             Problem::Refused(refusal) => format!("{} {}", refusal.facts(blueprint), refusal.help(blueprint)),
+            Problem::ReplayDiffers(differing) if is_stopped => format!("{} {}", differing.facts(), replays::help(blueprint)),
+            Problem::ReplayDiffers(differing) => format!(
+                "{} A replica fetches the next checkpoint by itself if the others have kept its history. If that does not \
+                 happen: {}",
+                differing.facts(),
+                replays::help(blueprint)
+            ),
             Problem::Halted { replica, why } => format!("Replica {replica} has given up{goes_on}: {why}."),
             Problem::StateOftenWrong { replica } => format!(
                 "Replica {replica} keeps finding its own state wrong, and fetches the right one. {}.",

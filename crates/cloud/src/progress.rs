@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use smr_plan::ServiceName;
 use smr_replica::Settings;
+use smr_replica::witness::Difference;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
 
 use crate::group::Stage;
@@ -48,6 +49,8 @@ pub enum Progress {
     Replacing,
     /// The new program failed, so the previous one continues.
     GoingBack,
+    /// A replica is silent, because its replay differs from what it executed before.
+    ReplayDiffers { difference: Difference },
     /// The process of a replica runs.
     Started { replica: usize, of: usize },
     /// A replica has made its keys.

@@ -1,5 +1,5 @@
-//! Why a stopped service cannot continue after it lost too many disks, and what helps. `up` reports this when
-//! it refuses to continue, and `status` until the next `up`.
+//! Why a stopped service cannot continue after it lost too many disks or its replay differs, and what helps.
+//! `up` reports this when it refuses to continue, and `status` until the next `up`.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use smr_plan::Blueprint;
 use smr_wire::ReplicaId;
 
 use crate::blueprint::needed;
+use crate::replays::{self, DifferingReplay};
 use crate::words::names;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -17,6 +18,8 @@ pub enum Refusal {
     Forgotten { replicas: BTreeSet<ReplicaId> },
     /// All trusted cores are gone, so every replica has to report its last slot from disk, and some cannot.
     Unheard { replicas: BTreeSet<ReplicaId>, rescue: Rescue },
+    /// Too many replicas execute the log otherwise than before.
+    Replay(DifferingReplay),
 }
 
 /// Whether enough replicas are left for `up --rescue`.
@@ -28,9 +31,16 @@ pub enum Rescue {
 }
 
 impl Refusal {
+    fn replicas(&self) -> &BTreeSet<ReplicaId> {
+        let (Refusal::Forgotten { replicas }
+        | Refusal::Unheard { replicas, .. }
+        | Refusal::Replay(DifferingReplay { replicas, .. })) = self;
+        replicas
+    }
+
     /// The problem.
     pub(crate) fn facts(&self, blueprint: &Blueprint) -> String {
-        let (Refusal::Forgotten { replicas } | Refusal::Unheard { replicas, .. }) = self;
+        let replicas = self.replicas();
         let who = names(replicas).unwrap_or_default();
         let does = if replicas.len() == 1 { "does" } else { "do" };
         match self {
@@ -42,6 +52,7 @@ impl Refusal {
                  are left to readmit them, so the service cannot continue.",
                 blueprint.faults
             ),
+            Refusal::Replay(differing) => differing.facts(),
             Refusal::Unheard { rescue, .. } => {
                 let rescue = match rescue {
                     Rescue::Possible => String::new(),
@@ -63,8 +74,10 @@ impl Refusal {
 
     /// The advice.
     pub(crate) fn help(&self, blueprint: &Blueprint) -> String {
-        let name = &blueprint.name;
-        let (Refusal::Forgotten { replicas } | Refusal::Unheard { replicas, .. }) = self;
+        if let Refusal::Replay(_) = self {
+            return replays::help(blueprint);
+        }
+        let (name, replicas) = (&blueprint.name, self.replicas());
         let is_rescuable = matches!(self, Refusal::Unheard { rescue: Rescue::Possible, .. });
         let where_to = match replicas.len().saturating_sub(blueprint.faults.into()) {
             _ if replicas.len() == 1 => "in the directory of this replica".to_owned(),

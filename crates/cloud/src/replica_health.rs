@@ -74,6 +74,11 @@ impl ReplicaHealth {
         self.status().is_some_and(|status| status.unreleased)
     }
 
+    /// Whether the replica is silent, because its replay differs from what it executed before.
+    pub(crate) fn replay_differs(&self) -> bool {
+        self.status().is_some_and(|status| status.replay_differs.is_some())
+    }
+
     /// Whether the state or votes are gone, if they were in the memory of the replica or of its trusted core.
     pub(crate) fn lost_memory(&self) -> bool {
         let has_halted = self.status().is_some_and(|status| status.phase == NodePhase::Halted);

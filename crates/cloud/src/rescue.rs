@@ -64,6 +64,8 @@ pub struct Choices {
 pub enum Log {
     #[default]
     Executed,
+    /// They are executed, and may get other results than the replicas have stored.
+    Accepted,
     /// The program cannot execute them.
     GivenUp,
 }

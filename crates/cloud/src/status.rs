@@ -8,6 +8,7 @@ use smr_node::trusted::CoreStatus;
 use smr_node::{Damages, ExitReport, Stall};
 use smr_plan::PlaceName;
 use smr_replica::programs::Released;
+use smr_replica::witness::Difference;
 use smr_replica::{OldShares, Rights, Settings};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
@@ -62,6 +63,8 @@ pub struct ReplicaStatus {
     pub restarts: u32,
     /// How often the replica replaced a wrong state since its process started.
     pub heals: u64,
+    /// The command whose replay differs, while the replica is silent because of it.
+    pub replay_differs: Option<Difference>,
     /// Local settings that differ from the service's own.
     pub settings: Settings,
     /// The preset of the application's scheduler. `None` for earlier releases.
@@ -118,9 +121,10 @@ fn replica(
                 Some(Stall::Silent { .. }) => "core silent".to_owned(),
             };
             let waits = || status.unreleased.then(|| UNRELEASED.to_owned());
+            let differs = || status.replay_differs.as_ref().map(|difference| format!("replay: {difference}"));
             (
                 state,
-                status.halted.clone().or_else(|| status.healing.clone()).or_else(waits),
+                status.halted.clone().or_else(differs).or_else(|| status.healing.clone()).or_else(waits),
                 &kept.ended,
                 None,
             )
@@ -156,6 +160,7 @@ fn replica(
         again_in_ms: again_at.map(|at| at.since(clock())).filter(|ms| *ms > 0),
         restarts: kept.restarts,
         heals: status.map_or(0, |status| status.heals),
+        replay_differs: status.and_then(|status| status.replay_differs.clone()),
         settings: status.map(|status| status.settings.clone()).unwrap_or_default(),
         scheduler: status.and_then(|status| Some(status.scheduling.as_ref()?.preset.clone())),
         checkpoints: status.and_then(|status| status.checkpoints),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libtest_mimic::Trial;
-use smr_cloud::{Progress, deploy};
+use smr_cloud::{Progress, ReplicaHealth, deploy, health};
 use smr_node::program::digest;
 use smr_node::serve::PublicFile;
 use tokio::process::Command;
@@ -25,6 +25,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         no_old_process_runs_beside_the_new_program,
         an_interrupt_does_not_leave_a_service_between_two_programs,
         a_program_that_cannot_finish_is_replaced_only_when_told_so,
+        a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent,
         a_replica_that_is_started_with_an_earlier_program_executes_no_later_command,
         a_program_that_needs_neighbouring_files_runs_in_place,
     ]
@@ -34,6 +35,18 @@ impl Site {
     /// The directory with the service's copies of its programs.
     fn programs(&self) -> PathBuf {
         self.home.service(&self.blueprint.name).path().join("programs")
+    }
+
+    /// Waits until all replicas have executed the same slots.
+    async fn has_executed_all(&self) {
+        let service = self.home.service(&self.blueprint.name);
+        let record = service.record().unwrap().unwrap();
+        let are_level = async || {
+            let replicas = health(&service, &record, &self.provider, DEADLINE).await.unwrap().replicas;
+            let executed = |of: &ReplicaHealth| of.status().unwrap().executed;
+            replicas.iter().all(|of| executed(of) == executed(&replicas[0]))
+        };
+        timeout(DEADLINE, async { while !are_level().await {} }).await.unwrap();
     }
 }
 
@@ -149,6 +162,32 @@ async fn a_program_that_cannot_finish_is_replaced_only_when_told_so() {
     assert!(refused.unwrap_err().help().unwrap().contains("--replace-program"));
     site.options.replaces_program = true;
     assert_eq!(call(&site.up().await, "2 b").await, "booked");
+    site.down().await;
+}
+
+async fn a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent() {
+    let mut site = Site::new("crash", PROGRAM);
+    let closed = site.dir.path().join("closed");
+    let book_and_change = async |site: &Site, deployed, command| {
+        assert_eq!(call(&deployed, command).await, "booked");
+        site.has_executed_all().await;
+        for replica in 0..3 {
+            site.kill(replica).await;
+        }
+        std::fs::write(&closed, "").unwrap();
+    };
+    site.build("built", "1");
+    book_and_change(&site, site.up().await, "1 a").await;
+    let refused = deploy(&site.home, &site.blueprint, &site.options, &site.provider, |_| {}, pending()).await;
+    let refused = refused.unwrap_err();
+    assert!(refused.to_string().contains("`1` in slot"), "{refused}");
+    assert!(refused.help().unwrap().contains("--accept-replay"));
+    std::fs::remove_file(&closed).unwrap();
+    let deployed = site.up().await;
+    assert_eq!(call(&deployed, "").await, "a ");
+    book_and_change(&site, deployed, "1 b").await;
+    site.options.accepts_replay = true;
+    assert!(!call(&site.up().await, "").await.contains('b'));
     site.down().await;
 }
 

@@ -49,6 +49,25 @@ pub enum Record<B, G, D> {
     /// The replica, as primary of this view, sends proposals that are not on its disk yet. After a restart
     /// it proposes nothing more in the view.
     ProposesAhead(View),
+    /// The replica has executed a slot. Engines neither write nor read this record and the next one.
+    Executed(Results),
+    /// Earlier records of [`Record::Executed`] for these slots no longer count.
+    Retracted {
+        first: Slot,
+        last: Slot,
+    },
+}
+
+/// What the commands of a slot did on this replica. A replay is compared with it.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Results {
+    pub slot: Slot,
+    /// The first bytes of the digest of the log up to the slot.
+    pub history: u64,
+    /// The first bytes of the digest of the program that executed it.
+    pub program: u64,
+    /// A hash of the reply and the writes of each command.
+    pub commands: Vec<u64>,
 }
 
 /// A seal: the replica votes no more in a configuration that the administrator is about to end.
@@ -83,6 +102,7 @@ impl<B, G, D> Record<B, G, D> {
             Record::Voted(vote) => Some(vote.ballot.slot),
             Record::Prepared(certificate) => Some(certificate.ballot.slot),
             Record::Held { slot, .. } | Record::Decided { slot, .. } | Record::Reached(slot) => Some(*slot),
+            Record::Executed(Results { slot, .. }) | Record::Retracted { last: slot, .. } => Some(*slot),
         }
     }
 
@@ -113,6 +133,8 @@ impl<B, G, D> Record<B, G, D> {
             Record::Sealed(seal) => Record::Sealed(seal),
             Record::Reached(slot) => Record::Reached(slot),
             Record::ProposesAhead(view) => Record::ProposesAhead(view),
+            Record::Executed(results) => Record::Executed(results),
+            Record::Retracted { first, last } => Record::Retracted { first, last },
         })
     }
 }

@@ -192,7 +192,7 @@ impl Record {
     /// votes, all of them may be lost at once.
     pub fn is_promise(&self) -> bool {
         match self {
-            Record::Decided { proof: Proof::Pbft(_), .. } => false,
+            Record::Decided { proof: Proof::Pbft(_), .. } | Record::Executed(_) => false,
             Record::Decided { proof: Proof::Lanes(certificate), .. } => {
                 certificate.votes.iter().any(|(_, vote)| vote.signature.is_some())
             }

@@ -9,7 +9,7 @@ use smr_consensus::lanes::schedule::Exclusion;
 use smr_consensus::lanes::{self, Endorsement, Message as Lanes};
 use smr_consensus::pbft::{Decision, Message as Pbft, NewView, PrefixProof, ViewChange};
 use smr_consensus::quorum::{Ballot, Phase, QuorumCertificate};
-use smr_consensus::record::{Seal, Vote};
+use smr_consensus::record::{Results, Seal, Vote};
 use smr_consensus::registry::{Began, Ground as Allowed, PROTOCOLS, Proof};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::trusted_core::{Item, Register, Scope};
@@ -126,6 +126,11 @@ fn encodings_are_those_of_before() {
         ),
         ("proposes-ahead", Record::ProposesAhead(View(4))),
         ("reached", Record::Reached(Slot(3))),
+        (
+            "executed",
+            Record::Executed(Results { slot: Slot(3), history: 4, program: 5, commands: vec![6, 7] }),
+        ),
+        ("retracted", Record::Retracted { first: Slot(3), last: Slot(4) }),
         ("decided", decided(Proof::Pbft(certificate(Phase::Commit)), None)),
         ("decided.alone", decided(Proof::Solo(()), Some(&batch))),
     ];

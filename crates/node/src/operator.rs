@@ -14,6 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::programs::{Programs, Release};
+use smr_replica::witness::{Accepted, Difference};
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Event, NewAdministrator, NewRights, NewScheduling, NewSettings,
     OldShares, Phase, ReadmissionCertificate, Reconfiguration, RestartCertificate, Rights, Scheduling,
@@ -62,6 +63,15 @@ pub enum Ask {
     Stop,
     /// Shows the grant of a zone's supervisor, which comes first on its connections.
     Zone(Box<ZoneGrant>),
+}
+
+/// Commands of the administrator since release 0.3.0. [`Ask`] and [`Order`] are released, so they get no
+/// further variants.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum LaterAsk {
+    /// Gives up the history that the replica witnessed, if its replay differs in `slot`.
+    AcceptReplay { slot: Slot, accepted: Accepted },
 }
 
 /// Steps that end a configuration. A service with trusted cores takes them after it lost the cores; see
@@ -303,6 +313,9 @@ pub struct NodeStatus {
     /// How often the replica replaced its state.
     #[serde(default)]
     pub heals: u64,
+    /// The command whose replay differs, while the replica is silent because of it.
+    #[serde(default)]
+    pub replay_differs: Option<Difference>,
     /// Progress of a state transfer: fetched chunks and all chunks.
     #[serde(default)]
     pub fetched: Option<(u32, u32)>,
@@ -393,6 +406,7 @@ impl NodeStatus {
             ceremony: status.ceremony,
             healing: status.healing.map(|flaw| flaw.to_string()),
             heals: status.heals,
+            replay_differs: status.replay_differs,
             fetched: status.fetched,
             halted: status.halted.map(|halt| halt.to_string()),
             core: runtime.core().cloned(),
@@ -456,6 +470,9 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
             (_, Asker::Administrator(key)) if *key != runtime.known().administrator => return,
             (Ok(ask), Asker::Administrator(_)) => answer(runtime, &mut backup, ask).await,
             (Ok(ask), Asker::Zone(grant)) => zone::answer(runtime, grant, ask).await,
+            (Err(_), Asker::Administrator(_)) if let Ok(ask) = serde_json::from_slice(&bytes) => {
+                answer_later(runtime, ask).await
+            }
             (Err(error), _) => Some(Answer::Refused(error.to_string())),
         };
         let Some(answer) = answer else { return };
@@ -540,6 +557,13 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
         Ask::Stop => Answer::Stopping,
         Ask::Zone(_) => Answer::Refused("the administrator needs no grant".to_owned()),
     })
+}
+
+/// `None` if the replica is ending.
+async fn answer_later(runtime: &Runtime, ask: LaterAsk) -> Option<Answer> {
+    let LaterAsk::AcceptReplay { slot, accepted } = ask;
+    runtime.control.send(Control::Step(Event::AcceptReplay { slot, accepted })).await.ok()?;
+    Some(Answer::Ordered)
 }
 
 /// Changes what the replica need not share with the others, and keeps it in the directory.

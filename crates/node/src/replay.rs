@@ -20,14 +20,16 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, HostConfig, HostEvent};
+use smr_app::{AnyHost, HostConfig, HostEvent, WhichCommand};
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::evidence::decision;
-use smr_consensus::{Batch, Entry, EntryBody, LocalReplica, ProtocolName, SystemEntry, Written};
+use smr_consensus::record::Results;
+use smr_consensus::{Batch, Entry, EntryBody, LocalReplica, ProtocolName, Record, SystemEntry, Written};
 use smr_crypto::Verifier;
 use smr_replica::effect::WhichHost;
 use smr_replica::initial_state::InitialState;
 use smr_replica::system::SystemCommand;
+use smr_replica::witness::Difference;
 use smr_replica::{Configuration, Effect, Event, Found, Genesis, Input, Replica, Snapshot};
 use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
@@ -51,6 +53,9 @@ const FAILED: u8 = 1;
 
 const USAGE: u8 = 2;
 
+/// The exit code if a command gets another result than the draft has.
+pub const DIFFERS: u8 = 3;
+
 /// How long the application may execute without finishing a slot.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -71,6 +76,8 @@ pub struct Draft<'a> {
     pub state: Option<(CheckpointCertificate, Snapshot)>,
     /// All slots after that state, in order.
     pub slots: Vec<(Slot, Batch)>,
+    /// What replicas have stored of these slots. The program has to compute the same.
+    pub results: Vec<Results>,
 }
 
 impl Draft<'_> {
@@ -79,7 +86,7 @@ impl Draft<'_> {
     /// # Errors
     /// An IO error, or a state that this program cannot read.
     pub fn write(self, dir: &Path) -> Result<(), DiskError> {
-        let Draft { genesis, me, keys, state, mut slots } = self;
+        let Draft { genesis, me, keys, state, mut slots, results } = self;
         files::private_dir(dir)?;
         files::write_atomically(&dir.join(GENESIS_FILE), genesis.bytes(), Secrecy::Public)?;
         let configuration = match &state {
@@ -107,7 +114,10 @@ impl Draft<'_> {
         slots.extend(last.up_to(Slot((last.0 / every + 1) * every)).map(|slot| (slot, marker(&local, slot))));
         let protocol = configuration.protocol;
         let written = |(slot, batch)| written(&configuration, protocol, slot, batch);
-        let records: Vec<Written> = slots.into_iter().map(written).collect();
+        let executed =
+            |results| Written { configuration: configuration.number, record: Record::Executed(results) };
+        let records: Vec<Written> =
+            slots.into_iter().map(written).chain(results.into_iter().map(executed)).collect();
         let place = (me, local.key.public());
         let state = state.map(|(certificate, snapshot)| (certificate, Arc::new(snapshot)));
         let state = state.as_ref().map(|(certificate, snapshot)| (certificate, snapshot.clone()));
@@ -158,17 +168,29 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applica
     let _ = dumps::forbid();
     match replay(Path::new(dir), me, Path::new(keys), applications) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => ended(FAILED, &why),
+        Err(Failure::Differs(difference)) => ended(DIFFERS, &difference.to_string()),
+        Err(Failure::Other(why)) => ended(FAILED, &why),
     }
 }
 
-fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -> Result<(), String> {
+enum Failure {
+    Differs(Difference),
+    Other(String),
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Failure {
+        Failure::Other(why)
+    }
+}
+
+fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -> Result<(), Failure> {
     let why = |error: &dyn ToString| error.to_string();
     let genesis = read_genesis(&dir.join(GENESIS_FILE)).map_err(|error| why(&error))?;
-    let genesis = Arc::new(genesis.ok_or("the draft has no genesis")?);
+    let genesis = Arc::new(genesis.ok_or_else(|| why(&"the draft has no genesis"))?);
     let last = files::read(&dir.join(LAST_FILE), 8).map_err(|error| why(&error))?;
     let last = last.and_then(|bytes| bytes.try_into().ok()).map(u64::from_le_bytes);
-    let last = Slot(last.ok_or("the draft does not name its last slot")?);
+    let last = Slot(last.ok_or_else(|| why(&"the draft does not name its last slot"))?);
     let identity = Identity::create_or_open(keys).map_err(|error| why(&error))?;
     let place = identity.identity().public();
     let opened = opening::open(dir, &genesis, me, place, true).map_err(|error| why(&error))?;
@@ -195,7 +217,7 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let (slot, snapshot) = Replay { replica, host, events, last }.run()?;
     let checkpoint = Checkpoint { slot, digest: snapshot.digest() };
     let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
-    keep(&store, &certificate, Arc::new(snapshot)).map_err(|error| why(&error))
+    keep(&store, &certificate, Arc::new(snapshot)).map_err(|error| why(&error).into())
 }
 
 /// A replica that hears only from its application.
@@ -208,7 +230,7 @@ struct Replay {
 
 impl Replay {
     /// Executes all slots. Returns the first state that covers the last one.
-    fn run(mut self) -> Result<(Slot, Snapshot), String> {
+    fn run(mut self) -> Result<(Slot, Snapshot), Failure> {
         let mut event = Event::Start;
         loop {
             let mut effects = Vec::new();
@@ -219,17 +241,22 @@ impl Replay {
                 }
             }
             let status = self.replica.status();
+            if let Some(difference) = status.replay_differs {
+                return Err(Failure::Differs(difference));
+            }
             if let Some(why) = status.halted {
-                return Err(format!("after slot {}: {why}", status.executed));
+                return Err(format!("after slot {}: {why}", status.executed).into());
             }
             if let Some(flaw) = status.healing {
-                return Err(format!("after slot {}: {flaw}", status.executed));
+                return Err(format!("after slot {}: {flaw}", status.executed).into());
             }
             event = match self.events.recv_timeout(PATIENCE) {
                 Ok(event) => event_of(event),
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                     let slot = status.executed.next();
-                    return Err(format!("the application does not finish slot {slot} within {PATIENCE:?}"));
+                    return Err(
+                        format!("the application does not finish slot {slot} within {PATIENCE:?}").into()
+                    );
                 }
             };
         }
@@ -244,6 +271,13 @@ impl Replay {
             Effect::Restore { slot, chunks, host: WhichHost::Same } => self.restore(slot, chunks),
             Effect::Restore { slot, host: WhichHost::New, .. } => {
                 return Err(format!("a command after slot {slot} computes without end"));
+            }
+            // The replica asks for the name of a command that differs.
+            Effect::Result { slot, which: which @ WhichCommand::Nth(_) } => {
+                if let Some(result) = self.host.result(slot, &which) {
+                    let event = Event::Result { slot, which, result };
+                    self.replica.step(Input { clock: clock(), event }, &mut Vec::new());
+                }
             }
             // An earlier state is dropped, because the host waits for that before it takes the next one.
             Effect::Chunk { slot, system, application, .. } if slot >= self.last => {

@@ -12,6 +12,10 @@ pub const COMMAND_MS: u64 = 500;
 /// replica may compute so much more slowly than another that it needs this time for [`COMMAND_MS`] of theirs.
 pub const ENDLESS_MS: u64 = 10 * COMMAND_MS;
 
+/// Time without a slot after which a durable service takes a checkpoint, in ms of agreed time. A shorter one
+/// costs more checkpoints if commands are rare.
+pub const IDLE_MS: u64 = 5000;
+
 /// Most bytes of replies that all sessions together store. They are part of every checkpoint.
 pub const SESSIONS_BYTES_MAX: u64 = 1 << 30;
 

@@ -36,6 +36,7 @@ use crate::snapshot::Snapshot;
 use crate::status::{Flaw, Halt, NotRestarted};
 use crate::system::SystemState;
 use crate::version::{Upgrade, Version};
+use crate::witness::Accepted;
 use crate::zone::ZoneReadmission;
 
 /// An event, and the machine's clock at that moment.
@@ -101,6 +102,11 @@ pub enum Event {
     Upgrade(Upgrade),
     /// The administrator names the program that executes from now on.
     Release(Release),
+    /// The administrator gives up the history that this replica witnessed, whose replay differs in `slot`.
+    AcceptReplay {
+        slot: Slot,
+        accepted: Accepted,
+    },
     /// The administrator gives this replica other local settings.
     Adapt(Settings),
     /// The administrator gives all replicas other agreed settings.
@@ -300,7 +306,8 @@ pub enum Effect {
     },
     Disarm(Timer),
     /// Write a record to disk if the service is durable. If it is a promise, [`crate::Gate`] holds back the
-    /// effects after it until it is on disk.
+    /// effects after it until it is on disk. After the results of a slot, they wait only until the operating
+    /// system has the record.
     Persist(Written),
     /// Write a certified snapshot to disk. A large one takes long, so it is written in the background.
     Keep {
@@ -413,6 +420,10 @@ pub enum Observation {
     Settled(CommandRun),
     /// The slots above this one are executed again, without a command that does not end.
     ExecutesAgain(Slot),
+    /// The replay of this slot is not what the replica executed before. It falls silent.
+    ReplayDiffers(Slot),
+    /// The replica continues with the results of its replay from this slot on.
+    ReplayAccepted(Slot),
     TransferBegan(Slot),
     TransferDone(Slot),
     /// A state was fetched, but the application cannot use it.

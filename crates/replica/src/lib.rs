@@ -80,6 +80,7 @@ pub mod system;
 pub mod transfer;
 pub mod version;
 pub mod waiting;
+pub mod witness;
 pub mod zone;
 
 pub use checkpoint_order::CheckpointOrder;

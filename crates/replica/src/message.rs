@@ -131,6 +131,18 @@ pub enum PeerMessage {
         configuration: ConfigurationNumber,
         slot: Slot,
     },
+    /// The sender's replay differs from its stored `digests`, from slot `first` on. Asks for
+    /// [`PeerMessage::History`]. Both are known since [`crate::Version::V0_3_0`].
+    HistoryQuery {
+        first: Slot,
+        digests: Vec<(Slot, u64)>,
+    },
+    /// The sender has the same digests up to the slot `confirmed`; see [`crate::witness`].
+    History {
+        /// That of the query.
+        first: Slot,
+        confirmed: Slot,
+    },
 }
 
 /// Reads a list of at most [`ASKED_MAX`] items. Longer lists are refused before they are read, since they
@@ -180,6 +192,8 @@ impl Verify for PeerMessage {
             | PeerMessage::Agrees { .. }
             | PeerMessage::ReadQuery { .. }
             | PeerMessage::ReadIndex { .. }
+            | PeerMessage::HistoryQuery { .. }
+            | PeerMessage::History { .. }
             | PeerMessage::Results { .. }
             | PeerMessage::CommandResults { .. }
             | PeerMessage::ShareQuery { .. }

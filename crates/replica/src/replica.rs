@@ -16,6 +16,7 @@ mod erasing;
 mod fetch;
 mod finishing;
 mod healing;
+mod idling;
 mod keys;
 mod ordered;
 mod overdue;
@@ -24,6 +25,7 @@ mod postponing;
 mod reading;
 mod releasing;
 mod remembering;
+mod replaying;
 mod rescheduling;
 mod rescue;
 mod settling;
@@ -55,11 +57,13 @@ pub use self::durable::{CannotGoOn, Found};
 use self::durable::{Keeping, Restoring};
 use self::finishing::Finishing;
 use self::healing::{Healed, Healing};
+use self::idling::Idling;
 use self::keys::Keys;
 use self::postponing::Postponed;
 use self::reading::Reading;
 use self::releasing::Releasing;
 use self::remembering::Remembering;
+use self::replaying::Replaying;
 use self::rescheduling::Rescheduling;
 use self::rescue::Restarting;
 use self::settling::Cases;
@@ -102,7 +106,7 @@ pub struct Replica {
     incarnations: Incarnations,
     secrets: Secrets,
     engine: Engine,
-    /// Events for the ordering, handled before the step ends.
+    /// Events for the ordering, handled before the step ends, unless a replay holds them back.
     inbox: VecDeque<EngineEvent<smr_consensus::Message>>,
     system: SystemState,
     voice: Voice,
@@ -175,6 +179,8 @@ pub struct Replica {
     releasing: Releasing,
     rescheduling: Rescheduling,
     remembering: Remembering,
+    replaying: Replaying,
+    idling: Idling,
 }
 
 /// A request on its way into the pool.
@@ -304,6 +310,8 @@ impl Replica {
             releasing: Releasing::default(),
             rescheduling: Rescheduling::from(genesis.scheduling.clone()),
             remembering: Remembering::default(),
+            replaying: Replaying::default(),
+            idling: Idling::default(),
             agreed: genesis.config.clone(),
             settings: Settings::new(),
             config: genesis.config.clone(),
@@ -329,6 +337,7 @@ impl Replica {
             Event::Start => {
                 self.inbox.push_back(EngineEvent::Start);
                 self.arm(Timer::Repeat, self.config.repeat_ms);
+                self.begin_replay();
                 self.begin();
                 self.speak(false);
                 self.mind_memory();
@@ -365,6 +374,7 @@ impl Replica {
             Event::Resign => {}
             Event::Upgrade(upgrade) => self.on_upgrade(upgrade),
             Event::Release(release) => self.on_release(release),
+            Event::AcceptReplay { slot, accepted } => self.on_replay_accepted(slot, accepted),
             Event::Adapt(settings) => self.adapt(&settings),
             Event::Settings(order) => self.on_new_settings(order),
             Event::Schedule(order) => self.on_new_scheduling(order),
@@ -382,6 +392,7 @@ impl Replica {
             Event::Result { slot, which, result } => self.on_result(slot, &which, result),
             Event::Starving => {
                 self.note_starving();
+                self.replaying.note_starving();
                 self.offer_system(&SystemCommand::Fill { end: self.system.slot });
             }
             // Reports need the slots that are left while execution waits, or when the configuration ends.
@@ -408,9 +419,9 @@ impl Replica {
         let finds_key = self.returns && (self.keys.present().is_some() || self.executed < ordering.decided);
         let phase = if self.halted.is_some() {
             Phase::Halted
-        } else if self.healing.is_some() {
+        } else if self.healing.is_some() || self.replaying.differs() {
             Phase::Healing
-        } else if behind {
+        } else if behind || self.replaying.is_under_way() {
             Phase::CatchingUp
         } else if !self.local.votes {
             Phase::Rejoining
@@ -454,6 +465,7 @@ impl Replica {
             ceremony: self.system.last_ceremony().progress(),
             healing: self.healing.as_ref().map(|healing| healing.flaw.clone()),
             heals: self.healed.all,
+            replay_differs: self.replaying.difference().cloned(),
             fetched: self.transfer.progress(),
             halted: self.halted.clone(),
             program_faults: self.system.settling.faults().cloned().collect(),
@@ -520,6 +532,9 @@ impl Replica {
 
     /// Hands the waiting events to the ordering, until there are none left.
     fn run_consensus(&mut self, clock: Timestamp) {
+        if self.holds_ordering() {
+            return;
+        }
         let mut ordered = EngineEffects::default();
         while let Some(event) = self.inbox.pop_front() {
             self.engine.step(EngineInput { clock, event }, &mut ordered);

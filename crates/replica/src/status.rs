@@ -16,6 +16,7 @@ use crate::scheduling::Scheduling;
 use crate::settings::Settings;
 use crate::settling::ProgramFault;
 use crate::version::{Outdated, Version};
+use crate::witness::Difference;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {
@@ -45,6 +46,8 @@ pub enum Flaw {
     NoState(Slot, String),
     #[error("a command of slot {0} does not end here, though it did on the other replicas")]
     Stuck(Slot),
+    #[error("its replay of slot {0} differs from what it executed before")]
+    Replay(Slot),
 }
 
 /// Reason why a replica answers no client any more.
@@ -160,6 +163,8 @@ pub struct Status {
     /// The flaw of its state, until the certified one is installed.
     pub healing: Option<Flaw>,
     pub heals: u64,
+    /// The command whose replay differs, while the replica is silent because of it.
+    pub replay_differs: Option<Difference>,
     /// Sections of a state that are fetched, and all of them.
     pub fetched: Option<(u32, u32)>,
     pub halted: Option<Halt>,

@@ -199,6 +199,8 @@ fn encodings_are_those_of_before() {
         ),
         ("results", PeerMessage::Results { first: Slot(3), hashes: vec![1, 2] }),
         ("command-results", PeerMessage::CommandResults { slot: Slot(3), hashes: vec![3] }),
+        ("history-query", PeerMessage::HistoryQuery { first: Slot(3), digests: vec![(Slot(3), 4)] }),
+        ("history", PeerMessage::History { first: Slot(3), confirmed: Slot(4) }),
     ];
     for (name, message) in messages {
         pins.add(&format!("peer.{name}"), &Message::Peer(message), hash);

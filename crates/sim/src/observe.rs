@@ -229,6 +229,12 @@ impl Observer {
         self.last_command
     }
 
+    /// The last slot in which a correct replica has begun a `put`.
+    pub fn last_put(&self) -> Slot {
+        let puts = self.commands.iter().filter(|((_, command), _)| command.starts_with(b"put "));
+        puts.map(|(_, slot)| *slot).max().unwrap_or_default()
+    }
+
     /// Records that the administrator ends a configuration with `slot`. Only replicas that did not seal it
     /// may have executed later slots. These executions do not count.
     pub fn restarts(&mut self, slot: Slot) {

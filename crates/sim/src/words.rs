@@ -166,6 +166,8 @@ impl Words {
                 format!("settles {}/{} of s{}", run.place.slot, run.place.position, run.block)
             }
             Observation::ExecutesAgain(slot) => format!("executes again from s{slot} on"),
+            Observation::ReplayDiffers(slot) => format!("finds that its replay of s{slot} differs"),
+            Observation::ReplayAccepted(slot) => format!("accepts its replay from s{slot} on"),
             Observation::TransferBegan(slot) => format!("wants a state above s{slot}"),
             Observation::TransferDone(slot) => format!("has taken over the state after s{slot}"),
             Observation::TransferFailed(why) => format!("cannot use the state: {why}"),
@@ -317,6 +319,8 @@ impl Words {
             }
             PeerMessage::ReadQuery { .. } => "ReadQuery".to_owned(),
             PeerMessage::ReadIndex { slot, .. } => format!("ReadIndex s{slot}"),
+            PeerMessage::HistoryQuery { first, .. } => format!("HistoryQuery s{first}"),
+            PeerMessage::History { first, confirmed } => format!("History s{first} up to s{confirmed}"),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),
             PeerMessage::CheckpointVote { checkpoint, .. } => {
                 format!("CheckpointVote s{} {}", checkpoint.slot, self.state(&checkpoint.digest))

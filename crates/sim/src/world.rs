@@ -4,6 +4,7 @@
 //! delays, losses, faults, commands, and the order in which tasks are polled. So equal seeds produce equal
 //! runs, byte for byte.
 
+mod changed_code;
 mod crash;
 mod effects;
 pub mod event;

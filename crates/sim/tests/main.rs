@@ -12,6 +12,7 @@ mod outage;
 mod reads;
 mod regressions;
 mod rejoin;
+mod replay;
 mod rescheduling;
 mod restores;
 mod returning;

@@ -83,6 +83,17 @@ impl<D: Disk> Store<D> {
         Ok(sequence)
     }
 
+    /// Hands all appended records to the disk without a sync. They survive the end of the process, but not
+    /// that of the machine.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn flush(&mut self) -> Result<(), StoreError> {
+        self.check_running()?;
+        let written = self.write_buffer();
+        self.guard(written)
+    }
+
     /// Makes all appended records durable. Returns the sequence of the last one, or 0 if there is none.
     ///
     /// # Errors

@@ -140,9 +140,10 @@ impl Sources {
         {
             self.ask_each(async |client| client.order(order.clone()).await).await;
         }
-        let mut halted = answers
-            .into_iter()
-            .filter_map(|(replica, status)| Some(GivenUp { replica, why: status.halted? }));
+        let mut halted = answers.into_iter().filter_map(|(replica, status)| {
+            let differs = status.replay_differs.map(|difference| format!("in its replay, {difference}"));
+            Some(GivenUp { replica, why: status.halted.or(differs)? })
+        });
         halted.nth(self.faults).map_or(Ok(()), Err)
     }
 

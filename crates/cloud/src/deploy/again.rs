@@ -50,11 +50,14 @@ impl Deployment<'_> {
         self.patience += self.reading;
         (self.record.stopped, self.record.refused) = (false, None);
         let not_started = self.start_ended().await?;
-        let mut serves_since = None;
+        let (mut serves_since, mut differs_since) = (None, None);
         self.asked_since = Instant::now();
         loop {
             follow(self.service, self.provider, &mut self.record).await?;
             let replicas = self.look().await?;
+            if self.replay_again(&replicas).await? {
+                continue;
+            }
             // The last order may have come into force while no command looked.
             if let Some(present) = Present::of(&replicas, &self.record.blueprint)
                 && self.record.change.is_some()
@@ -72,6 +75,7 @@ impl Deployment<'_> {
                     (None, None) => self.replica_ended(ended[0].replica.index()).await,
                 });
             }
+            self.judge_replay(replicas, &mut differs_since).await?;
             self.let_in(&diagnosis).await?;
             if statuses(replicas).any(|of| of.unreleased) {
                 self.release(replicas).await?;
@@ -233,7 +237,7 @@ impl Deployment<'_> {
         }
     }
 
-    fn refused(&self, refusal: Refusal) -> DeployError {
+    pub(super) fn refused(&self, refusal: Refusal) -> DeployError {
         DeployError::Refused { refusal, blueprint: Box::new(self.record.blueprint.clone()) }
     }
 

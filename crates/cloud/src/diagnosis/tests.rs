@@ -60,6 +60,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         ceremony: String::new(),
         healing: None,
         heals: 0,
+        replay_differs: None,
         fetched: None,
         halted: None,
         settings: BTreeMap::new(),

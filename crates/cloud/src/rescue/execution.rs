@@ -7,7 +7,7 @@ use smr_consensus::Batch;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::Digest;
 use smr_node::identity::stored_identity;
-use smr_node::replay::{Draft, VERB, result};
+use smr_node::replay::{DIFFERS, Draft, VERB, result};
 use smr_replica::{Configuration, Snapshot};
 use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
@@ -18,6 +18,7 @@ use super::judgement::{Certified, Judgement, Proven};
 use super::reading::Stores;
 use crate::options::DeployOptions;
 use crate::programs::Programs;
+use crate::replays::CAUSE;
 use crate::service::{ServiceDir, remove_tree};
 use crate::words::names;
 
@@ -45,7 +46,7 @@ pub(super) async fn state(
 ) -> Result<State, String> {
     let proven = undisputed(judgement)?;
     let certified = certified(stores, proven)?;
-    let last = proven.log.last().map(|(slot, _)| *slot).filter(|_| log == Log::Executed);
+    let last = proven.log.last().map(|(slot, _)| *slot).filter(|_| log != Log::GivenUp);
     let (certificate, snapshot) = match (certified, last) {
         (Some(certified), None) => certified,
         (None, None) => return Err("there is no checkpoint yet, so all would be given up".to_owned()),
@@ -53,7 +54,8 @@ pub(super) async fn state(
             let me = with_keys(service, stores, judgement, certified.as_ref())?;
             let keys = service.replica(me.index());
             let slots = slots(stores, proven);
-            let draft = Draft { genesis: &stores.genesis, me, keys: &keys, state: certified, slots };
+            let results = if log == Log::Executed { stores.results() } else { Vec::new() };
+            let draft = Draft { genesis: &stores.genesis, me, keys: &keys, state: certified, slots, results };
             remove_tree(dir).map_err(|error| error.to_string())?;
             draft.write(dir).map_err(|error| error.to_string())?;
             run(&program(service, options, me.index())?, dir, me.index(), &keys).await?;
@@ -133,14 +135,18 @@ async fn run(program: &Path, draft: &Path, me: usize, keys: &Path) -> Result<(),
     command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
     let output = command.output().await.map_err(|error| format!("{}: {error}", program.display()))?;
     let said = String::from_utf8_lossy(&output.stderr);
+    // A panic ends with a note.
+    let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));
+    let last = last.map_or_else(|| format!("it ended with {}", output.status), one_line);
     let why = match output.status.code() {
         Some(0) => return Ok(()),
-        Some(UNKNOWN) => "it was built with an earlier release, which cannot do that".to_owned(),
-        _ => {
-            // A panic ends with a note.
-            let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));
-            last.map_or_else(|| format!("it ended with {}", output.status), one_line)
+        Some(code) if code == i32::from(DIFFERS) => {
+            return Err(format!(
+                "{last}. {CAUSE} Put the old code back, or continue with the new results by `--accept-replay`"
+            ));
         }
+        Some(UNKNOWN) => "it was built with an earlier release, which cannot do that".to_owned(),
+        _ => last,
     };
     Err(format!(
         "the program cannot execute the commands above the last checkpoint: {why}. `--from-checkpoint` gives them up"

@@ -5,12 +5,14 @@ use std::path::Path;
 
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::evidence::{Evidence, Reader, batch};
+use smr_consensus::record::Results;
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, Group};
 use smr_crypto::{Digest, Verifier};
 use smr_node::identity::stored_identity;
 use smr_node::survivor::Survivor;
 use smr_node::{Public, members};
+use smr_replica::witness::Witness;
 use smr_replica::{Configuration, Genesis, Snapshot, Voters};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
@@ -175,6 +177,16 @@ impl Stores {
         let records = self.survivors.values().flat_map(|survivor| &survivor.records);
         let found = records.filter_map(|written| batch(&written.record)).map(|(_, batch)| batch.clone());
         found.chain([Batch::nil()]).map(|batch| (batch.digest(), batch)).collect()
+    }
+
+    /// The results that the replicas have stored. The last one of a slot counts.
+    pub(super) fn results(&self) -> Vec<Results> {
+        let of = |survivor: &Survivor| {
+            let mut witness = Witness::default();
+            survivor.records.iter().for_each(|written| _ = witness.read(&written.record));
+            witness.into_results()
+        };
+        self.survivors.values().flat_map(of).collect()
     }
 
     /// The group of the last configuration that is known.

@@ -33,6 +33,8 @@ pub(crate) fn version() -> Option<char> {
 /// Books places. Each version answers differently. Version `R` cannot read a state, and `H` never has.
 struct Clinic {
     version: char,
+    /// Whether the file `closed` lay beside the service's home at the start. It stands for a changed package.
+    is_closed: bool,
     state: State,
     places: Table<String, String>,
 }
@@ -41,7 +43,8 @@ impl Clinic {
     fn new() -> Clinic {
         let mut state = State::new();
         let places = state.table("places");
-        Clinic { version: version().unwrap(), state, places }
+        let is_closed = std::env::current_exe().unwrap().ancestors().any(|dir| dir.join("closed").exists());
+        Clinic { version: version().unwrap(), is_closed, state, places }
     }
 }
 
@@ -53,7 +56,7 @@ impl Application for Clinic {
             let booked = self.places.view().await;
             return booked.iter().map(|(place, _)| format!("{place} ")).collect::<String>().into_bytes();
         };
-        if version != self.version.to_string() {
+        if version != self.version.to_string() || self.is_closed {
             return b"refused".to_vec();
         }
         *self.places.lock(place).await = Some(version.to_owned());

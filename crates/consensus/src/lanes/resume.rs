@@ -41,7 +41,12 @@ impl Lanes {
                     place.fetched.push(batch);
                 }
             }
-            Record::Prepared(_) | Record::Sealed(_) | Record::Reached(_) | Record::Decided { .. } => {
+            Record::Prepared(_)
+            | Record::Sealed(_)
+            | Record::Reached(_)
+            | Record::Executed(_)
+            | Record::Retracted { .. }
+            | Record::Decided { .. } => {
                 return Err(FOREIGN);
             }
         }

@@ -294,8 +294,7 @@ impl EventLoop {
         let Some(disk) = &mut self.disk else { return self.act(effect) };
         match effect {
             Effect::Persist(written) => {
-                let ticket = disk.append(&written);
-                if written.record.is_promise() {
+                if let Some(ticket) = disk.append(&written) {
                     self.gate.written(ticket);
                 }
             }
@@ -468,6 +467,18 @@ fn report(observation: &Observation) {
         Observation::Halted(why) => error!(%why, "this replica halted and sends nothing more to clients"),
         Observation::Flawed(flaw) => {
             warn!(%flaw, "the state of this replica is wrong; it sends nothing to clients until it has the correct one");
+        }
+        Observation::ReplayDiffers(slot) => {
+            error!(
+                slot = slot.0,
+                "the replay differs from what this replica executed before, so it falls silent; `smrcloud status` names the command"
+            );
+        }
+        Observation::ReplayAccepted(slot) => {
+            warn!(
+                slot = slot.0,
+                "the administrator has accepted a replay that differs; earlier answers may no longer hold"
+            );
         }
         Observation::Healed(slot) => warn!(slot = slot.0, "this replica has fetched the correct state"),
         Observation::Diverged { .. }

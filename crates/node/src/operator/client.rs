@@ -3,16 +3,19 @@
 use std::io;
 use std::time::Duration;
 
+use serde::Serialize;
 use smr_crypto::PublicKey;
+use smr_replica::witness::Accepted;
 use smr_replica::{ReadmissionCertificate, ZoneGrant};
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::{ChannelKey, ClientStream};
 use smr_transport::untrusted::one_line;
+use smr_wire::Slot;
 use tokio::io::{AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Answer, Ask, NodeStatus, Order};
+use super::{Answer, Ask, LaterAsk, NodeStatus, Order};
 use crate::backup::Question;
 use crate::channel::{Dialer, Role};
 use crate::local::Local;
@@ -101,6 +104,14 @@ impl Client {
         self.tell(Ask::Order(order), &Answer::Ordered).await
     }
 
+    /// Has a replica whose replay differs in `slot` give up the history that it witnessed.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica refuses.
+    pub async fn accept_replay(&mut self, slot: Slot, accepted: Accepted) -> Result<(), OperatorError> {
+        self.tell(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
+    }
+
     /// Tells the replica which clients to accept, and which local settings to use.
     ///
     /// # Errors
@@ -139,7 +150,7 @@ impl Client {
     }
 
     /// Sends an order, and waits for its confirmation.
-    async fn tell(&mut self, ask: Ask, confirmation: &Answer) -> Result<(), OperatorError> {
+    async fn tell(&mut self, ask: impl Serialize, confirmation: &Answer) -> Result<(), OperatorError> {
         let answer = self.ask(ask).await?;
         if answer == *confirmation { Ok(()) } else { Err(unexpected(answer)) }
     }
@@ -152,7 +163,7 @@ impl Client {
         }
     }
 
-    async fn ask(&mut self, ask: Ask) -> Result<Answer, OperatorError> {
+    async fn ask(&mut self, ask: impl Serialize) -> Result<Answer, OperatorError> {
         let sending = async {
             write_frame(&mut self.writer, &serde_json::to_vec(&ask)?).await?;
             self.writer.flush().await

@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_consensus::{Record, Written};
 use smr_replica::{Event, Snapshot};
 use smr_store::{ChunkName, Chunks, Store, StoreError};
 use smr_wire::Slot;
@@ -51,13 +51,16 @@ impl Keeper {
         Writer::start(store, disk, Arc::new(tell)).map(Keeper)
     }
 
-    /// Queues a record. It is on disk once `durable` reaches the returned ticket.
-    pub(crate) fn append(&mut self, written: &Written) -> u64 {
+    /// Queues a record. If later effects have to wait for it, returns the ticket that `durable` must reach.
+    pub(crate) fn append(&mut self, written: &Written) -> Option<u64> {
         let (slot, record) = (written.record.slot().unwrap_or_default().0, smr_wire::encode(written));
         if written.record.is_promise() {
-            self.0.append(slot, record)
+            Some(self.0.append(slot, record))
+        } else if matches!(written.record, Record::Executed(_)) {
+            Some(self.0.append_unsynced(slot, record))
         } else {
-            self.0.append_soon(slot, record)
+            self.0.append_soon(slot, record);
+            None
         }
     }
 

@@ -8,6 +8,7 @@
 //!
 //! The next group gathers during a sync. So groups grow with load, and a lone record is written at once.
 //! A record for which no effect waits gets no sync of its own if another record follows soon.
+//! Neither does one that only has to survive the process: it is reported once it is written.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -37,6 +38,8 @@ const MARK_EVERY: Duration = Duration::from_millis(20);
 /// Progress of the threads. The reports of each thread are in order.
 #[derive(Debug)]
 pub enum Report {
+    /// Records up to this ticket are durable. If it is one of [`Writer::append_unsynced`], only those of
+    /// [`Writer::append`] must be, and the others are written.
     Durable(u64),
     /// Records up to this slot may be deleted, and the new head of the log is durable.
     Pruned(u64),
@@ -100,9 +103,15 @@ impl Writer {
         self.put(slot, record, Due::Soon)
     }
 
+    /// Like [`Writer::append_soon`], but the record is written at once, and [`Report::Durable`] may come
+    /// before its sync.
+    pub fn append_unsynced(&mut self, slot: u64, record: Vec<u8>) -> u64 {
+        self.put(slot, record, Due::Write)
+    }
+
     fn put(&mut self, slot: u64, record: Vec<u8>, due: Due) -> u64 {
         self.last_ticket += 1;
-        self.queue.put(Job::Append { ticket: self.last_ticket, slot, record }, due);
+        self.queue.put(Job::Append { ticket: self.last_ticket, slot, record, due }, due);
         self.last_ticket
     }
 
@@ -148,13 +157,15 @@ impl fmt::Debug for Writer {
 }
 
 enum Job {
-    Append { ticket: u64, slot: u64, record: Vec<u8> },
+    Append { ticket: u64, slot: u64, record: Vec<u8>, due: Due },
     Prune { slot: u64, head: Vec<Vec<u8>> },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Due {
     Soon,
+    /// The write is urgent, and the sync is not.
+    Write,
     Now,
 }
 
@@ -181,6 +192,12 @@ struct Waiting {
     wakes_for: Option<Due>,
     /// Either no more jobs come, or the log thread has ended.
     closed: bool,
+}
+
+impl Waiting {
+    fn may_linger(&self) -> bool {
+        self.due < Some(Due::Write) && !self.closed
+    }
 }
 
 impl Queue {
@@ -211,27 +228,33 @@ impl Queue {
     }
 
     /// Waits for jobs and takes all of them; empty once the queue is closed. Calls `rests` if no urgent job
-    /// comes soon.
-    fn take(&self, rests: impl FnOnce()) -> VecDeque<Job> {
-        let mut waiting = self.lock();
-        waiting.wakes_for = Some(Due::Now);
-        let lingers = |waiting: &mut Waiting| waiting.due < Some(Due::Now) && !waiting.closed;
-        (waiting, _) =
-            self.came.wait_timeout_while(waiting, LINGER, lingers).unwrap_or_else(PoisonError::into_inner);
-        if lingers(&mut waiting) {
+    /// comes soon, and returns its error.
+    fn take(&self, rests: impl FnOnce() -> Result<(), StoreError>) -> Result<VecDeque<Job>, StoreError> {
+        let mut waiting = self.linger(self.lock());
+        if waiting.may_linger() {
             drop(waiting);
-            rests();
+            rests()?;
             waiting = self.lock();
         }
-        while waiting.jobs.is_empty() && !waiting.closed {
+        if waiting.jobs.is_empty() {
             waiting.wakes_for = Some(Due::Soon);
-            waiting = self.came.wait(waiting).unwrap_or_else(PoisonError::into_inner);
+            let sleeps = |waiting: &mut Waiting| waiting.jobs.is_empty() && !waiting.closed;
+            // The results of a slot follow its decision, and replies would wait for a sync in between.
+            waiting =
+                self.linger(self.came.wait_while(waiting, sleeps).unwrap_or_else(PoisonError::into_inner));
         }
         (waiting.due, waiting.wakes_for) = (None, None);
         if std::mem::take(&mut waiting.bytes) >= QUEUED_BYTES_MAX {
             self.went.notify_all();
         }
-        std::mem::take(&mut waiting.jobs)
+        Ok(std::mem::take(&mut waiting.jobs))
+    }
+
+    /// Waits for an urgent job, for at most [`LINGER`].
+    fn linger<'a>(&self, mut waiting: MutexGuard<'a, Waiting>) -> MutexGuard<'a, Waiting> {
+        waiting.wakes_for = Some(Due::Write);
+        let waited = self.came.wait_timeout_while(waiting, LINGER, |waiting| waiting.may_linger());
+        waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
     fn close(&self) {
@@ -261,18 +284,22 @@ struct Log<D> {
 impl<D: Disk> Log<D> {
     fn run(mut self) {
         let _closing = Closing(self.queue.clone());
+        if let Err(error) = self.write_all().and_then(|()| self.store.close()) {
+            (self.tell)(Report::Failed(error));
+        }
+    }
+
+    /// Writes groups until the queue is closed.
+    fn write_all(&mut self) -> Result<(), StoreError> {
         self.ask_for_a_spare();
         let mut marked = Instant::now();
         loop {
-            let jobs = self.queue.take(|| self.store.mark());
+            let jobs = self.queue.take(|| self.store.sync().map(drop))?;
             if jobs.is_empty() {
-                break;
+                return Ok(());
             }
             let segments = self.store.segments();
-            if let Err(error) = self.write(jobs) {
-                (self.tell)(Report::Failed(error));
-                return;
-            }
+            self.write(jobs)?;
             if marked.elapsed() >= MARK_EVERY {
                 self.store.mark();
                 marked = Instant::now();
@@ -281,19 +308,21 @@ impl<D: Disk> Log<D> {
                 self.ask_for_a_spare();
             }
         }
-        if let Err(error) = self.store.close() {
-            (self.tell)(Report::Failed(error));
-        }
     }
 
     /// Writes a group of records. A prune inside it splits the group in two.
     fn write(&mut self, jobs: VecDeque<Job>) -> Result<(), StoreError> {
-        let mut last = None;
+        let (mut last, mut most_urgent) = (None, Due::Soon);
         for job in jobs {
             match job {
-                Job::Append { ticket, slot, record } => {
+                Job::Append { ticket, slot, record, due } => {
                     self.store.append(slot, &record)?;
-                    last = Some(ticket);
+                    (last, most_urgent) = (Some(ticket), most_urgent.max(due));
+                    // Replies need not wait for the sync of a later promise.
+                    if due == Due::Write && most_urgent == Due::Write {
+                        self.store.flush()?;
+                        (self.tell)(Report::Durable(ticket));
+                    }
                 }
                 Job::Prune { slot, head } => {
                     self.store.prune(slot, &head)?;
@@ -302,7 +331,7 @@ impl<D: Disk> Log<D> {
                 }
             }
         }
-        if let Some(ticket) = last {
+        if let Some(ticket) = last.filter(|_| most_urgent != Due::Write) {
             self.store.sync_and_tell(|| (self.tell)(Report::Durable(ticket)))?;
         }
         Ok(())
@@ -408,6 +437,22 @@ mod tests {
     }
 
     #[test]
+    fn a_record_without_a_sync_of_its_own_is_reported_once_another_process_can_read_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files::open(&dir.path().join("store")).unwrap();
+        let (store, _) = Store::open(files.clone(), small(), &OWNER).unwrap();
+        let (send, reports) = mpsc::channel();
+        // The log thread reads, so it cannot write anything after its report.
+        let reader = files.clone();
+        let tell = move |report| drop(send.send((report, smr_store::last_record(reader.clone()).unwrap())));
+        let mut writer = Writer::start(store, files, Arc::new(tell)).unwrap();
+        writer.append_unsynced(1, vec![1]);
+        let first = reports.recv_timeout(PATIENCE).unwrap();
+        assert!(matches!(first, (Report::Durable(1), 1)), "{first:?}");
+        writer.stop();
+    }
+
+    #[test]
     fn a_log_that_rests_is_marked_with_its_last_record() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().join("store");
@@ -502,6 +547,13 @@ mod tests {
 
     /// A writer that has written one record, and whose disk fails at the next one.
     fn spoilt(next: Next) -> (tempfile::TempDir, Writer, mpsc::Receiver<Report>) {
+        spoilt_by(next, Writer::append)
+    }
+
+    fn spoilt_by(
+        next: Next,
+        append: fn(&mut Writer, u64, Vec<u8>) -> u64,
+    ) -> (tempfile::TempDir, Writer, mpsc::Receiver<Report>) {
         let dir = tempfile::tempdir().unwrap();
         let files =
             Failing(Files::open(&dir.path().join("store")).unwrap(), Arc::new(Mutex::new(Next::Works)));
@@ -513,7 +565,7 @@ mod tests {
             thread::yield_now();
         }
         files.tell(next);
-        writer.append(2, vec![2; 10]);
+        append(&mut writer, 2, vec![2; 10]);
         (dir, writer, reports)
     }
 
@@ -532,6 +584,14 @@ mod tests {
         assert!(matches!(failed, Ok(Report::Failed(StoreError::Full { .. }))), "{failed:?}");
         write_on(writer);
         assert!(reports.try_recv().is_err());
+    }
+
+    #[test]
+    fn a_record_without_a_sync_of_its_own_is_reported_before_the_sync_that_follows_it() {
+        let (_dir, writer, reports) = spoilt_by(Next::IsFull, Writer::append_unsynced);
+        let told: Vec<Report> = (0..2).map(|_| reports.recv_timeout(PATIENCE).unwrap()).collect();
+        assert!(matches!(told[..], [Report::Durable(2), Report::Failed(_)]), "{told:?}");
+        writer.stop();
     }
 
     #[test]

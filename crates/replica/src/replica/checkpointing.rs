@@ -75,6 +75,9 @@ impl Replica {
         if checkpoint.slot <= self.checkpoints.stable() || self.has_forgotten(&certificate) {
             return;
         }
+        if self.weighs_certificate(&certificate) {
+            return;
+        }
         if self.healing.is_some() || self.executes_again() {
             self.inbox.push_back(EngineEvent::Stable(certificate));
             return;

@@ -436,6 +436,8 @@ impl Replica {
         self.mind_program();
         self.mind_memory();
         self.mind_signers();
+        self.tick_replay();
+        self.tick_idling();
         // Missing shares must not hold up the ordering for longer than a period.
         self.unsettled.clear();
         self.report_settled();

@@ -14,6 +14,7 @@ use super::Replica;
 use crate::effect::Effect;
 use crate::message::PeerMessage;
 use crate::settling::Settling;
+use crate::witness::hash_of;
 
 /// Most slots whose results are compared in a period.
 const COMPARED_MAX: usize = 1024;
@@ -39,6 +40,8 @@ pub(super) struct Comparing {
     shown: Slot,
     /// Hashes that are not compared yet.
     heard: BTreeMap<ReplicaId, BTreeMap<Slot, u64>>,
+    /// Slots in which a peer had another hash.
+    disputed: BTreeSet<Slot>,
     /// Number of slots in this period in which a peer had another result, as seen here and as seen there.
     differing: BTreeMap<ReplicaId, (usize, usize)>,
     /// Commands with another result at a peer, by slot and number. This replica will report on them.
@@ -65,6 +68,14 @@ impl Comparing {
         self.distrusted.insert(peer, now.plus(DISTRUSTED_SLOTS));
     }
 
+    /// The first slot above `stable` in which a peer had other results, whether that was compared or not.
+    pub(super) fn first_disputed(&self, stable: Slot) -> Option<Slot> {
+        let differs =
+            |(slot, hash): &(&Slot, &u64)| self.results.get(slot).is_some_and(|own| hash_of(own) != **hash);
+        let heard = self.heard.values().flatten().filter(differs).map(|(slot, _)| slot);
+        heard.chain(&self.disputed).copied().filter(|slot| *slot > stable).min()
+    }
+
     /// Forgets the results above `slot`, whose commands are executed again.
     pub(super) fn begin_again(&mut self, slot: Slot) {
         self.results.retain(|executed, _| *executed <= slot);
@@ -79,16 +90,13 @@ impl Comparing {
     }
 }
 
-fn hash_of(results: &[u64]) -> u64 {
-    results.iter().fold(0, |hash, result| hash.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ result)
-}
-
 impl Replica {
     /// Shows the results of new slots to the others, and goes on comparing theirs. Called every `repeat_ms`.
     pub(super) fn mind_results(&mut self) {
         let (oldest, now) = (self.executed.minus(RESULTS_KEPT), self.system.slot);
         let comparing = &mut self.comparing;
         comparing.results = comparing.results.split_off(&oldest);
+        comparing.disputed = comparing.disputed.split_off(&oldest);
         comparing.accused = comparing.accused.split_off(&(oldest, 0));
         comparing.distrusted.retain(|_, until| *until > now);
         comparing.differing.clear();
@@ -159,6 +167,7 @@ impl Replica {
         else {
             return;
         };
+        self.comparing.disputed.insert(slot);
         let most = self.comparing.differing_max(from, &self.cases.foreseen);
         let (seen, _) = self.comparing.differing.entry(from).or_default();
         if *seen >= most {

@@ -144,6 +144,7 @@ impl Replica {
                 Some(Restoring::Found { certificate: certificate.clone(), system, application });
             base = Some(Base { certificate, barrier });
         }
+        replica.replaying.read(&mut records);
         let mut records = replica.of_this_configuration(records, last_order.as_deref())?;
         records.iter().for_each(|record| replica.finishing.note_record(record));
         replica.found_end(&records);
@@ -237,6 +238,7 @@ impl Replica {
     /// Writes a fetched snapshot to disk before the replica installs it.
     pub(super) fn keep_fetched(&mut self, certificate: CheckpointCertificate, image: Snapshot) {
         let image = Arc::new(image);
+        self.drop_replay();
         self.effects.push(Effect::Keep { certificate: certificate.clone(), image: image.clone() });
         self.restoring = Some(Restoring::Keeping { certificate, image });
     }
@@ -287,6 +289,8 @@ impl Replica {
             // n-f replicas certified this snapshot, so this replica must run another version of the program.
             Err(Unreadable::Foreign(why)) => self.cannot_restore(why),
             Ok((system, application)) => {
+                // This state need not follow from the results here, so they confirm nothing about it.
+                self.retract(Slot(0)..=certificate.checkpoint.slot);
                 self.checkpoints.take(&certificate, image);
                 self.restore(certificate, Box::new(system), application);
             }

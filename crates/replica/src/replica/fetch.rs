@@ -106,7 +106,10 @@ impl Replica {
 
     pub(super) fn on_state_offer(&mut self, from: ReplicaId, offer: Offer) {
         // The fetched state is already being installed.
-        if self.restoring.is_some() || self.has_forgotten(&offer.certificate) {
+        if self.restoring.is_some()
+            || self.has_forgotten(&offer.certificate)
+            || !self.may_take(&offer.certificate)
+        {
             return;
         }
         if self.transfer.offered(from, self.needs_above(), offer) {
@@ -180,6 +183,7 @@ impl Replica {
         self.draining = None;
         self.since_checkpoint = 0;
         self.executed = slot;
+        self.drop_replay();
         self.healed(&certificate);
         self.unsettled.clear();
         self.blocks.restart(slot);

@@ -60,6 +60,10 @@ impl Replica {
             return;
         }
         self.report(Observation::Flawed(flaw.clone()));
+        // Results of a wrong state would contradict a correct replay.
+        if !self.replaying.differs() {
+            self.retract(Slot(0)..=self.executed);
+        }
         // The disk may hold the right state. A restart finds out.
         if self.local.group.size() == 1 {
             self.halt(Halt::Alone(flaw));
@@ -74,7 +78,7 @@ impl Replica {
             Flaw::Diverged(slot) => *slot,
             // Before the first stable checkpoint there is no state to return to.
             Flaw::NoState(..) => stable.max(Slot(1)),
-            Flaw::Stuck(slot) => *slot,
+            Flaw::Stuck(slot) | Flaw::Replay(slot) => *slot,
         };
         self.healing = Some(Healing { flaw, from });
         // Ignore snapshots of the wrong state that workers have not finished.

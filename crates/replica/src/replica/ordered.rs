@@ -36,6 +36,7 @@ impl Replica {
     }
 
     fn admit(&mut self, slot: Slot, batch: &Batch) {
+        let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
         if has_commands(batch) {
             self.system.programs.note_command(slot);
@@ -44,7 +45,7 @@ impl Replica {
         // Slots up to a barrier may be empty. So each acts as a fill marker: no scheduler round may wait for
         // more commands.
         let (mut fill, mut timers) = (self.system.configurations.barrier().is_some(), false);
-        let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), false);
+        let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
         for (index, entry) in batch.entries().iter().enumerate() {
             let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
             match entry.body() {
@@ -240,9 +241,13 @@ impl Replica {
         }
         let block = Block::close(members);
         self.system.end_slot(slot, &batch, &block.root());
+        self.witness_slot(slot, &history, &results);
         self.close_block(slot, block);
         self.end_cases(settled, history);
-        self.note_results(slot, results);
+        // Peers would open a case, and its verdict would void the digests.
+        if !self.replaying.differs() {
+            self.note_results(slot, results);
+        }
         self.erase_shares();
         self.inbox.push_back(EngineEvent::Executed(slot));
     }

@@ -27,6 +27,8 @@ impl Replica {
             }
             PeerMessage::Results { first, hashes } => self.on_results(from, first, &hashes),
             PeerMessage::CommandResults { slot, hashes } => self.on_command_results(from, slot, &hashes),
+            PeerMessage::HistoryQuery { first, digests } => self.on_history_query(from, first, &digests),
+            PeerMessage::History { first, confirmed } => self.on_history(from, first, confirmed),
             PeerMessage::ShareQuery { statement } => {
                 self.on_share_query(from, statement);
             }

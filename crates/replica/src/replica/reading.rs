@@ -87,7 +87,7 @@ impl Replica {
     fn last_proposed(&self) -> Option<Slot> {
         let is_believed =
             self.local.group.model == FaultModel::Crash && self.system.version >= Version::V0_2_0;
-        let remembers = self.local.votes && self.halted.is_none();
+        let remembers = self.local.votes && self.halted.is_none() && !self.replaying.withholds_votes();
         let is_voter = remembers && !self.transition.fetches() && !self.is_at_the_end();
         self.engine.lanes().filter(|_| is_believed && is_voter)?.last_proposed()
     }

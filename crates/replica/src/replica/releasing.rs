@@ -37,6 +37,10 @@ impl Replica {
         self
     }
 
+    pub(super) fn running_program(&self) -> Running {
+        self.releasing.running
+    }
+
     /// The program that executes the next slot, if it is not that of this replica.
     pub fn other_program(&self) -> Option<OtherProgram> {
         self.other_program_in(&self.system)
@@ -47,9 +51,10 @@ impl Replica {
     }
 
     /// Whether this replica takes no commands: it has to finish, or another program executes them, or it does
-    /// not know that yet.
+    /// not know that yet, or its replay is not confirmed.
     pub(super) fn takes_no_commands(&self) -> bool {
-        self.finishing.is_asked() || self.restoring.is_some() || self.other_program().is_some()
+        let replays = self.replaying.withholds_votes();
+        self.finishing.is_asked() || self.restoring.is_some() || self.other_program().is_some() || replays
     }
 
     pub(super) fn on_release(&mut self, release: Release) {

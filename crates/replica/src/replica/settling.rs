@@ -57,6 +57,8 @@ pub(super) struct Cases {
     stops: BTreeMap<Slot, Vec<Place>>,
     /// Whether a command does not end here, though it did on other replicas.
     is_stuck: bool,
+    /// The slot from which a replay that differs holds back all signatures.
+    pub(super) differs_from: Option<Slot>,
 }
 
 impl Cases {
@@ -70,9 +72,11 @@ impl Cases {
         self.stops.get(&slot).cloned().unwrap_or_default()
     }
 
-    /// Whether the replies of `slot` may rest on a command that the log has not settled.
+    /// Whether the replies of `slot` may rest on a command that the log has not settled, or on a replay that
+    /// differs.
     pub(super) fn holds_back(&self, slot: Slot) -> bool {
         self.slow.first().is_some_and(|run| run.block <= slot)
+            || self.differs_from.is_some_and(|first| first <= slot)
     }
 
     /// Like [`Self::holds_back`], and remembers that the vote for the snapshot after `slot` is due.
@@ -109,7 +113,7 @@ impl Replica {
             Some(Restoring::Keeping { .. }) => self.cases.is_stuck = true,
             _ => {}
         }
-        if self.restoring.is_some() {
+        if self.restoring.is_some() || (endless && self.stalls_replay(block, &word)) {
             return;
         }
         if endless && self.cases.foreseen.is_settled(&run) && !self.is_silent() {
@@ -173,6 +177,9 @@ impl Replica {
     /// Handles the answer to [`Effect::Result`].
     pub(super) fn on_result(&mut self, block: Slot, which: &WhichCommand, result: CommandResult) {
         let CommandResult { place, word, writes } = result;
+        if self.names_difference(block, which, &word) {
+            return;
+        }
         let run = CommandRun { block, place };
         let Some(replies) = self.blocks.get(block) else { return };
         if !self.settles() || self.cases.foreseen.has_report(&run, self.local.me) || self.is_silent() {
@@ -222,7 +229,7 @@ impl Replica {
                 Ok(SystemCommand::Report(report)) if at.version >= Version::V0_2_0 => report,
                 Ok(SystemCommand::Overdue(overdue)) => {
                     for settled in self.cases.foreseen.overdue(*author, overdue, at, &self.local.group) {
-                        executes_again |= self.on_foreseen(settled);
+                        executes_again |= self.on_foreseen(settled, slot);
                     }
                     continue;
                 }
@@ -236,7 +243,7 @@ impl Replica {
             };
             let run = report.run.clone();
             match self.cases.foreseen.report(*author, *report, at, &self.local.group) {
-                Some(settled) => executes_again |= self.on_foreseen(settled),
+                Some(settled) => executes_again |= self.on_foreseen(settled, slot),
                 None => self.join_case(run),
             }
         }
@@ -259,9 +266,13 @@ impl Replica {
         }
     }
 
-    /// Follows a decision that the log contains, as far as that must not wait for execution. Returns whether
-    /// the replica must execute again.
-    fn on_foreseen(&mut self, Settled { run, verdict }: Settled) -> bool {
+    /// Follows a decision that the log contains in `slot`, as far as that must not wait for execution.
+    /// Returns whether the replica must execute again.
+    fn on_foreseen(&mut self, Settled { run, verdict }: Settled, slot: Slot) -> bool {
+        // A command that was only slow keeps its result, so its digest still binds a replay.
+        if verdict != Verdict::Stands {
+            self.replaying.witness.void(run.block..=slot);
+        }
         self.cases.reports.remove(&run);
         self.cases.wanted.remove(&run);
         if let Some(peer) = self.cases.accusers.remove(&run)
@@ -312,7 +323,7 @@ impl Replica {
     }
 
     /// Signs the blocks from `first` on, and votes for snapshots, as far as nothing else holds them back.
-    fn go_on_signing(&mut self, first: Slot) {
+    pub(super) fn go_on_signing(&mut self, first: Slot) {
         if !self.cases.are_urgent() {
             self.inbox.push_back(EngineEvent::Hurry(false));
         }
@@ -387,6 +398,10 @@ impl Replica {
                 Err(why) => return self.cannot_restore(why.to_string()),
             },
         };
+        // A result that differs between replicas may differ again, and its verdict is still to come.
+        if let Some(disputed) = self.comparing.first_disputed(slot).filter(|_| !self.replaying.differs()) {
+            self.retract(disputed..=self.executed);
+        }
         self.note_restored(&system, &chunks);
         self.restoring = Some(Restoring::Again { slot, system: Box::new(system) });
         self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });

@@ -89,7 +89,7 @@ impl World {
                 let wrong = Violation::Wronged { replica: machine, wrong: "counts on a life that is none" };
                 self.fail(if real { Ok(()) } else { Err(wrong) });
             }
-            Effect::Execute(work) => {
+            Effect::Execute(mut work) => {
                 self.note(|words| Note::says(Party::Replica(machine), words.work(&work)));
                 if self.is_correct(machine) {
                     let executes = self.observer.executes(machine, &work);
@@ -98,6 +98,7 @@ impl World {
                     let by_one_program = self.programs.executes(machine, &work);
                     self.fail(by_one_program);
                 }
+                self.apply_code(machine, &mut work);
                 let computing = careless::computing(&work);
                 if !computing.is_empty() {
                     self.machines[machine].computing.insert(work.slot, computing);
@@ -258,6 +259,9 @@ impl World {
         if let Observation::Halted(why) = observation
             && (self.notices(machine, why) || self.has_left(machine, why) || self.programs.explain(why))
         {
+            return;
+        }
+        if self.watch_replay(machine, observation) {
             return;
         }
         // A checkpoint may be stable before the log has settled a result that differs on one replica.

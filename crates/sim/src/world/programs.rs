@@ -2,6 +2,7 @@
 //! their digests.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use smr_app::SlotWork;
 use smr_crypto::Digest;
@@ -26,6 +27,8 @@ pub(super) struct Programs {
     installed: BTreeMap<usize, Digest>,
     /// The program that executed the commands of each slot.
     executed: BTreeMap<Slot, Digest>,
+    /// Machines whose code outside the release was changed, with the slots in which it differs now.
+    pub(super) changed: BTreeMap<usize, Option<RangeInclusive<Slot>>>,
 }
 
 impl Programs {

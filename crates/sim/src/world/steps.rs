@@ -149,8 +149,10 @@ impl World {
             let status = self.machines[machine].replica.status();
             // Results differ on purpose until the log settles them, and execution may wait for that.
             if self.setting.application != CARELESS {
-                let stands = self.observer.stands(machine, status.executed, status.digest);
-                self.fail(stands);
+                if !self.had_other_code(machine) {
+                    let stands = self.observer.stands(machine, status.executed, status.digest);
+                    self.fail(stands);
+                }
                 let known = self.machines[machine].replica.engine().status().stable;
                 let keeps = self.observer.keeps(machine, &status, known, &self.genesis.config.consensus);
                 self.fail(keeps);

@@ -100,6 +100,7 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             "continuing with the new program, which executes unfinished commands again".to_owned()
         }
         Progress::GoingBack => "the new program cannot continue; returning to the old one".to_owned(),
+        Progress::ReplayDiffers { difference } => format!("a replay differs: {difference}"),
         Progress::Started { replica, of } => format!("replica {replica} of {of} started"),
         Progress::Listening { replica, address } => {
             format!("replica {replica} has made its keys and listens at {address}")

@@ -34,11 +34,14 @@ pub(crate) struct Rescue {
     /// Give up all commands above the last checkpoint, because the program cannot execute them.
     #[arg(long)]
     from_checkpoint: bool,
+    /// Continue though the commands above the last checkpoint get other results than clients were told.
+    #[arg(long, conflicts_with = "from_checkpoint")]
+    accept_replay: bool,
     /// Make a new service key, though enough shares of the old one are left.
     #[arg(long)]
     new_key: bool,
     /// Only check the statement in this file, by which a rescued service names its new key.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["yes", "without", "from_checkpoint", "new_key"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["yes", "without", "from_checkpoint", "accept_replay", "new_key"])]
     check: Option<PathBuf>,
 }
 
@@ -62,7 +65,11 @@ impl Rescue {
         let options = DeployOptions { is_supervised: true, ..options };
         let choices = Choices {
             without: self.without.iter().copied().map(ReplicaId).collect(),
-            log: if self.from_checkpoint { Commands::GivenUp } else { Commands::Executed },
+            log: match (self.from_checkpoint, self.accept_replay) {
+                (true, _) => Commands::GivenUp,
+                (false, true) => Commands::Accepted,
+                (false, false) => Commands::Executed,
+            },
             key: if self.new_key { Key::New } else { Key::Kept },
         };
         let examined = runtime.block_on(async {

@@ -46,6 +46,10 @@ pub(crate) struct Up {
     /// the last checkpoint again, and may answer them differently from what clients were told.
     #[arg(long)]
     replace_program: bool,
+    /// Continue though replicas execute the log otherwise than before their restart. Answers that clients
+    /// already have may no longer hold.
+    #[arg(long)]
+    accept_replay: bool,
     /// Allow other members than now even if the service then survives less.
     #[arg(long)]
     yes: bool,
@@ -85,6 +89,7 @@ impl Up {
             losses,
             trusts_copies,
             replaces_program,
+            accepts_replay: self.accept_replay,
             ..options
         };
         services::runtime()?.block_on(run(&blueprint, &options, self.yes, output))

@@ -1,0 +1,253 @@
+//! Replicas restart with code that executes the log otherwise. No client may see the changed history, unless
+//! the operator accepts it.
+
+use std::ops::RangeInclusive;
+
+use smr_consensus::ProtocolName;
+use smr_replica::config::IDLE_MS;
+use smr_replica::witness::{Accepted, DifferenceKind};
+use smr_replica::{Config, Phase, Version};
+use smr_sim::check::linear;
+use smr_sim::trace::Trace;
+use smr_sim::world::faults::Fault;
+use smr_sim::world::{Setting, World};
+use smr_wire::Slot;
+
+const SECOND_US: u64 = 1_000_000;
+
+/// Long enough for the checkpoint of an idle service, and for a transfer.
+const QUIET_US: u64 = 2 * IDLE_MS * 1000;
+
+/// Commands of each client in a round.
+const COMMANDS: usize = 8;
+
+const SEEDS: RangeInclusive<u64> = 1..=3;
+
+const PROTOCOLS: [ProtocolName; 4] =
+    [ProtocolName::Paxos, ProtocolName::Mencius, ProtocolName::Pbft, ProtocolName::Minbft];
+
+struct Service {
+    world: World,
+    all: Vec<usize>,
+    what: String,
+}
+
+/// No regular checkpoint comes within a test.
+fn setting(protocol: ProtocolName, faults: u16) -> Setting {
+    let calm = Setting::calm(protocol);
+    let patience = smr_client::Config { deadline_ms: 120_000, ..calm.patience };
+    Setting { faults, durable: true, commands: COMMANDS, config: Config::default(), patience, ..calm }
+}
+
+impl Service {
+    /// A service that has answered a round of commands.
+    fn new(setting: Setting, seed: u64) -> Service {
+        let what = format!("{}, {} faults, seed {seed}", setting.protocol, setting.faults);
+        let mut world = World::new(setting, seed, Trace::off());
+        world.name_program(SECOND_US / 10);
+        let mut service = Service { all: world.survivors(), world, what };
+        service.until("the first round", |world| world.clients().are_done());
+        service.pass(SECOND_US);
+        service
+    }
+
+    fn pass(&mut self, span_us: u64) {
+        let ran = self.world.run(self.world.now_us() + span_us, u64::MAX);
+        ran.unwrap_or_else(|violation| panic!("{}: {violation}", self.what));
+    }
+
+    fn until(&mut self, goal: &str, is_reached: impl Fn(&World) -> bool) {
+        let began_us = self.world.now_us();
+        while !is_reached(&self.world) {
+            self.pass(SECOND_US / 20);
+            assert!(self.world.now_us() < began_us + 60 * SECOND_US, "{}: {goal} does not come", self.what);
+        }
+    }
+
+    /// Processes single events, for situations that last for less than a millisecond.
+    fn step_until(&mut self, is_reached: impl Fn(&World) -> bool) {
+        let began_us = self.world.now_us();
+        while !is_reached(&self.world) {
+            let ran = self.world.run(u64::MAX, self.world.happened() + 1);
+            ran.unwrap_or_else(|violation| panic!("{}: {violation}", self.what));
+            assert!(self.world.now_us() < began_us + 60 * SECOND_US, "{}: it takes too long", self.what);
+        }
+    }
+
+    /// All slots so far.
+    fn past(&self) -> RangeInclusive<Slot> {
+        Slot(1)..=Slot(self.world.observer().slots())
+    }
+
+    fn restart(&mut self, machines: &[usize], changed: Option<&RangeInclusive<Slot>>) {
+        machines.iter().for_each(|machine| self.world.restart_with_code(*machine, changed.cloned()));
+        self.pass(SECOND_US / 10);
+    }
+
+    fn differing(&self) -> Vec<usize> {
+        self.all
+            .iter()
+            .copied()
+            .filter(|machine| self.world.status(*machine).replay_differs.is_some())
+            .collect()
+    }
+
+    /// Waits until all commands are answered, and all replicas are ready with the same results.
+    fn agrees(&mut self) {
+        let all = self.all.clone();
+        self.until("agreement", |world| {
+            let stands = |machine: &usize| {
+                let status = world.status(*machine);
+                (status.phase, status.digest) == (Phase::Ready, world.status(0).digest)
+            };
+            world.clients().are_done() && all.iter().all(stands)
+        });
+    }
+
+    fn has_kept_its_history(&mut self) {
+        self.agrees();
+        linear::check_kv(self.world.clients().history()).unwrap_or_else(|why| panic!("{}: {why}", self.what));
+    }
+
+    /// Has the clients send commands, and checks that none is answered.
+    fn answers_nothing(&mut self) {
+        let answered = self.world.clients().answered();
+        self.world.load(COMMANDS);
+        self.pass(QUIET_US);
+        assert_eq!(self.world.clients().answered(), answered, "{}", self.what);
+    }
+}
+
+fn services(faults: u16) -> impl Iterator<Item = Service> {
+    let of = move |protocol| SEEDS.map(move |seed| Service::new(setting(protocol, faults), seed));
+    PROTOCOLS.into_iter().flat_map(of)
+}
+
+#[test]
+fn a_minority_whose_replay_differs_takes_the_state_of_those_that_kept_the_history() {
+    for mut service in services(1).chain(services(2).step_by(3)) {
+        let minority = service.all[..service.world.setting().faults.into()].to_vec();
+        service.restart(&minority, Some(&service.past()));
+        assert_eq!(service.differing(), minority, "{}", service.what);
+        service.world.load(COMMANDS);
+        service.has_kept_its_history();
+        assert!(minority.iter().all(|machine| service.world.status(*machine).heals == 1), "{}", service.what);
+    }
+}
+
+#[test]
+fn a_service_whose_replicas_all_differ_answers_nothing_until_the_old_code_is_back() {
+    for mut service in services(1).chain([Service::new(setting(ProtocolName::Solo, 0), 1)]) {
+        let all = service.all.clone();
+        service.restart(&all, Some(&service.past()));
+        service.answers_nothing();
+        for machine in &all {
+            let difference = service.world.status(*machine).replay_differs.expect("it differs");
+            assert_eq!((&*difference.command, difference.kind), ("put", DifferenceKind::Result));
+        }
+        service.restart(&all, None);
+        service.has_kept_its_history();
+    }
+}
+
+#[test]
+fn an_accepted_replay_is_the_history_from_then_on() {
+    for mut service in services(1).chain([Service::new(setting(ProtocolName::Solo, 0), 1)]) {
+        let (all, past) = (service.all.clone(), service.past());
+        service.restart(&all, Some(&past));
+        assert_eq!(service.differing(), all, "{}", service.what);
+        all.iter().for_each(|machine| service.world.accept_replay(*machine, Accepted::Replay));
+        service.world.load(COMMANDS);
+        service.agrees();
+        service.restart(&all, Some(&past));
+        service.world.load(COMMANDS);
+        service.agrees();
+        assert!(all.iter().all(|machine| service.world.status(*machine).heals == 0), "{}", service.what);
+    }
+}
+
+#[test]
+fn witnesses_that_differ_form_no_quorum_with_a_replica_that_lagged() {
+    for mut service in services(1) {
+        let (all, before) = (service.all.clone(), service.past());
+        let lagging = all.len() - 1;
+        service.world.schedule(service.world.now_us(), Fault::Cut([lagging].into()));
+        service.world.load(COMMANDS);
+        service.until("the second round", |world| world.clients().are_done());
+        service.pass(SECOND_US / 10);
+        let missed = before.end().next()..=*service.past().end();
+        service.world.schedule(service.world.now_us(), Fault::Mend);
+        service.restart(&all, Some(&missed));
+        service.answers_nothing();
+        assert_eq!(service.differing(), all[..lagging], "{}", service.what);
+    }
+}
+
+/// Under `paxos`, a contact answers before the others have executed the command.
+#[test]
+fn replicas_that_lagged_do_not_outvote_the_only_witness() {
+    for seed in SEEDS {
+        let mut service = Service::new(setting(ProtocolName::Paxos, 1), seed);
+        let (all, slots) = (service.all.clone(), service.world.observer().slots());
+        // The next `put` is in the last slot that any replica has begun.
+        service.world.load(COMMANDS);
+        service.step_until(|world| world.observer().last_put().0 > slots);
+        let slot = service.world.observer().last_put();
+        let has_executed = move |world: &World, machine: usize| world.status(machine).executed >= slot;
+        service.step_until(|world| (0..3).any(|machine| has_executed(world, machine)));
+        let witness = (0..3).find(|machine| has_executed(&service.world, *machine)).expect("one has");
+        service.restart(&all, Some(&(slot..=slot)));
+        service.until("a checkpoint of the others", |world| world.status((witness + 1) % 3).stable >= slot);
+        service.pass(QUIET_US);
+        assert_eq!(service.differing(), [witness], "{}", service.what);
+        assert_eq!(service.world.status(witness).heals, 0, "{}", service.what);
+        service.world.accept_replay(witness, Accepted::CertifiedState);
+        service.agrees();
+    }
+}
+
+#[test]
+fn a_verdict_voids_the_digest_of_a_result_that_it_corrects() {
+    for seed in SEEDS {
+        let mut service = Service::new(Setting { clients: 1, ..setting(ProtocolName::Pbft, 1) }, seed);
+        let slots = service.world.observer().slots();
+        service.restart(&[3], Some(&(Slot(slots + 1)..=Slot(u64::MAX))));
+        service.agrees();
+        while service.world.observer().last_put().0 <= slots {
+            service.world.load(1);
+            service.until("an answer", |world| world.clients().are_done());
+        }
+        // The checkpoint after the verdict is not on its disk yet.
+        service.step_until(|world| world.replica(3).system().programs.checkpoint() > Slot(slots));
+        service.restart(&[3], None);
+        assert_eq!(service.differing(), [], "{}", service.what);
+        service.has_kept_its_history();
+        assert_eq!(service.world.status(3).heals, 0, "{}", service.what);
+    }
+}
+
+#[test]
+fn a_service_that_falls_idle_takes_one_checkpoint_and_then_replays_nothing() {
+    for mut service in services(1) {
+        let (all, past) = (service.all.clone(), service.past());
+        assert_eq!(service.world.status(0).stable, Slot(0), "{}", service.what);
+        service.pass(QUIET_US);
+        let idle = service.world.status(0);
+        assert!(idle.stable >= service.world.observer().last_command(), "{}", service.what);
+        service.pass(3 * QUIET_US);
+        assert_eq!(service.world.status(0).decided, idle.decided, "{}", service.what);
+        service.restart(&all, Some(&past));
+        service.world.load(COMMANDS);
+        service.has_kept_its_history();
+    }
+}
+
+#[test]
+fn a_service_of_an_earlier_release_stores_no_digests_and_takes_no_idle_checkpoint() {
+    let mut service =
+        Service::new(Setting { version: Version::V0_2_0, ..setting(ProtocolName::Paxos, 1) }, 1);
+    service.pass(QUIET_US);
+    assert_eq!(service.world.status(0).stable, Slot(0));
+    service.restart(&service.all.clone(), Some(&service.past()));
+    service.agrees();
+}
