@@ -2,13 +2,16 @@
 //! process would occupy the address of the next one, and the administrator could not readmit its trusted
 //! core.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::num::NonZeroUsize;
+use std::time::Duration;
 
 use smr_node::trusted::BackingName;
 use smr_plan::{Place, PlaceKind};
 use smr_replica::programs::Right;
 use smr_wire::ReplicaId;
+use tokio::time::{Instant, sleep};
 
 use crate::addresses::any;
 use crate::error::DeployError;
@@ -21,6 +24,11 @@ use crate::provider::{Handle, Launch, Provider, Spot};
 use crate::record::{CoreKind, Record, ReplicaRecord};
 use crate::releases::needs;
 use crate::service::ServiceDir;
+
+/// How long a new replica waits for the port of its predecessor, before it takes another one.
+const PORT_PATIENCE: Duration = Duration::from_secs(5);
+
+const POLL: Duration = Duration::from_millis(20);
 
 /// Starts the process of a replica, given by its index, and stores the record. A known replica listens at its
 /// old address.
@@ -44,10 +52,27 @@ pub(crate) async fn start_anew(
     record: &mut Record,
     replica: usize,
 ) -> Result<Handle, DeployError> {
-    let is_free =
-        |address: &String| address.parse::<SocketAddr>().is_ok_and(|at| TcpListener::bind(at).is_ok());
-    let known = address(record, replica).filter(is_free);
+    let mut known = address(record, replica).filter(|_| spot(record, replica, None).is_none());
+    if let Some(address) = &known
+        && !becomes_free(address, PORT_PATIENCE).await
+    {
+        known = None;
+    }
     start_at(service, options, provider, record, (replica, known, None)).await
+}
+
+/// Whether a replica can listen at this address within `patience`. Its predecessor counts as ended before its
+/// process has closed the socket.
+async fn becomes_free(address: &str, patience: Duration) -> bool {
+    let (Ok(at), began) = (address.parse::<SocketAddr>(), Instant::now()) else { return false };
+    loop {
+        match TcpListener::bind(at) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && began.elapsed() < patience => {
+                sleep(POLL).await
+            }
+            bound => return bound.is_ok(),
+        }
+    }
 }
 
 /// Where the last replica with this index listened.
@@ -167,4 +192,19 @@ pub(crate) async fn settle(
         adopted.map_err(|error| DeployError::unclear(*replica, error))?;
     }
     Ok(copies)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_port_that_is_closed_a_moment_later_is_waited_for() {
+        let predecessor = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = predecessor.local_addr().unwrap().to_string();
+        assert!(!becomes_free(&address, Duration::ZERO).await);
+        let (is_free, ()) =
+            tokio::join!(biased; becomes_free(&address, PORT_PATIENCE), async { drop(predecessor) });
+        assert!(is_free);
+    }
 }
