@@ -68,7 +68,7 @@ async fn becomes_free(address: &str, patience: Duration) -> bool {
     loop {
         match TcpListener::bind(at) {
             Err(error) if error.kind() == ErrorKind::AddrInUse && began.elapsed() < patience => {
-                sleep(POLL).await
+                sleep(POLL).await;
             }
             bound => return bound.is_ok(),
         }
