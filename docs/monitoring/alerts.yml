@@ -76,6 +76,43 @@ groups:
           summary: "replica {{ $labels.replica }} of {{ $labels.service }} had a wrong state and fetched the right one"
           description: "If it happens again, the memory or disk of its machine fails."
 
+      - alert: SmrcloudStateFull
+        expr: |
+          quantile by (service) (0.5,
+            smrcloud_state_bytes{job="smrcloud"} / (smrcloud_state_limit_bytes{job="smrcloud"} > 0)) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.service }} refuses writes: its state exceeds state_bytes_max"
+          description: "Delete data, or raise the setting if the replicas have the memory."
+
+      - alert: SmrcloudStateNearLimit
+        expr: |
+          quantile by (service) (0.5,
+            smrcloud_state_bytes{job="smrcloud"} / (smrcloud_state_limit_bytes{job="smrcloud"} > 0)) >= 0.8 <= 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "the state of {{ $labels.service }} has reached 80 % of state_bytes_max"
+          description: "Delete data, or raise the setting if the replicas have the memory."
+
+      - alert: SmrcloudMemoryLow
+        expr: smrcloud_memory_used_bytes{job="smrcloud"} / smrcloud_memory_limit_bytes{job="smrcloud"} >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "replica {{ $labels.replica }} of {{ $labels.service }} uses 80 % of the memory that it can get"
+          description: "Give it more memory, or delete data. The setting state_bytes_max stops further growth."
+
+      - alert: SmrcloudOutOfMemory
+        expr: |
+          increase(smrcloud_service_restarts_total{job="smrcloud"}[10m]) > 0
+            and smrcloud_service_ended_out_of_memory{job="smrcloud"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "replica {{ $labels.replica }} of {{ $labels.service }} ran out of memory"
+          description: "All replicas have the same state, so the others may follow. Give them more memory."
+
       - alert: SmrcloudSupervisorDown
         expr: |
           up{job="smrcloud", component="supervisor"} == 0

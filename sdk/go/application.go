@@ -45,6 +45,12 @@ func (a *Application) ReadOnlyCommand(usage string, handler Handler) {
 	a.addCommand(&pb.Command{Usage: usage, ReadsOnly: true}, handler)
 }
 
+// FreeingCommand declares a command that frees space, or at least takes none. It still runs while the state
+// exceeds the setting state_bytes_max.
+func (a *Application) FreeingCommand(usage string, handler Handler) {
+	a.addCommand(&pb.Command{Usage: usage, FreesSpace: true}, handler)
+}
+
 // Fallback handles the commands without a declared verb, as bytes. Its errors are those of a [Handler].
 func (a *Application) Fallback(handler func(ctx *Context, command []byte) ([]byte, error)) {
 	a.requireNotStarted()

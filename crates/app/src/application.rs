@@ -46,6 +46,15 @@ pub trait Application: Send + Sync + 'static {
         false
     }
 
+    /// Whether `command` frees space in the state, or at least takes none. While the state exceeds the
+    /// setting `state_bytes_max`, a service refuses all commands except these and those that
+    /// [only read](Application::only_reads). The host does not check the claim. All replicas must give the
+    /// same answer, so it may follow only from the bytes. By default, no command frees space.
+    fn frees_space(&self, command: &[u8]) -> bool {
+        let _ = command;
+        false
+    }
+
     /// A function that answers `command` for a client while no command runs, if the command
     /// [only reads](Application::only_reads) and takes microseconds. A service that tolerates only crashes
     /// then needs no slot and no disk for it. The answer is as current as one through the log.

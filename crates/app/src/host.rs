@@ -12,6 +12,7 @@ mod times;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -20,7 +21,7 @@ use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::application::{Application, Asked, Context, Place, RestoreError, Surroundings, Unavailable};
-use crate::state::{Chunk, Damaged, Taken};
+use crate::state::{Chunk, Damaged, State, Taken};
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use kept::Kept;
@@ -48,7 +49,8 @@ impl<A: Application> Host<A> {
         let scheduler = Scheduler::new(config.validate()?)?;
         let queue = Mutex::new(ExecutionQueue::new(&config));
         let (application, timers) = (Arc::new(application), Timers::new());
-        Ok(Host(Arc::new(Inner { application, scheduler, config, timers, queue, sink })))
+        let snapshot_bytes = AtomicU64::new(0);
+        Ok(Host(Arc::new(Inner { application, scheduler, config, timers, queue, sink, snapshot_bytes })))
     }
 
     /// Like [`AnyHost::computing`], for commands that compute without a thread of the scheduler.
@@ -111,6 +113,12 @@ pub trait AnyHost: Send + Sync {
     fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
         let _ = (slot, commands);
         Vec::new()
+    }
+
+    /// Bytes by which the state has grown since the last snapshot or restore. It depends on timing, so it is
+    /// only a hint. `None` for an application without [`Application::state`].
+    fn growth(&self) -> Option<i64> {
+        None
     }
 
     /// The scheduler of the commands. The owner of the host must poll it.
@@ -182,6 +190,11 @@ impl<A: Application> AnyHost for Host<A> {
             (reply.len() <= config.reply_bytes_max as usize).then_some(reply)
         };
         commands.iter().map_while(answer).collect()
+    }
+
+    fn growth(&self) -> Option<i64> {
+        let bytes = self.0.application.state()?.page_bytes();
+        bytes.checked_signed_diff(self.0.snapshot_bytes.load(Ordering::Relaxed))
     }
 
     fn scheduler(&self) -> &Scheduler {
@@ -339,8 +352,8 @@ pub enum CommandFault {
     /// The replicas gave different replies.
     #[error("the replicas gave different replies to this command; the command has had its effect")]
     RepliesDiffer,
-    /// The client may only read, and the command may write; see [`Application::only_reads`]. It has had no
-    /// effect.
+    /// The command may write, but its client [may only read](Rulings::readers), or the state
+    /// [exceeds its limit](Rulings::over_limit). It has had no effect.
     #[error("{}", smr_wire::client::READS_ONLY)]
     ReadsOnly,
     /// The deadline of the command passed before it began, or while it waited. It has had no effect.
@@ -453,6 +466,8 @@ struct Inner<A> {
     timers: Timers,
     queue: Mutex<ExecutionQueue>,
     sink: EventSink,
+    /// Bytes of the pages at the last snapshot or restore.
+    snapshot_bytes: AtomicU64,
 }
 
 impl<A: Application> Inner<A> {
@@ -643,6 +658,8 @@ impl<A: Application> Inner<A> {
     }
 
     fn rested(&self, restores: u64, event: HostEvent, waiting: Vec<Arc<PendingCommand>>) {
+        let bytes = self.application.state().map_or(0, State::page_bytes);
+        self.snapshot_bytes.store(bytes, Ordering::Relaxed);
         let is_wanted = self.queue().rested(restores, &event, waiting);
         // An unwanted event is dropped here. If it contains a snapshot, dropping that locks the queue.
         if is_wanted {
@@ -654,11 +671,11 @@ impl<A: Application> Inner<A> {
 /// Executes a command from the top, unless a restore has dropped it.
 async fn run<A: Application>(application: Arc<A>, begins: Option<(Context, Arc<Activity>)>) -> Reply {
     let Some((context, activity)) = begins else { return Ok(Vec::new()) };
-    let PendingCommand { command, times, reads_only, .. } = activity.pending();
+    let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
     let mut is_refused = false;
     let run = async {
-        is_refused = *reads_only && !application.only_reads(command);
+        is_refused = !allowed.includes(&*application, command);
         if is_refused { Vec::new() } else { application.execute(&context, command).await }
     };
     let reply = watched(&activity, run).await;

@@ -108,7 +108,7 @@ use stripes::Stripes;
 
 pub use cell::{Cell, CellGuard, Counter};
 pub use chunk::{Chunk, PIECE_BYTES, RestoreError};
-pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken};
+pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use key::{Key, KeyBytes};
 pub use many::Many;
 pub use section::{SECTION_CHUNKS_MAX, Section};
@@ -182,6 +182,11 @@ impl State {
         let first = draw.checked_rem(self.tables.len()).unwrap_or_default();
         let tables = self.tables.values().cycle().skip(first).take(self.tables.len());
         tables.into_iter().any(|table| table.flip_bit(draw / 7))
+    }
+
+    /// Bytes of all pages. It takes no lock, so it depends on timing while commands run.
+    pub(crate) fn page_bytes(&self) -> u64 {
+        self.tables.values().map(|table| table.page_bytes()).sum()
     }
 
     /// Takes a snapshot by reference, while no command runs. The cost depends on the number of stripes, not

@@ -56,11 +56,12 @@ pub enum Failure {
     /// Certified: the application failed on the command, in the same way on every replica.
     #[error("the application failed on the command: {}", one_line(.0))]
     Fault(String),
-    /// Certified: the service's list of clients does not allow the command to this client. It has had no
-    /// effect, and will have none.
+    /// Certified: the service's list of clients does not allow the command to this client, or its state is
+    /// full. The command has had no effect, and will have none.
     #[error("the service refuses: {why}")]
     Forbidden {
-        /// [`NO_RIGHTS`](smr_wire::client::NO_RIGHTS) or [`READS_ONLY`](smr_wire::client::READS_ONLY).
+        /// [`NO_RIGHTS`](smr_wire::client::NO_RIGHTS), [`READS_ONLY`](smr_wire::client::READS_ONLY) or
+        /// [`STATE_FULL`](smr_wire::client::STATE_FULL).
         why: &'static str,
     },
     /// Certified: the command had not run when its deadline passed, a little before the end of the call. It

@@ -10,6 +10,7 @@ use smr_plan::{Blueprint, FaultModel, ServiceName};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
+use crate::memory;
 use crate::outliers::{dissent, wrong_clocks};
 use crate::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::record::Record;
@@ -258,6 +259,7 @@ fn problems(
         }));
     }
     problems.extend(shares::problems(record, replicas));
+    problems.extend(memory::shortages(blueprint, replicas).map(Problem::Memory));
     let faults = program_faults(blueprint, replicas);
     problems.extend((!faults.is_empty()).then_some(Problem::ProgramFaults(faults)));
     let endless = statuses(replicas).filter(|status| status.endless > 0);

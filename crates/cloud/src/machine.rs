@@ -8,6 +8,7 @@
 
 mod here;
 mod log;
+pub(crate) mod out_of_memory;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

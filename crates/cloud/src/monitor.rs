@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use smr_node::clock;
 use smr_node::monitoring::{Endpoint, Exposition, Monitored, MonitoringAddress, process_metrics};
+use smr_node::{ExitReport, clock};
 use tokio::time::Instant;
 
 use crate::diagnosis::Diagnosis;
@@ -112,6 +112,12 @@ fn page(record: &Record, diagnosis: &Diagnosis) -> Exposition {
     let mut restarts = page.counter("smrcloud_service_restarts_total", "Restarts of the replica.");
     for (replica, kept) in diagnosis.replicas.iter().zip(&record.replicas) {
         restarts.value(&[("replica", &replica.replica)], kept.restarts);
+    }
+    let help = "Whether the last process of the replica that ended ran out of memory.";
+    let mut out_of_memory = page.gauge("smrcloud_service_ended_out_of_memory", help);
+    for (replica, kept) in diagnosis.replicas.iter().zip(&record.replicas) {
+        let holds = kept.ended.as_ref().is_some_and(ExitReport::is_out_of_memory);
+        out_of_memory.value(&[("replica", &replica.replica)], u8::from(holds));
     }
     page
 }

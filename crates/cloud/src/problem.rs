@@ -10,6 +10,7 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::blueprint::{is_away, is_on_disk};
 use crate::builds::suspects;
+use crate::memory::Shortage;
 use crate::refusal::Refusal;
 use crate::replays::{self, DifferingReplay};
 use crate::supervisor::REPLACE_AFTER;
@@ -70,6 +71,8 @@ pub enum Problem {
     ProgramFaults(Vec<ProgramFault>),
     /// A thread of the replica still computes for a command that the service has ended.
     Endless { replica: ReplicaId },
+    /// The state or the memory of replicas is near its limit, or beyond it.
+    Memory(Shortage),
     /// Enough replicas vote, but commands wait and none is decided.
     Stalled,
 }
@@ -178,6 +181,7 @@ impl Problem {
                 let words = last.words.trim_end_matches('.');
                 format!("Replica {replica} is not started again: {}. {words}.{then}", last.cause)
             }
+            Problem::Ended { last: Some(last), .. } if last.is_out_of_memory() => return None,
             Problem::Ended { replica, last } => match last.as_ref()?.cause {
                 Cause::DiskFull => format!("The disk of replica {replica} is full. Make room, and it continues."),
                 Cause::NoApplication => format!(
@@ -209,6 +213,7 @@ impl Problem {
                 };
                 format!("{} {has} ended{goes_on}, and {why}.", names(replicas)?)
             }
+            Problem::Memory(shortage) => shortage.advice(),
             Problem::Refused(refusal) => format!("{} {}", refusal.facts(blueprint), refusal.help(blueprint)),
             Problem::ReplayDiffers(differing) if is_stopped => format!("{} {}", differing.facts(), replays::help(blueprint)),
             Problem::ReplayDiffers(differing) => format!(

@@ -4,6 +4,7 @@ use serde::Serialize;
 use smr_crypto::Digest;
 use smr_node::clock;
 use smr_node::local::Checkpoints;
+use smr_node::memory::Memory;
 use smr_node::trusted::CoreStatus;
 use smr_node::{Damages, ExitReport, Stall};
 use smr_plan::PlaceName;
@@ -13,6 +14,7 @@ use smr_replica::{OldShares, Rights, Settings};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::diagnosis::Diagnosis;
+use crate::memory::StateUse;
 use crate::problem::Watch;
 use crate::record::{Record, ReplicaRecord};
 use crate::releases::released;
@@ -29,6 +31,8 @@ pub struct ServiceStatus {
     /// What clients may do, according to the log. `None` if the service has an earlier version, or too few
     /// replicas answer.
     pub rights: Option<Rights>,
+    /// `None` if too few replicas tell it.
+    pub state: Option<StateUse>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -73,6 +77,7 @@ pub struct ReplicaStatus {
     /// Number of the present shares of the service key, from 1.
     pub epoch: Option<Epoch>,
     pub old_shares: Option<OldShares>,
+    pub memory: Option<Memory>,
     pub disk_damages: Option<Damages>,
     pub trouble: Option<String>,
 }
@@ -90,9 +95,10 @@ impl ServiceStatus {
         let place =
             |of: &ReplicaHealth| record.blueprint.place_of(of.replica.index()).map(|it| it.name.clone());
         let replicas = seen.map(|(seen, kept)| replica(seen, kept, place(seen), diagnosis.watch)).collect();
-        let programs = released(&Reports::of(&diagnosis.replicas, diagnosis.f)).map(<[_]>::to_vec);
+        let reports = Reports::of(&diagnosis.replicas, diagnosis.f);
+        let (programs, state) = (released(&reports).map(<[_]>::to_vec), StateUse::of(&reports));
         let rights = in_force(diagnosis.f, &diagnosis.replicas);
-        ServiceStatus { group: diagnosis, replicas, programs: programs.unwrap_or_default(), rights }
+        ServiceStatus { group: diagnosis, replicas, programs: programs.unwrap_or_default(), rights, state }
     }
 
     /// A line for each fact, so that a supervisor reports only new ones.
@@ -134,8 +140,9 @@ fn replica(
             (state.to_owned(), Some(reason.clone()), &kept.ended, None)
         }
         ReplicaState::Ended { last } => {
-            let silent = "it could not say why: killed, or its machine went down".to_owned();
-            let why = last.as_ref().map_or(silent, |last| last.cause.to_string());
+            let silent = "it could not say why: killed, perhaps for lack of memory, or its machine went down"
+                .to_owned();
+            let why = last.as_ref().map_or(silent, ExitReport::reason);
             (DOWN.to_owned(), Some(format!("its process has ended ({why})")), last, waits)
         }
     };
@@ -166,6 +173,7 @@ fn replica(
         checkpoints: status.and_then(|status| status.checkpoints),
         epoch: status.map(|status| status.epoch),
         old_shares: status.map(|status| status.old_shares),
+        memory: status.and_then(|status| status.memory),
         disk_damages: seen.damages.clone(),
         trouble,
     }

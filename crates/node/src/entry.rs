@@ -24,7 +24,7 @@ use std::str::FromStr;
 use smr_app::Application;
 use smr_transport::address::BadAddress;
 use smr_transport::untrusted::one_line;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::applications::Applications;
 use crate::exit_report::{self, ExitReport};
@@ -84,6 +84,7 @@ pub fn replica_with(
         }
     };
     let dumps = dumps::forbid();
+    crate::allocator::avoid_huge_pages();
     log::begin(&options.dir.join(LOG_FILE));
     alarm::log_panics();
     if let Err(error) = dumps {
@@ -104,6 +105,7 @@ pub fn replica_with(
         }
         Ok(lock) => {
             let _ = exit_report::make_room(&dir);
+            info!(pid = std::process::id(), "{}", log::BEGINS);
             (lock, start(&dir).and_then(|applications| run_in_runtime(options, &applications)))
         }
         Err(error) => (None, Err(error.into())),

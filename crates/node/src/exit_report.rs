@@ -28,6 +28,9 @@ pub const LAST_WORD_FILE: &str = "last-word.json";
 /// Constant size of [`LAST_WORD_FILE`].
 const BYTES: usize = 4096;
 
+/// The words of a report on a process that got no more memory. [`Cause`] cannot get a variant for it.
+const OUT_OF_MEMORY: &str = "it ran out of memory";
+
 /// The exit report of a process.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ExitReport {
@@ -132,6 +135,23 @@ impl ExitReport {
     #[must_use]
     pub fn new(pid: u32, cause: Cause, words: &str) -> ExitReport {
         ExitReport { pid, cause, words: one_line(words) }
+    }
+
+    /// The report of a process that ended because it got no more memory. It cannot write one itself.
+    #[must_use]
+    pub fn out_of_memory(pid: u32, cause: Cause) -> ExitReport {
+        ExitReport::new(pid, cause, OUT_OF_MEMORY)
+    }
+
+    #[must_use]
+    pub fn is_out_of_memory(&self) -> bool {
+        self.words == OUT_OF_MEMORY
+    }
+
+    /// Why the process ended, in a few words.
+    #[must_use]
+    pub fn reason(&self) -> String {
+        if self.is_out_of_memory() { self.words.clone() } else { self.cause.to_string() }
     }
 
     /// The report in `dir`, if the process `pid` wrote it.

@@ -56,6 +56,7 @@ pub mod local;
 mod locks;
 pub mod log;
 pub mod members;
+pub mod memory;
 pub mod metrics;
 #[cfg(feature = "misbehave")]
 pub mod misbehave;

@@ -29,6 +29,9 @@ pub use format::{BadFormat, LogFormat};
 /// The log file in a replica's directory. The process that starts a replica redirects standard error to it.
 pub const LOG_FILE: &str = "replica.log";
 
+/// The message with which the entries of a process begin.
+pub const BEGINS: &str = "the process begins";
+
 /// Largest size of the log file; only its last line may exceed it.
 pub const LOG_BYTES_MAX: u64 = 16 << 20;
 

@@ -30,6 +30,7 @@ use tracing::warn;
 use crate::backup::{self, Serving};
 use crate::clock::clock;
 use crate::local::{Checkpoints, Clients, Local};
+use crate::memory::Memory;
 use crate::metrics::PeerReport;
 use crate::program_fault::ProgramFault;
 use crate::runtime::{Control, Runtime, Standing};
@@ -294,6 +295,12 @@ pub struct NodeStatus {
     /// Commands that wait to be ordered.
     pub waiting: usize,
     pub sessions: usize,
+    /// Bytes of the application's state at the last checkpoint. Earlier releases do not tell it.
+    #[serde(default)]
+    pub state_bytes: Option<u64>,
+    /// Earlier releases do not tell it.
+    #[serde(default)]
+    pub memory: Option<Memory>,
     /// Number of connections.
     pub clients: usize,
     /// Whether the replica has a share of the service key.
@@ -357,6 +364,12 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// The limit of the state that is in force, if there is one.
+    #[must_use]
+    pub fn state_bytes_max(&self) -> Option<u64> {
+        self.settings.get(smr_replica::settings::STATE_BYTES_MAX).copied()
+    }
+
     fn new(runtime: &Runtime, standing: Standing) -> NodeStatus {
         let Standing { status, core_silent, forgot, endless } = standing;
         let voters = status.voters;
@@ -398,6 +411,8 @@ impl NodeStatus {
             digest: status.digest,
             waiting: status.waiting,
             sessions: status.sessions,
+            state_bytes: Some(status.state_bytes),
+            memory: Memory::of_process(),
             clients: runtime.clients.count(),
             share: status.share,
             old_shares: status.old_shares,

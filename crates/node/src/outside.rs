@@ -95,7 +95,7 @@ pub(crate) fn genesis() -> Genesis {
             administrator: key(9).public(),
             durable: false,
             scheduling: Scheduling::sequential(),
-            config: Config { consensus, ..Config::default() },
+            config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
         },
         Version::V0_1_0,
     )

@@ -83,6 +83,10 @@ pub struct Command {
     /// Clients that may only read may give this command. It fails if it writes or starts another one.
     #[prost(bool, tag = "2")]
     pub reads_only: bool,
+    /// The command frees space, or at least takes none. It still runs while the state exceeds the setting
+    /// `state_bytes_max`, like those that only read. The host does not check the claim.
+    #[prost(bool, tag = "3")]
+    pub frees_space: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Container {

@@ -29,18 +29,19 @@ pub(crate) struct Call {
     pub(crate) handler: Handler,
     pub(crate) arguments: Vec<String>,
     pub(crate) reads_only: bool,
+    pub(crate) frees_space: bool,
 }
 
 impl Commands {
     pub(crate) fn new(declared: &[Command], others: Others) -> Result<Commands, String> {
         let mut verbs = BTreeMap::new();
-        for (index, Command { usage, reads_only }) in (0..).zip(declared) {
+        for (index, &Command { ref usage, reads_only, frees_space }) in (0..).zip(declared) {
             let words: Vec<&str> = usage.split_whitespace().collect();
             let (verb, parameters) = words.split_first().ok_or("a command has no verb")?;
             let arguments = counts(parameters).ok_or_else(|| {
                 format!("in `{usage}`, optional arguments must come last, and only the last may repeat")
             })?;
-            let known = Verb { index, usage: words.join(" "), arguments, reads_only: *reads_only };
+            let known = Verb { index, usage: words.join(" "), arguments, reads_only, frees_space };
             if verbs.insert(verb.as_bytes().to_vec(), known).is_some() {
                 return Err(format!("two commands have the verb `{verb}`"));
             }
@@ -61,7 +62,8 @@ impl Commands {
         if !verb.arguments.contains(&arguments.len()) {
             return Err(format!("say `{}`", verb.usage));
         }
-        Ok(Call { handler: Handler::Command(verb.index), arguments, reads_only: verb.reads_only })
+        let &Verb { index, reads_only, frees_space, .. } = verb;
+        Ok(Call { handler: Handler::Command(index), arguments, reads_only, frees_space })
     }
 
     fn other(&self, command: &[u8]) -> Result<Call, String> {
@@ -69,7 +71,8 @@ impl Commands {
             let usages: Vec<&str> = self.verbs.values().map(|verb| verb.usage.as_str()).collect();
             return Err(format!("unknown command; there are: {}", usages.join(", ")));
         }
-        Ok(Call { handler: Handler::Raw(command.to_vec()), arguments: Vec::new(), reads_only: false })
+        let handler = Handler::Raw(command.to_vec());
+        Ok(Call { handler, arguments: Vec::new(), reads_only: false, frees_space: false })
     }
 }
 
@@ -79,6 +82,7 @@ struct Verb {
     usage: String,
     arguments: RangeInclusive<usize>,
     reads_only: bool,
+    frees_space: bool,
 }
 
 /// How many arguments these parameters take. `None` if an argument could belong to two of them.
@@ -98,7 +102,7 @@ mod tests {
     use super::*;
 
     fn commands(usages: &[&str]) -> Result<Commands, String> {
-        let command = |usage: &&str| Command { usage: (*usage).to_owned(), reads_only: false };
+        let command = |usage: &&str| Command { usage: (*usage).to_owned(), ..Command::default() };
         Commands::new(&usages.iter().map(command).collect::<Vec<_>>(), Others::Refused)
     }
 

@@ -134,6 +134,10 @@ impl AnyHost for RemoteHost {
         self.host.result(slot, which)
     }
 
+    fn growth(&self) -> Option<i64> {
+        self.host.growth()
+    }
+
     fn scheduler(&self) -> &Scheduler {
         self.host.scheduler()
     }

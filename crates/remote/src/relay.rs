@@ -72,6 +72,10 @@ impl Application for Relay {
         self.declared.commands.call(command).ok().is_none_or(|call| call.reads_only)
     }
 
+    fn frees_space(&self, command: &[u8]) -> bool {
+        self.declared.commands.call(command).is_ok_and(|call| call.frees_space)
+    }
+
     fn state(&self) -> Option<&State> {
         (self.declared.keeper == Keeper::Host).then_some(&self.state)
     }

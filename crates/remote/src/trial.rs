@@ -38,6 +38,8 @@ pub struct Trial {
     waiting: usize,
     /// Whether a difference was reported. The states may differ from then on.
     has_diverged: bool,
+    /// Whether the next commands run as if the state exceeded its limit.
+    is_full: bool,
 }
 
 /// What the first replica did, and where the second did something else.
@@ -81,6 +83,7 @@ impl Trial {
             log: Vec::new(),
             waiting: 0,
             has_diverged: false,
+            is_full: false,
         })
     }
 
@@ -95,8 +98,11 @@ impl Trial {
         self.slot = self.slot.next();
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
+        let limited = if std::mem::take(&mut self.is_full) { commands.len() } else { 0 };
+        let over_limit = (0..).take(limited).collect();
         let json_numbers = JsonNumbers::Exact;
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), json_numbers, ..Rulings::default() };
+        let rulings =
+            Rulings { deadlines: Some(Deadlines::new()), over_limit, json_numbers, ..Rulings::default() };
         let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
         let [first, second] = self.decide(work)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
@@ -127,6 +133,11 @@ impl Trial {
             all.differences.extend(tried.differences);
         }
         Err(TrialError::Failed(format!("commands are due more than {TIMED_SLOTS_MAX} times in {time_ms} ms")))
+    }
+
+    /// Has the commands of the next slot run as if the state exceeded `state_bytes_max`.
+    pub fn exceed_limit(&mut self) {
+        self.is_full = true;
     }
 
     /// Kills the first process after this many further steps of commands.

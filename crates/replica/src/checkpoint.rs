@@ -17,6 +17,10 @@ use crate::snapshot::Snapshot;
 /// Stable snapshots that a replica stores besides those that peers fetch: the last one and the one before.
 const IMAGES_KEPT: usize = 2;
 
+/// The one before is dropped if it is larger. It would keep each page in memory that was written or deleted
+/// since. A peer that was offered it has pinned it.
+const EARLIER_BYTES_MAX: u64 = 16 << 20;
+
 /// Most snapshots of this replica above the stable checkpoint. A replica can be ahead of the others. If it is
 /// further ahead than this, the others reach the newest of these checkpoints on their own.
 const IMAGES_AHEAD_MAX: usize = 3;
@@ -185,10 +189,13 @@ impl Checkpoints {
         let slots: Vec<Slot> = self.images.keys().rev().copied().collect();
         let (ahead, past): (Vec<Slot>, Vec<Slot>) = slots.into_iter().partition(|slot| *slot > stable);
         let pinned = |slot: &Slot| self.pins.values().any(|pin| pin.slot == *slot);
+        let is_large =
+            past.get(1).is_some_and(|before| self.images[before].image.bytes() > EARLIER_BYTES_MAX);
+        let kept = if is_large { 1 } else { IMAGES_KEPT };
         let surplus: Vec<Slot> = ahead
             .into_iter()
             .skip(IMAGES_AHEAD_MAX)
-            .chain(past.into_iter().skip(IMAGES_KEPT).filter(|slot| !pinned(slot)))
+            .chain(past.into_iter().skip(kept).filter(|slot| !pinned(slot)))
             .collect();
         for slot in surplus {
             self.images.remove(&slot);
@@ -367,6 +374,19 @@ mod tests {
             checkpoints.period_passed();
         }
         assert!(checkpoints.image(Slot(1)).is_none(), "asking again prolongs nothing");
+    }
+
+    #[test]
+    fn a_large_snapshot_is_dropped_with_the_next_stable_one_unless_a_peer_fetches_it() {
+        let (members, mut checkpoints) = (members(), checkpoints());
+        let large = Arc::new(Snapshot::of_sections(Section::of_all(&vec![Chunk::new(vec![0; 1 << 20]); 17])));
+        for slot in [1, 2].map(Slot) {
+            let checkpoint = Checkpoint { slot, digest: large.digest() };
+            checkpoints.take(&CheckpointCertificate { checkpoint, votes: Vec::new() }, large.clone());
+        }
+        checkpoints.pin(ReplicaId(3), Slot(1));
+        stabilise(&members, 3, &mut checkpoints);
+        assert_eq!(checkpoints.images.keys().map(|slot| slot.0).collect::<Vec<_>>(), [1, 3]);
     }
 
     #[test]

@@ -26,7 +26,9 @@ pub struct Config {
     pub consensus: smr_consensus::Config,
     /// Most slots between two checkpoints (K). Fewer slots make a shorter log and more pauses.
     pub checkpoint_slots: u64,
-    /// Most bytes of batches between two checkpoints (M), so that the log stays short with large batches.
+    /// Most bytes of batches between two checkpoints (M), so that the log stays short with large batches. A
+    /// replica keeps up to three times as many in memory, and the previous version of each page that they
+    /// change.
     pub checkpoint_bytes: u64,
     /// The time at which a checkpoint creates the chunks of the application's state.
     pub checkpoints: Strategy,
@@ -38,6 +40,9 @@ pub struct Config {
     /// Period of a state transfer, in ms. A source that leaves a question unanswered for a whole period is
     /// dropped.
     pub transfer_ms: u64,
+    /// Most bytes of the application's state, or 0 for no limit. While the last checkpoint has more, a
+    /// command gets a certified refusal unless it only reads or frees space.
+    pub state_bytes_max: u64,
     /// Most bytes of a command. Larger ones get a certified refusal.
     pub command_bytes_max: u32,
     /// Most bytes of a reply. Larger ones become a certified fault.
@@ -64,6 +69,8 @@ pub struct Config {
     /// Most blocks of replies that a replica stores for repeated requests.
     pub blocks_kept: u32,
     /// Most bytes of these blocks. Beyond that, the replica drops the oldest ones, but never the newest.
+    /// Beyond 16 MiB, a block also expires after 3 s, or after `session_idle_ms` if it has the only copy of a
+    /// reply.
     pub blocks_bytes_max: u64,
     /// Most commands of clients that wait for a reply at one contact.
     pub waiting_max: u32,
@@ -85,11 +92,12 @@ impl Default for Config {
         Config {
             consensus: smr_consensus::Config::default(),
             checkpoint_slots: 512,
-            checkpoint_bytes: 64 << 20,
+            checkpoint_bytes: 32 << 20,
             checkpoints: Strategy::Rolling,
             answer_bytes: 256 << 10,
             image_pin_ms: 300_000,
             transfer_ms: 1000,
+            state_bytes_max: 0,
             command_bytes_max: 256 << 10,
             reply_bytes_max: 512 << 10,
             request_bytes_max: 512 << 10,
@@ -145,6 +153,7 @@ impl Config {
             self.consensus.batch_bytes_max.into(),
         )?;
         within("command_bytes_max", self.command_bytes_max.into(), 1, self.request_bytes_max.into())?;
+        within("state_bytes_max", self.state_bytes_max, 0, 1 << 50)?;
         within("reply_bytes_max", self.reply_bytes_max.into(), 1, 16 << 20)?;
         within("sessions_max", self.sessions_max.into(), 1, 1 << 20)?;
         within("client_sessions_max", self.client_sessions_max.into(), 1, self.sessions_max.into())?;

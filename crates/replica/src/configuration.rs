@@ -39,7 +39,7 @@ use crate::reconfiguration::{Membership, Misfit, Reconfiguration};
 use crate::restart_certificate::RestartCertificate;
 use crate::scheduling::{NewScheduling, Scheduling};
 use crate::sessions::LogPosition;
-use crate::settings::CERTIFIED_REPLIES;
+use crate::settings::{CERTIFIED_REPLIES, version_needed};
 use crate::version::Version;
 use crate::zone::ZoneReadmission;
 
@@ -278,7 +278,7 @@ impl Configurations {
     /// have them.
     pub fn set(&mut self, order: &NewSettings, place: LogPosition, genesis: &Genesis) -> bool {
         let AgreedSettings { order: number, settings } = &order.agreed;
-        let counts = place.version >= Version::V0_2_0
+        let counts = place.version >= version_needed(settings)
             && *number > self.last_agreed().order
             && genesis.config.agreeing_on(settings).is_ok()
             && order.holds(genesis.service(), &self.current.administrator);
@@ -503,6 +503,15 @@ pub(crate) mod tests {
         assert_eq!(configurations.current().config(&genesis), genesis.config);
         assert!(configurations.end_slot(end.slot));
         assert_eq!(configurations.current().config(&genesis).checkpoint_slots, 70);
+    }
+
+    #[test]
+    fn a_limit_of_the_state_is_ignored_until_all_replicas_know_it() {
+        let genesis = genesis(ProtocolName::Pbft, 1);
+        let agreed = AgreedSettings { order: 1, settings: [("state_bytes_max".into(), 70)].into() };
+        let order = NewSettings::sign(&key(99), genesis.service(), agreed);
+        let counts = |version| Configurations::new(&genesis).set(&order, at(1, version), &genesis);
+        assert_eq!([Version::V0_2_0, Version::V0_3_0].map(counts), [false, true]);
     }
 
     #[test]

@@ -144,6 +144,8 @@ pub enum Event {
         which: WhichCommand,
         result: CommandResult,
     },
+    /// Result of [`Effect::Measure`]; see [`smr_app::AnyHost::growth`].
+    Growth(Option<i64>),
     /// The application stands still for a while: rounds of its scheduler wait for further commands.
     Starving,
     /// By this machine's clock, a command's timer has expired.
@@ -266,6 +268,8 @@ pub enum Effect {
         slot: Slot,
         which: WhichCommand,
     },
+    /// Ask the host how much the state has grown since its last snapshot.
+    Measure,
     /// Sign a statement with this replica's share of the service key. It takes about 0.3 ms, so a worker does
     /// it.
     Sign {

@@ -74,6 +74,7 @@ pub mod settings;
 pub mod settling;
 pub mod signers;
 pub mod snapshot;
+pub mod state_size;
 pub mod status;
 pub mod succession;
 pub mod system;

@@ -13,11 +13,13 @@ mod covering;
 mod durable;
 mod endpoints;
 mod erasing;
+mod expiry;
 mod fetch;
 mod finishing;
 mod healing;
 mod idling;
 mod keys;
+mod measuring;
 mod ordered;
 mod overdue;
 mod peer;
@@ -125,6 +127,8 @@ pub struct Replica {
     draining: Option<Slot>,
     /// Bytes of batches admitted since the last checkpoint.
     since_checkpoint: u64,
+    /// Whether this replica has voted against the size of the state in this period.
+    has_offered_size: bool,
     /// Batches admitted since the last stable checkpoint. They are executed again if this replica's state
     /// proves to be wrong. They share the memory and the limit of the ordering's log.
     admitted: VecDeque<(Slot, Batch)>,
@@ -273,6 +277,7 @@ impl Replica {
             awaiting: Awaiting::default(),
             draining: None,
             since_checkpoint: 0,
+            has_offered_size: false,
             admitted: VecDeque::new(),
             restoring: None,
             keeping: Keeping::default(),
@@ -390,6 +395,7 @@ impl Replica {
             Event::Slow(computing) => self.on_computing(computing, false),
             Event::Endless(computing) => self.on_computing(computing, true),
             Event::Result { slot, which, result } => self.on_result(slot, &which, result),
+            Event::Growth(growth) => self.on_growth(growth),
             Event::Starving => {
                 self.note_starving();
                 self.replaying.note_starving();
@@ -459,6 +465,7 @@ impl Replica {
             digest: self.system.results,
             waiting: ordering.waiting,
             sessions: self.system.sessions.len(),
+            state_bytes: self.system.size.bytes(),
             share: self.keys.present().is_some_and(|held| held.share.is_some()),
             old_shares: self.old_shares(),
             accused: self.accused.clone(),

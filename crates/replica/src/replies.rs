@@ -46,6 +46,8 @@ pub struct Member {
 pub enum MemberState {
     /// The command is being executed. The number is its position among the commands of the slot.
     Running(usize),
+    /// The same while the state exceeds its limit, so that the host may refuse the command.
+    RunningOverLimit(usize),
     /// The command was admitted before, and its stored outcome is repeated.
     Repeat,
     /// The command exceeds the size limit.
@@ -60,6 +62,9 @@ pub enum MemberState {
 /// Bytes that a reply takes in memory besides its outcome: ids, leaf, path and map entries.
 const MEMBER_BYTES: u64 = 384;
 
+/// Bytes of the latest blocks that stay however old they are.
+const UNEXPIRING_BYTES: u64 = 16 << 20;
+
 /// The replies of a slot after all its commands have ended.
 #[derive(Clone, Debug)]
 pub struct Block {
@@ -69,6 +74,8 @@ pub struct Block {
     proof: Option<BlockProof>,
     /// Whether the signature is checked here, because a client found one wrong, or does not check it itself.
     is_checked: bool,
+    /// The period of [`Blocks`] in which the block was added.
+    period: u64,
 }
 
 /// Proof of the replies in a block.
@@ -87,7 +94,7 @@ impl Block {
             .map(|member| Reply::leaf(&member.client, &member.about, member.outcome()))
             .collect();
         let bytes = members.iter().map(|member| MEMBER_BYTES + bytes_of(member.outcome())).sum();
-        Block { members, bytes, tree: merkle::Tree::new(leaves), proof: None, is_checked: false }
+        Block { members, bytes, tree: merkle::Tree::new(leaves), proof: None, is_checked: false, period: 0 }
     }
 
     pub fn root(&self) -> Digest {
@@ -127,6 +134,7 @@ impl Member {
         match &self.state {
             MemberState::Ended(outcome) => outcome,
             MemberState::Running(_)
+            | MemberState::RunningOverLimit(_)
             | MemberState::Repeat
             | MemberState::TooLarge
             | MemberState::Expired
@@ -148,6 +156,8 @@ pub struct Blocks {
     last: Slot,
     /// Highest slot whose block was dropped.
     gone: Slot,
+    /// Number of calls of [`Blocks::expire`].
+    period: u64,
 }
 
 impl Blocks {
@@ -162,6 +172,7 @@ impl Blocks {
             places: Places::default(),
             last: Slot(0),
             gone: Slot(0),
+            period: 0,
         }
     }
 
@@ -182,13 +193,28 @@ impl Blocks {
             }
         }
         self.bytes += block.bytes;
-        self.blocks.insert(slot, block);
+        self.blocks.insert(slot, Block { period: self.period, ..block });
         self.last = slot;
+        let (old, bytes_max) = (slot.minus(self.kept), self.bytes_max);
+        self.drop_while(|oldest, _, bytes| oldest <= old || (bytes > bytes_max && oldest < slot))
+    }
+
+    /// Ends a period. Beyond [`UNEXPIRING_BYTES`], drops the oldest blocks while `has_expired` holds for
+    /// their replies and their age in periods. Returns the commands as [`Blocks::add`] does.
+    pub fn expire(&mut self, has_expired: impl Fn(&[Member], u64) -> bool) -> Vec<Key> {
+        self.period += 1;
+        let now = self.period;
+        self.drop_while(|_, block, bytes| {
+            bytes > UNEXPIRING_BYTES && has_expired(&block.members, now - block.period)
+        })
+    }
+
+    /// `is_dropped` gets the oldest block with its slot, and the bytes of all blocks.
+    fn drop_while(&mut self, is_dropped: impl Fn(Slot, &Block, u64) -> bool) -> Vec<Key> {
         let mut lost = Vec::new();
-        while let Some(oldest) = self.blocks.first_entry().filter(|oldest| {
-            let old = *oldest.key() <= slot.minus(self.kept);
-            old || (self.bytes > self.bytes_max && *oldest.key() < slot)
-        }) {
+        while let Some(oldest) =
+            self.blocks.first_entry().filter(|oldest| is_dropped(*oldest.key(), oldest.get(), self.bytes))
+        {
             let (slot, block) = oldest.remove_entry();
             self.bytes -= block.bytes;
             self.gone = slot;
@@ -286,7 +312,7 @@ impl Blocks {
                 .iter_mut()
                 .filter(|member| is_wrong(member))
                 .for_each(|member| member.state = state.clone());
-            *block = Block::close(members);
+            *block = Block { period: block.period, ..Block::close(members) };
             self.bytes = self.bytes + block.bytes - before;
             corrected.push(*slot);
         }
@@ -477,6 +503,19 @@ mod tests {
 
     const SHARE: SignatureShare = SignatureShare([0; 96]);
     const DIGEST: Option<Digest> = Some(Digest([0; 32]));
+
+    #[test]
+    fn blocks_expire_oldest_first_and_the_latest_bytes_stay() {
+        let mut blocks = Blocks::new(100, 1 << 30);
+        let large = |number| Member {
+            state: MemberState::Ended(Outcome::Answer(vec![0; 5 << 20])),
+            ..member(number)
+        };
+        (1..=6).for_each(|slot| drop(blocks.add(Slot(slot), Block::close(vec![large(slot)]))));
+        assert_eq!(blocks.expire(|_, age| age > 1), []);
+        assert_eq!(blocks.expire(|members, age| age > 1 && members[0].about.number.0 != 2), [key(1)]);
+        assert_eq!((blocks.expire(|_, _| true), blocks.oldest()), (vec![key(2), key(3)], Slot(3)));
+    }
 
     fn member(number: u64) -> Member {
         Member {

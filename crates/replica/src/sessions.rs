@@ -208,6 +208,11 @@ impl Sessions {
         known.cloned().unwrap_or(Outcome::Refused(Refusal::Stale))
     }
 
+    /// Whether a client may repeat a command whose outcome its session had no room for.
+    pub fn lacks_outcome(&self, CommandId { session, number }: CommandId) -> bool {
+        self.sessions.get(&session).is_some_and(|session| matches!(session.ended.get(&number), Some(None)))
+    }
+
     /// Notes that all slots up to `slot` have ended.
     pub fn end_slot(&mut self, slot: Slot) {
         self.leaving.retain(|_, (given_up, _)| *given_up > slot);

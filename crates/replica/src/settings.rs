@@ -11,12 +11,21 @@ use std::collections::BTreeMap;
 use smr_consensus::config::BadConfig;
 
 use crate::config::Config;
+use crate::version::Version;
 
 /// Values of some settings, by name.
 pub type Settings = BTreeMap<String, u64>;
 
 /// The agreed setting that has clients need the signature of the service for each reply.
 pub const CERTIFIED_REPLIES: &str = "certified_replies";
+
+/// The agreed setting that limits the state; see [`crate::state_size`].
+pub const STATE_BYTES_MAX: &str = "state_bytes_max";
+
+/// The earliest version whose replicas all accept these agreed settings.
+pub fn version_needed(settings: &Settings) -> Version {
+    if settings.contains_key(STATE_BYTES_MAX) { Version::V0_3_0 } else { Version::V0_2_0 }
+}
 
 /// Those of the `settings` that are of one `kind`: [`AGREED`] or [`LOCAL`].
 pub fn of_kind(kind: &[&str], settings: &Settings) -> Settings {
@@ -127,6 +136,7 @@ settings! {
         replica:
             checkpoint_slots
             checkpoint_bytes
+            state_bytes_max
             command_bytes_max
             session_idle_ms
             session_reply_bytes_max

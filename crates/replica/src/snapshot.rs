@@ -10,13 +10,14 @@
 //! to them. So a snapshot costs only what has changed since.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
+use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, merkle};
 
 use crate::genesis::Genesis;
 use crate::sections::sections_of;
 use crate::sessions::Sessions;
+use crate::state_size::StateSize;
 use crate::system::SystemState;
 use crate::version::{Outdated, Version};
 
@@ -26,6 +27,7 @@ pub struct Snapshot {
     sections: Vec<Section>,
     /// Number of chunks up to the end of each section.
     ends: Vec<usize>,
+    bytes: u64,
     tree: merkle::Tree,
 }
 
@@ -69,7 +71,8 @@ impl Snapshot {
             *end += section.chunks().len();
             Some(*end)
         });
-        Snapshot { ends: ends.collect(), sections, tree }
+        let bytes = sections.iter().map(Section::bytes).sum();
+        Snapshot { ends: ends.collect(), bytes, sections, tree }
     }
 
     /// The digest that a checkpoint certifies.
@@ -93,6 +96,11 @@ impl Snapshot {
     pub fn chunk(&self, place: u32) -> Option<&Chunk> {
         let (section, chunk) = at_place(place);
         self.sections.get(section)?.chunks().get(chunk)
+    }
+
+    /// Bytes of all chunks.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     pub fn chunk_count(&self) -> usize {
@@ -123,7 +131,8 @@ impl Snapshot {
         }
         let system = SystemState::read(&bytes, genesis).map_err(|error| error.to_string())?;
         let (sessions, application) = Sessions::read(others)?;
-        Ok((SystemState { sessions, ..system }, application.to_vec()))
+        let size = StateSize::new(&system, state_bytes(application));
+        Ok((SystemState { sessions, size, ..system }, application.to_vec()))
     }
 
     /// A block of the tree's leaves, with its Merkle path.

@@ -154,6 +154,8 @@ pub struct Status {
     /// Number of entries that wait for ordering.
     pub waiting: usize,
     pub sessions: usize,
+    /// Bytes of the application's state at the last checkpoint.
+    pub state_bytes: u64,
     pub share: bool,
     pub old_shares: OldShares,
     /// Members that sent this replica a bad signature share, or whose bad dealing the log has proven.

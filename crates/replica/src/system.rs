@@ -27,6 +27,7 @@ use crate::scheduling::NewScheduling;
 use crate::sessions::{LogPosition, Sessions};
 use crate::settling::waits::Overdue;
 use crate::settling::{Report, Settled, Settling};
+use crate::state_size::StateSize;
 use crate::succession::Succession;
 use crate::version::{Upgrade, Version};
 use crate::zone::ZoneReadmission;
@@ -52,6 +53,7 @@ pub struct SystemState {
     /// The current contacts, once there is a key to certify them.
     pub endpoints: Option<Endpoints>,
     pub sessions: Sessions,
+    pub size: StateSize,
     pub parked: Parked,
     pub configurations: Configurations,
     pub settling: Settling,
@@ -104,6 +106,8 @@ pub enum SystemCommand {
     NextKey(NextKey),
     /// Cases are to be decided without their last reports.
     Overdue(Overdue),
+    /// The size of the checkpoint after slot `last` is outdated at the author; see [`crate::state_size`].
+    Resized { last: Slot },
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -126,6 +130,7 @@ impl SystemState {
             key: None,
             endpoints: None,
             sessions: Sessions::default(),
+            size: StateSize::default(),
             parked: Parked::default(),
             configurations,
             settling: Settling::default(),
@@ -205,6 +210,11 @@ impl SystemState {
             }
             SystemCommand::NextKey(next) => {
                 return self.announce(author, next, genesis).then_some(Applied::NextKey);
+            }
+            SystemCommand::Resized { .. } if self.version < Version::V0_3_0 => return None,
+            SystemCommand::Resized { last } => {
+                let voters = self.size.vote(author, last);
+                return (voters >= rules.group.one_correct()).then_some(Applied::Checkpoint);
             }
             SystemCommand::Renew { .. } => {
                 // By agreed time: the author's clock may be wrong, or the certificate already renewed.

@@ -58,7 +58,7 @@ fn genesis() -> Genesis {
             administrator: public(9),
             durable: false,
             scheduling: Scheduling::sequential(),
-            config: Config { consensus, ..Config::default() },
+            config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
         },
         Version(1),
     )
@@ -148,6 +148,7 @@ fn encodings_are_those_of_before() {
         ("ceremony", SystemCommand::Ceremony { attempt: 1, command: confirm }),
         ("fill", SystemCommand::Fill { end: Slot(3) }),
         ("timers", SystemCommand::Timers { end: Slot(3) }),
+        ("resized", SystemCommand::Resized { last: Slot(3) }),
         ("renew", SystemCommand::Renew { issued: Timestamp(7) }),
         ("rejoin", SystemCommand::Rejoin(readmission)),
         ("attested", SystemCommand::Attested(Box::new(dealt))),

@@ -108,6 +108,8 @@ pub fn hasty_config() -> Config {
             ..OrderingConfig::default()
         },
         checkpoint_slots: 6,
+        // No run reaches it. It is part of the id of the service, on which recorded runs depend.
+        checkpoint_bytes: 64 << 20,
         answer_bytes: 1 << 10,
         transfer_ms: 200,
         repeat_ms: 100,

@@ -532,6 +532,7 @@ fn system(command: &SystemCommand) -> String {
         }
         SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
+        SystemCommand::Resized { last } => format!("finds the size of the state after s{last} outdated"),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),
     }
 }

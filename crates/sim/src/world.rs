@@ -31,8 +31,9 @@ use smr_crypto::dkg::{DealingSeed, DecryptionKey};
 use smr_crypto::{Digest, IdentityKey, PublicKey, Verifier};
 use smr_replica::programs::{Begins, Release, Running};
 use smr_replica::{
-    CheckpointOrder, Event, FirstConfiguration, Genesis, Incarnations, Member, Membership, NewRights,
-    NewScheduling, Replica, RestartCertificate, Rights, Scheduling, Secrets, Upgrade, Version,
+    AgreedSettings, CheckpointOrder, Event, FirstConfiguration, Genesis, Incarnations, Member, Membership,
+    NewRights, NewScheduling, NewSettings, Replica, RestartCertificate, Rights, Scheduling, Secrets, Upgrade,
+    Version,
 };
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Timestamp};
@@ -227,6 +228,14 @@ impl World {
         let order = NewScheduling::sign(&self.administrator, self.group.service, present, scheduling.clone());
         for machine in 0..self.machines.len() {
             self.plan(self.now_us, SimEvent::Event { machine, event: Event::Schedule(order.clone()) });
+        }
+    }
+
+    /// The administrator orders other agreed settings.
+    pub fn agree_on(&mut self, agreed: AgreedSettings) {
+        let order = NewSettings::sign(&self.administrator, self.group.service, agreed);
+        for machine in 0..self.machines.len() {
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Settings(order.clone()) });
         }
     }
 

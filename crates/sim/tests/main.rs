@@ -21,6 +21,7 @@ mod scenarios;
 mod set_back;
 mod settling;
 mod slow_primary;
+mod state_limit;
 mod stopped;
 mod store;
 mod twins;

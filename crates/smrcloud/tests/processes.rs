@@ -16,6 +16,7 @@ mod deadlines;
 mod deployed;
 mod disk;
 mod endings;
+mod footprint;
 mod frozen;
 mod full_disk;
 mod gateway;

@@ -48,6 +48,10 @@ pub const NO_RIGHTS: &str =
 /// Like [`NO_RIGHTS`], for a command that may write, of a client that may only read.
 pub const READS_ONLY: &str = "this client may only read, and the command may write; it was not executed";
 
+/// Like [`NO_RIGHTS`], for a command that may need space while the state exceeds `state_bytes_max`.
+pub const STATE_FULL: &str =
+    "the state exceeds `state_bytes_max`, and the command may need more space; it was not executed";
+
 /// Longest time, in ms, after its deadline at which a command may still be executed. It is twice the largest
 /// difference between clocks that replicas accept by default.
 pub const EXPIRED_WITHIN_MS: u64 = 20_000;

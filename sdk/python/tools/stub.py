@@ -37,7 +37,7 @@ def put(ctx: Context, key: str, value: str) -> None:
     items.put(ctx, key, value.encode())
 
 
-@app.command("delete KEY")
+@app.command("delete KEY", frees_space=True)
 def delete(ctx: Context, key: str) -> None:
     items.delete(ctx, key)
 

@@ -64,10 +64,10 @@ export class Application {
   ): void;
   command(usage: string, ...rest: [Handler<Argument[]>] | [CommandOptions, Handler<Argument[]>]): void {
     this.#checkNotStarted();
-    const [{ readsOnly = false }, handler] = rest.length === 1 ? [{}, rest[0]] : rest;
+    const [{ readsOnly = false, freesSpace = false }, handler] = rest.length === 1 ? [{}, rest[0]] : rest;
     if (typeof handler !== "function")
       throw new TypeError(`the last argument for "${usage}" must be its handler`);
-    this.#commands.push({ usage: checkText(usage), readsOnly });
+    this.#commands.push({ usage: checkText(usage), readsOnly, freesSpace });
     this.#handlers.commands.push(bindArguments(usage, handler));
   }
 
@@ -123,4 +123,6 @@ export class Application {
 export interface CommandOptions {
   /** Clients that may only read may give this command. It fails if it writes or starts another one. */
   readsOnly?: boolean;
+  /** The command frees space, or takes none. It still runs while the state exceeds `state_bytes_max`. */
+  freesSpace?: boolean;
 }

@@ -25,7 +25,7 @@ function declareItems(): void {
 
   app.command("get KEY", { readsOnly: true }, async (ctx, key) => (await items.get(ctx, key)) ?? NONE);
   app.command("put KEY VALUE", (ctx, key, value) => items.put(ctx, key, Buffer.from(value)));
-  app.command("delete KEY", (ctx, key) => items.delete(ctx, key));
+  app.command("delete KEY", { freesSpace: true }, (ctx, key) => items.delete(ctx, key));
   app.command("fill KEY BYTES", (ctx, key, bytes) => items.put(ctx, key, Buffer.alloc(Number(bytes), "x")));
   app.command("size KEY", async (ctx, key) => String((await items.get(ctx, key))?.length ?? NONE));
   app.command("cheat KEY", { readsOnly: true }, (ctx, key) => items.put(ctx, key, Buffer.from("x")));

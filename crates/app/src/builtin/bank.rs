@@ -173,6 +173,11 @@ impl Application for Bank {
         matches!(command, Ok(Command::Balance { .. } | Command::Total | Command::Help) | Err(_))
     }
 
+    /// Balances have a fixed size, so only a new account takes space. A delayed command may open one.
+    fn frees_space(&self, command: &[u8]) -> bool {
+        !matches!(Command::parse(command), Ok(Command::Open { .. } | Command::After { .. }))
+    }
+
     fn state(&self) -> Option<&State> {
         Some(&self.state)
     }

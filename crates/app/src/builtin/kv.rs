@@ -212,6 +212,10 @@ impl Application for Kv {
         }
     }
 
+    fn frees_space(&self, command: &[u8]) -> bool {
+        matches!(Command::parse(command, &self.limits), Ok(Command::Delete { .. }))
+    }
+
     fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
         let Ok(Command::Get { key }) = Command::parse(command, &self.limits) else { return None };
         Some(move |_| self.entries.get_at_rest(&key).map_or_else(none, |Text(value)| value))

@@ -83,8 +83,7 @@ mod tests {
         let place = Place { slot: Slot(1), position: 0, path: Vec::new(), history: Digest::default() };
         let caller = ClientId(PublicKey([7; 32]));
         let timed: Timed = [((Timestamp(5), place.clone()), (caller, b"later".as_slice().into()))].into();
-        let waiting =
-            PendingCommand { place, caller, command: b"waits".to_vec(), times: None, reads_only: false };
+        let waiting = PendingCommand::child(place, caller, b"waits".to_vec());
         let kept = Kept { trace: 7, waiting: vec![Arc::new(waiting)], timed: Arc::new(timed.clone()) };
         let own = Chunk::new(b"own".to_vec());
         let without = without_waiting(&[kept.chunks(), vec![own.clone()]].concat()).expect("a state");

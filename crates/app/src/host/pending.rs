@@ -4,7 +4,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::ClientId;
 
 use super::times::Times;
-use crate::application::Place;
+use crate::application::{Application, Place};
 
 /// A pending command with its client and position.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -19,15 +19,35 @@ pub(super) struct PendingCommand {
     /// first form has no place for it.
     #[borsh(skip)]
     pub(super) times: Option<Times>,
-    /// Whether the client may only read. Checkpoints need not contain it: a command that waits has begun, so
-    /// it only reads.
+    /// Checkpoints need not contain it: a command that waits has begun, so it is allowed.
     #[borsh(skip)]
-    pub(super) reads_only: bool,
+    pub(super) allowed: Allowed,
+}
+
+/// The kinds of commands that may begin.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Allowed {
+    #[default]
+    All,
+    /// The state exceeds its limit.
+    ReadingOrFreeing,
+    /// The client may only read.
+    Reading,
+}
+
+impl Allowed {
+    pub(super) fn includes(self, application: &impl Application, command: &[u8]) -> bool {
+        match self {
+            Allowed::All => true,
+            Allowed::ReadingOrFreeing => application.only_reads(command) || application.frees_space(command),
+            Allowed::Reading => application.only_reads(command),
+        }
+    }
 }
 
 impl PendingCommand {
     /// A command that another one starts.
     pub(super) fn child(place: Place, caller: ClientId, command: Vec<u8>) -> PendingCommand {
-        PendingCommand { place, caller, command, times: None, reads_only: false }
+        PendingCommand { place, caller, command, times: None, allowed: Allowed::All }
     }
 }

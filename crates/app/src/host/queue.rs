@@ -24,7 +24,7 @@ use smr_uds::{Suspension, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::activity::{Activity, CommandResult, Computing, May};
-use super::pending::PendingCommand;
+use super::pending::{Allowed, PendingCommand};
 use super::recent::Recent;
 use super::times::Times;
 use super::{
@@ -398,7 +398,7 @@ impl ExecutionQueue {
 
     fn begin(&mut self, work: SlotWork) {
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
-        let Rulings { stops, corrections, deadlines, readers, json_numbers } = rulings;
+        let Rulings { stops, corrections, deadlines, readers, over_limit, json_numbers } = rulings;
         self.compares = deadlines.is_some();
         let times = |position| {
             deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })
@@ -418,8 +418,12 @@ impl ExecutionQueue {
         }
         let own = |position| {
             let (place, times) = (place(position), times(position));
-            let (command, reads_only) = (Vec::new(), false);
-            Arc::new(PendingCommand { place, caller: NOBODY, command, times, reads_only })
+            Arc::new(PendingCommand { times, ..PendingCommand::child(place, NOBODY, Vec::new()) })
+        };
+        let allowed = |position| match (readers.contains(&position), over_limit.contains(&position)) {
+            (true, _) => Allowed::Reading,
+            (false, true) => Allowed::ReadingOrFreeing,
+            (false, false) => Allowed::All,
         };
         if !corrections.is_empty() {
             self.entering.push_back(Entry::Corrections(own(u32::MAX - 1), corrections.into()));
@@ -432,8 +436,8 @@ impl ExecutionQueue {
         for (position, command) in commands.into_iter().enumerate() {
             let index = u32::try_from(position).expect("a batch has fewer commands");
             let HostCommand { caller, command } = command;
-            let (place, times, reads_only) = (place(index), times(index), readers.contains(&index));
-            let pending = PendingCommand { place, caller, command, times, reads_only };
+            let (place, times, allowed) = (place(index), times(index), allowed(index));
+            let pending = PendingCommand { place, caller, command, times, allowed };
             self.entering.push_back(Entry::Command(Arc::new(pending), Part::Own(position)));
         }
         if fill {

@@ -21,6 +21,10 @@ pub struct Rulings {
     /// The slot's commands whose clients may only read, by position. Those that may write end with
     /// [`super::CommandFault::ReadsOnly`].
     pub readers: BTreeSet<u32>,
+    /// The slot's other commands while the state exceeds its limit, by position. Those that may write and do
+    /// not [free space](crate::Application::frees_space) end in the same way, and their clients are told
+    /// [`smr_wire::client::STATE_FULL`].
+    pub over_limit: BTreeSet<u32>,
     /// Applies to all commands in the block of the slot, also to those that an earlier slot has decided.
     pub json_numbers: JsonNumbers,
 }

@@ -967,6 +967,50 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
 }
 
 #[test]
+fn beyond_the_limit_only_commands_run_that_read_or_free_space() {
+    let mut bench = Bench::kv();
+    let rulings = Rulings { over_limit: (1..=5).collect(), ..Rulings::default() };
+    let commands = ["put k v", "put k w", "cas k v w", "get k", "delete k", "get k"];
+    bench.host.execute(SlotWork { rulings, ..work(1, &commands) }).unwrap();
+    let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
+    let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
+    let outcomes = vec![answer("ok"), refused.clone(), refused, answer("v"), answer("ok"), answer("(none)")];
+    assert_eq!(plain(bench.run()), [executed(1, outcomes, vec![])]);
+}
+
+#[test]
+fn a_state_has_one_size_under_both_strategies_and_in_its_chunks() {
+    let put = format!("put k {}", "v".repeat(1000));
+    for (mut bench, command) in [(Bench::kv(), put.as_str()), (Bench::sequential(), "move 0 1 1")] {
+        bench.replies(1, &[command]);
+        let sizes = [Strategy::Rolling, Strategy::Quiescent].map(|strategy| {
+            bench.host.checkpoint(Slot(1), strategy).unwrap();
+            let Some(HostEvent::Checkpointed { state, .. }) = bench.run().pop() else { panic!("no state") };
+            let bytes = state.state_bytes();
+            let chunks = crate::state::Section::flat(&state.sections().unwrap());
+            assert_eq!(crate::state::state_bytes(&chunks), bytes);
+            bytes
+        });
+        assert!(sizes[0] == sizes[1] && sizes[0] > 0, "{sizes:?}");
+    }
+}
+
+#[test]
+fn growth_counts_from_the_last_snapshot_or_restore() {
+    let mut bench = Bench::kv();
+    bench.replies(1, &["put k 12345"]);
+    assert_eq!(bench.host.growth(), Some(11), "a page with a key of 1 byte and a value of 5");
+    bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
+    let Some(HostEvent::Checkpointed { state, .. }) = bench.run().pop() else { panic!("no state") };
+    bench.replies(2, &["delete k"]);
+    assert_eq!(bench.host.growth(), Some(-11));
+    bench.host.restore(Slot(1), crate::state::Section::flat(&state.sections().unwrap()));
+    bench.run();
+    bench.replies(2, &["put k 123"]);
+    assert_eq!((bench.host.growth(), Bench::sequential().host.growth()), (Some(-2), None));
+}
+
+#[test]
 fn reads_at_rest_are_answered_as_in_a_slot_but_only_from_the_named_state() {
     let mut bench = Bench::kv();
     let reads = |bench: &Bench, slot| {

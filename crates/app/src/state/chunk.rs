@@ -58,11 +58,15 @@ impl Chunk {
     /// such header.
     #[must_use]
     pub fn split_others(chunks: &[Chunk]) -> Option<(Vec<u8>, &[Chunk])> {
-        let count = u32::from_le_bytes(*chunks.first()?.bytes().first_chunk()?);
-        let count = usize::try_from(count).ok().filter(|count| *count > 0)?;
-        let (pieces, others) = chunks.split_at_checked(count)?;
+        let (pieces, others) = chunks.split_at_checked(chunks.first()?.header_pieces()?)?;
         let bytes = pieces.iter().map(Chunk::bytes).collect::<Vec<_>>().concat();
         Some((bytes[COUNT_BYTES..].to_vec(), others))
+    }
+
+    /// The number of chunks of the header that begins with this chunk.
+    pub(super) fn header_pieces(&self) -> Option<usize> {
+        let count = u32::from_le_bytes(*self.bytes().first_chunk()?);
+        usize::try_from(count).ok().filter(|count| *count > 0)
     }
 
     pub(super) fn of_page(page: &Arc<Page>) -> Chunk {

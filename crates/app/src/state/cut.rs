@@ -144,6 +144,21 @@ pub enum Taken {
 }
 
 impl Taken {
+    /// Bytes of the application's chunks, without those of its host. Equal for both forms of a snapshot.
+    #[must_use]
+    pub fn state_bytes(&self) -> u64 {
+        match self {
+            Taken::Whole(sections) => state_bytes(sections.iter().flat_map(Section::chunks)),
+            Taken::Cut(cut) => match &*cut.parts {
+                Parts::Own(bytes) => bytes.len() as u64,
+                Parts::Tables { tables, .. } => {
+                    let pages: u64 = tables.iter().flat_map(|table| &table.trees).map(Tree::page_bytes).sum();
+                    pages + head(tables).iter().map(|chunk| chunk.bytes().len() as u64).sum::<u64>()
+                }
+            },
+        }
+    }
+
     /// All sections of the checkpoint, in order.
     ///
     /// # Errors
@@ -154,6 +169,13 @@ impl Taken {
             Taken::Cut(cut) => cut.sections(),
         }
     }
+}
+
+/// [`Taken::state_bytes`] of the snapshot with these chunks.
+pub fn state_bytes<'a>(chunks: impl IntoIterator<Item = &'a Chunk>) -> u64 {
+    let mut chunks = chunks.into_iter().peekable();
+    let of_host = chunks.peek().and_then(|first| first.header_pieces()).unwrap_or_default();
+    chunks.skip(of_host).map(|chunk| chunk.bytes().len() as u64).sum()
 }
 
 /// A snapshot that is being converted to sections.

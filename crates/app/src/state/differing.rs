@@ -48,6 +48,6 @@ impl State {
         }
         let mut anew = Tree::default();
         tree.from(std::ops::Bound::Unbounded).for_each(|(key, value)| anew.set(key, value));
-        *tree = anew;
+        tree.assign(anew);
     }
 }

@@ -238,7 +238,7 @@ impl Page {
         match Arc::get_mut(page) {
             Some(own) => own.digest = OnceLock::new(),
             None => {
-                let mut bytes = Vec::with_capacity(page.bytes.len() + more + SLACK_BYTES);
+                let mut bytes = Vec::with_capacity(page.bytes.len() + with_slack(more));
                 bytes.extend_from_slice(&page.bytes);
                 *page = Arc::new(Page { bytes, digest: OnceLock::new() });
             }
@@ -267,13 +267,17 @@ impl Page {
         let end = old.start + new.len();
         if end > old.end {
             if self.bytes.capacity() < len + end - old.end {
-                self.bytes.reserve_exact(end - old.end + SLACK_BYTES);
+                self.bytes.reserve_exact(with_slack(end - old.end));
             }
             self.bytes.resize(len + end - old.end, 0);
             self.bytes.copy_within(old.end..len, end);
         } else {
             self.bytes.copy_within(old.end.., end);
             self.bytes.truncate(len + end - old.end);
+            // A short value may have replaced a long one, or most entries were removed.
+            if self.bytes.capacity() > 2 * (self.bytes.len() + SLACK_BYTES) {
+                self.bytes.shrink_to(self.bytes.len() + SLACK_BYTES);
+            }
         }
         self.bytes[old.start..end].copy_from_slice(new);
     }
@@ -306,6 +310,12 @@ pub(super) enum Put {
     InPlace,
     /// These pages must replace the page.
     CutUp(Vec<Arc<Page>>),
+}
+
+/// The capacity to add for a write of `more` bytes. Slack helps only if a further such write fits into it.
+/// Otherwise it may just move the page into a larger size class of the allocator.
+fn with_slack(more: usize) -> usize {
+    if (1..=SLACK_BYTES).contains(&more) { more + SLACK_BYTES } else { more }
 }
 
 const CHECKED: &str = "pages are written here, or checked when they come from outside";
@@ -367,5 +377,18 @@ impl Page {
         let place = (bit / 8) % bytes.len();
         bytes[place] ^= 1 << (bit % 8);
         Page { bytes, digest: self.digest.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_frees_the_memory_of_a_long_value_that_a_short_one_replaces() {
+        let mut page = Arc::new(Page::new(b"k", &[7; 200_000]));
+        Page::put(&mut page, Ok(0), b"k", b"short");
+        assert_eq!(page.entry(0), (&b"k"[..], &b"short"[..]));
+        assert!(page.bytes.capacity() < PAGE_BYTES_MIN, "{}", page.bytes.capacity());
     }
 }

@@ -25,6 +25,7 @@ pub struct Section(Arc<Inner>);
 struct Inner {
     chunks: Vec<Chunk>,
     digest: Digest,
+    bytes: u64,
     /// The first byte of each chunk's digest, which selects the snapshots that hash the chunk again. A
     /// separate array keeps them in a few cache lines.
     turns: Vec<u8>,
@@ -40,7 +41,8 @@ impl Section {
         assert!((1..=SECTION_CHUNKS_MAX).contains(&chunks.len()), "a section of {} chunks", chunks.len());
         let leaves: Vec<Digest> = chunks.iter().map(Chunk::digest).collect();
         let turns = leaves.iter().map(|leaf| leaf.0[0]).collect();
-        Section(Arc::new(Inner { digest: Section::digest_of(&leaves), chunks, turns }))
+        let bytes = chunks.iter().map(|chunk| chunk.bytes().len() as u64).sum();
+        Section(Arc::new(Inner { digest: Section::digest_of(&leaves), bytes, chunks, turns }))
     }
 
     /// Distributes any number of chunks over as few sections as possible.
@@ -66,6 +68,12 @@ impl Section {
     #[must_use]
     pub fn digest(&self) -> Digest {
         self.0.digest
+    }
+
+    /// Bytes of all chunks.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.0.bytes
     }
 
     /// The chunks of the section, in order.

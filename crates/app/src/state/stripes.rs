@@ -5,6 +5,7 @@
 //! all stripes excludes phantoms.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use smr_uds::{Condvar, Mutex, MutexGuard};
 
@@ -33,6 +34,8 @@ pub(super) struct Stripe {
     pub(super) tree: Mutex<Tree>,
     /// Notified when a command reports a changed entry of the stripe.
     pub(super) changed: Condvar,
+    /// Bytes of the pages of the tree.
+    gauge: Arc<AtomicU64>,
 }
 
 impl Stripe {
@@ -45,7 +48,10 @@ impl Stripe {
 impl Stripes {
     pub(super) fn new(name: &str, count: u32, fits: fn(&[u8], &[u8]) -> bool) -> Stripes {
         assert!((1..=STRIPES_MAX).contains(&count), "table {name} has {count} stripes; 1..={STRIPES_MAX}");
-        let stripe = |_| Stripe { tree: Mutex::default(), changed: Condvar::new() };
+        let stripe = |_| {
+            let gauge = Arc::default();
+            Stripe { tree: Mutex::new(Tree::with_gauge(Arc::clone(&gauge))), changed: Condvar::new(), gauge }
+        };
         Stripes { name: Arc::from(name), stripes: (0..count).map(stripe).collect(), fits }
     }
 
@@ -85,6 +91,11 @@ impl Stripes {
             guards.push((place, self.at(place).tree.lock().await));
         }
         guards
+    }
+
+    /// Bytes of all pages. It takes no lock, so it depends on timing while commands run.
+    pub(super) fn page_bytes(&self) -> u64 {
+        self.stripes.iter().map(|stripe| stripe.gauge.load(Ordering::Relaxed)).sum()
     }
 
     /// All entries at one moment.
@@ -135,7 +146,7 @@ impl Stripes {
     /// Replaces the trees of all stripes, while no command runs.
     pub(super) fn replace(&self, trees: Vec<Tree>) {
         for (stripe, new) in self.stripes.iter().zip(trees) {
-            stripe.tree.at_rest(|tree| *tree = new).expect(AT_REST);
+            stripe.tree.at_rest(|tree| tree.assign(new)).expect(AT_REST);
         }
     }
 

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::iter::Sum;
 use std::ops::Bound;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::page::{Page, Put};
@@ -44,6 +45,10 @@ impl Sum for Load {
 pub(super) struct Tree {
     blocks: Arc<Run<Block>>,
     load: Load,
+    /// Bytes of all pages.
+    page_bytes: u64,
+    /// Follows `page_bytes`, for threads that do not hold the lock of the stripe.
+    gauge: Arc<AtomicU64>,
 }
 
 /// Adjacent pages. A block has at least one page, and a page at least one entry.
@@ -117,7 +122,29 @@ impl Tree {
         if !rest.is_empty() {
             return Err("no such blocks");
         }
-        Ok(Tree { blocks: Arc::new(Run::new(made)), load })
+        let page_bytes = pages.iter().map(|page| page.bytes().len() as u64).sum();
+        Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, gauge: Arc::default() })
+    }
+
+    /// An empty tree that stores its bytes in `gauge` after each change.
+    pub(super) fn with_gauge(gauge: Arc<AtomicU64>) -> Tree {
+        Tree { gauge, ..Tree::default() }
+    }
+
+    /// Takes the entries of `other`, and keeps its own gauge.
+    pub(super) fn assign(&mut self, other: Tree) {
+        *self = Tree { gauge: Arc::clone(&self.gauge), ..other };
+        self.gauge.store(self.page_bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn page_bytes(&self) -> u64 {
+        self.page_bytes
+    }
+
+    /// Notes that pages of `old` bytes have become pages of `new` bytes.
+    fn resize(&mut self, old: usize, new: usize) {
+        self.page_bytes = self.page_bytes + new as u64 - old as u64;
+        self.gauge.store(self.page_bytes, Ordering::Relaxed);
     }
 
     pub(super) fn load(&self) -> Load {
@@ -142,7 +169,9 @@ impl Tree {
     /// Sets the value of `key`. Writes nothing if the value is equal.
     pub(super) fn set(&mut self, key: &[u8], value: &[u8]) {
         let Some(at) = self.find(key) else {
-            let block = Block::new(Run::new(vec![Arc::new(Page::new(key, value))]));
+            let page = Page::new(key, value);
+            self.resize(0, page.bytes().len());
+            let block = Block::new(Run::new(vec![Arc::new(page)]));
             self.blocks = Arc::new(Run::new(vec![Arc::new(block)]));
             self.load = Load { entries: 1, bytes: bytes_of(key, value) };
             return;
@@ -153,12 +182,13 @@ impl Tree {
         if old == Some(value) {
             return;
         }
-        let before = old.map_or(0, |old| bytes_of(key, old));
+        let (before, len) = (old.map_or(0, |old| bytes_of(key, old)), page.bytes().len());
         self.load.entries += u64::from(old.is_none());
         self.load.bytes += bytes_of(key, value);
         self.load.bytes -= before;
         match Page::put(self.page_mut(at), found, key, value) {
             Put::InPlace => {
+                self.resize(len, self.page(at).bytes().len());
                 if found == Err(0) {
                     self.renew(at);
                 }
@@ -176,7 +206,9 @@ impl Tree {
         let (bytes, alone) = (bytes_of(key, page.entry(index).1), page.count() == 1);
         self.load = Load { entries: self.load.entries - 1, bytes: self.load.bytes - bytes };
         if !alone {
+            let len = self.page(at).bytes().len();
             Page::remove(self.page_mut(at), index);
+            self.resize(len, self.page(at).bytes().len());
             if index == 0 {
                 self.renew(at);
             }
@@ -242,6 +274,7 @@ impl Tree {
         for left in [Some(at.page), at.page.checked_sub(1)].into_iter().flatten() {
             let Some(right) = pages.get(left + 1) else { continue };
             if let Some(merged) = Page::merged(&pages[left], right) {
+                self.resize(pages[left].bytes().len() + right.bytes().len(), merged.bytes().len());
                 self.block_mut(at.block).splice(left..left + 2, vec![Arc::new(merged)]);
                 return;
             }
@@ -250,6 +283,7 @@ impl Tree {
 
     /// Replaces a page by these pages.
     fn replace(&mut self, at: At, pages: Vec<Arc<Page>>) {
+        self.resize(self.page(at).bytes().len(), pages.iter().map(|page| page.bytes().len()).sum());
         let block = self.block_mut(at.block);
         block.splice(at.page..=at.page, pages);
         let len = block.items().len();

@@ -1,6 +1,8 @@
 //! Judges the frames of contacts: replies, which must be certified, and hints.
 
-use smr_wire::client::{CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, ToContact};
+use smr_wire::client::{
+    CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, STATE_FULL, ToContact,
+};
 use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId, Timestamp};
 
 use super::contacts::Link;
@@ -161,7 +163,7 @@ impl Invocation {
                 Ok(Certified { outcome, slot, number })
             }
             expired if is_expired(&expired) => Err(Failure::Expired),
-            Outcome::Fault(text) => Err([NO_RIGHTS, READS_ONLY]
+            Outcome::Fault(text) => Err([NO_RIGHTS, READS_ONLY, STATE_FULL]
                 .into_iter()
                 .find(|why| *why == text)
                 .map_or(Failure::Fault(text), |why| Failure::Forbidden { why })),

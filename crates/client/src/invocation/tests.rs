@@ -2,7 +2,7 @@ use super::*;
 use crate::outcome::{Certified, Lie};
 use smr_crypto::threshold::ServiceSignature;
 use smr_crypto::{Digest, Verifier, merkle};
-use smr_wire::client::{EXPIRED, FromContact, NO_RIGHTS, ProofKind, READS_ONLY, SESSION_KEPT_MS};
+use smr_wire::client::{EXPIRED, FromContact, NO_RIGHTS, ProofKind, READS_ONLY, SESSION_KEPT_MS, STATE_FULL};
 use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, Slot};
 
 /// Stands for the key of the service: a signature is a digest that only this file computes.
@@ -980,7 +980,7 @@ fn a_contact_that_learnt_to_read_deadlines_is_noticed_with_the_next_session() {
 #[test]
 fn a_client_learns_for_certain_what_it_may_not_do() {
     let refused = |why: &'static str| [(1, Err(Failure::Forbidden { why }))];
-    for why in [NO_RIGHTS, READS_ONLY] {
+    for why in [NO_RIGHTS, READS_ONLY, STATE_FULL] {
         let mut bench = Bench::open(Config::default(), 1);
         bench.step([call(1)]);
         bench.certify(bench.asked(), 5, &[(at(1), Outcome::Fault(why.into()))]);

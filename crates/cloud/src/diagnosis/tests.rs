@@ -51,6 +51,8 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         digest: Digest::default(),
         waiting: 0,
         sessions: 0,
+        state_bytes: None,
+        memory: None,
         clients: 0,
         share: true,
         old_shares: smr_replica::OldShares::Erased,

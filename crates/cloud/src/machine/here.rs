@@ -14,6 +14,7 @@ use smr_node::store::{adopt, begin_anew, is_copy, stored_bytes};
 use smr_node::trusted::boots::BOOTS_FILE;
 use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
 
+use super::out_of_memory::with_cause_from_log;
 use super::{Beginning, Location, Reply, Request, Seen, Store};
 use crate::provider::process::Processes;
 use crate::provider::{Handle, ProviderError};
@@ -73,12 +74,13 @@ fn seen(processes: &Processes, handle: &Handle, dir: &Path) -> Seen {
         Location::Ended
     };
     let public = PublicFile::read(dir).ok().flatten();
+    let report = ExitReport::read(dir, handle.pid());
     Seen {
         location,
         is_current: public.as_ref().is_some_and(|public| public.pid == handle.pid()),
         metrics: public.as_ref().and_then(|public| public.metrics).map(|at| reachable(at).to_string()),
         public,
-        exit_report: ExitReport::read(dir, handle.pid()),
+        exit_report: if is_alive { report } else { with_cause_from_log(report, dir, handle.pid()) },
         damages: Damages::read(dir),
         has_genesis: dir.join(GENESIS_FILE).exists(),
         free_bytes: statvfs(dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize),

@@ -23,6 +23,7 @@ use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
 
 use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
+use crate::machine::out_of_memory::Kills;
 use crate::machine::{Reply, Request, perform};
 
 #[derive(Debug, Default)]
@@ -37,18 +38,23 @@ struct Started {
     child: Child,
     dir: PathBuf,
     lifetime: Lifetime,
+    kills: Kills,
 }
 
 impl Started {
     /// Whether the process has ended. Then writes an exit report for it, if it left none itself.
     fn has_ended(&mut self) -> bool {
-        let Ok(Some(status)) = self.child.try_wait() else { return false };
+        let kills = Kills::now();
+        let Ok(Some(status)) = self.child.try_wait() else {
+            self.kills = kills;
+            return false;
+        };
         let pid = self.child.id();
         if ExitReport::read(&self.dir, pid).is_none() {
             let failed = Cause::Failed { code: status.code().unwrap_or_default() };
             let cause = status.signal().map_or(failed, |signal| Cause::Killed { signal });
             // If the disk does not accept the report, nothing more can be done.
-            let _ = ExitReport::new(pid, cause, "").leave(&self.dir);
+            let _ = self.kills.report(Kills::now(), pid, cause).leave(&self.dir);
         }
         true
     }
@@ -110,7 +116,12 @@ impl Processes {
         command.process_group(0);
         let child = command.spawn().map_err(started)?;
         let pid = child.id();
-        self.started().push(Started { child, dir: launch.dir.clone(), lifetime: launch.lifetime });
+        self.started().push(Started {
+            child,
+            dir: launch.dir.clone(),
+            lifetime: launch.lifetime,
+            kills: Kills::now(),
+        });
         // An ended process stays in the process table until its parent waits for it, so this can always be
         // read.
         let began = stat(pid).map_or(0, |stat| stat.began);

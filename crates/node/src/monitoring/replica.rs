@@ -118,6 +118,15 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
     )
     .is(status.endless);
     page.gauge("smrcloud_sessions", "Sessions of clients.").is(status.sessions);
+    page.gauge("smrcloud_state_bytes", "Size of the application's state at the last checkpoint.")
+        .is(status.state_bytes.unwrap_or_default());
+    page.gauge("smrcloud_state_limit_bytes", "The setting state_bytes_max; 0 without a limit.")
+        .is(status.state_bytes_max().unwrap_or_default());
+    if let Some(memory) = status.memory {
+        page.gauge("smrcloud_memory_used_bytes", "Resident memory of the replica.").is(memory.used_bytes);
+        page.gauge("smrcloud_memory_limit_bytes", "Most memory that the replica can get now.")
+            .is(memory.limit_bytes);
+    }
     page.gauge("smrcloud_clients", "Connections of clients.").is(status.clients);
     page.gauge("smrcloud_trusted_core_stalled", "Whether the trusted core does not answer.")
         .is(flag(status.core_stall.is_some()));

@@ -17,6 +17,7 @@ use super::finished;
 use super::jobs::Jobs;
 use super::timers::Timers;
 use crate::alarm::Ended;
+use crate::allocator;
 use crate::clock::clock;
 use crate::identity::change_keys;
 use crate::inbox::Waiting;
@@ -152,6 +153,9 @@ impl EventLoop {
             return ControlFlow::Break(Ok(()));
         }
         while let Some(timer) = self.timers.due(now) {
+            if timer == smr_replica::Timer::Repeat {
+                allocator::return_free_memory();
+            }
             self.step(Event::Timer(timer));
         }
         if self.gate.held() < HELD_MAX
@@ -377,6 +381,9 @@ impl EventLoop {
                 let answers = self.execution.host().read_at_rest(slot, &commands);
                 self.runtime.metrics.counters.reads_at_rest.add(answers.len() as u64);
                 self.runtime.sources.results.put(Event::Read { slot, requests, answers });
+            }
+            Effect::Measure => {
+                self.runtime.sources.results.put(Event::Growth(self.execution.host().growth()));
             }
             Effect::Result { slot, which } => {
                 if let Some(result) = self.execution.result(slot, which) {

@@ -36,6 +36,7 @@ const IN_HOST_MAX: u32 = 512;
 /// as many.
 pub(super) const HOST_QUEUE_MAX: u32 = 2 * IN_HOST_MAX;
 
+#[expect(clippy::large_enum_variant, reason = "nearly all values are slots")]
 pub(super) enum HostWork {
     Execute(SlotWork),
     Checkpoint(Slot, Strategy),

@@ -6,7 +6,7 @@ use super::Replica;
 use crate::config::Config;
 use crate::effect::Timer;
 use crate::new_settings::NewSettings;
-use crate::settings::Settings;
+use crate::settings::{Settings, version_needed};
 use crate::system::SystemCommand;
 
 impl Replica {
@@ -42,7 +42,7 @@ impl Replica {
         let last = self.system.configurations.last_agreed().order;
         self.transition.settings.take_if(|order| order.agreed.order <= last);
         if let Some(order) = self.transition.settings.clone()
-            && self.settles()
+            && self.system.version >= version_needed(&order.agreed.settings)
         {
             self.offer_system(&SystemCommand::Settings(Box::new(order)));
         }

@@ -8,6 +8,7 @@ use smr_wire::Slot;
 use super::Replica;
 use crate::effect::{Effect, Observation};
 use crate::snapshot::Snapshot;
+use crate::state_size::StateSize;
 use crate::status::Flaw;
 
 impl Replica {
@@ -33,6 +34,7 @@ impl Replica {
             Ok(state) => state,
             Err(why) => return self.heal(Flaw::NoState(slot, why)),
         };
+        self.system.size = StateSize::new(&self.system, application.state_bytes());
         if !self.is_silent() {
             // A vote promises to serve all decisions up to the slot, so they must be on disk first. The
             // others may drop them after the vote.

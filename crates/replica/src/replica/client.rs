@@ -438,6 +438,8 @@ impl Replica {
         self.mind_signers();
         self.tick_replay();
         self.tick_idling();
+        self.tick_state_size();
+        self.tick_blocks();
         // Missing shares must not hold up the ordering for longer than a period.
         self.unsettled.clear();
         self.report_settled();

@@ -7,7 +7,7 @@ use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, Slot
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
-use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, TimedCommand};
+use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TimedCommand};
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
 use super::finishing::has_commands;
@@ -76,12 +76,18 @@ impl Replica {
             return;
         }
         let (time, seed) = (self.system.time, self.system.history);
-        let Commands { commands, deadlines, readers } = commands;
+        let Commands { commands, deadlines, readers, over_limit } = commands;
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
         let json_numbers = self.system.version.json_numbers();
-        let rulings =
-            Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers, json_numbers };
+        let rulings = Rulings {
+            stops: self.cases.stops(slot),
+            corrections,
+            deadlines,
+            readers,
+            over_limit,
+            json_numbers,
+        };
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
         let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
@@ -182,7 +188,12 @@ impl Replica {
             Verdict::Run if deadline.is_some_and(|deadline| deadline <= place.now) => MemberState::Expired,
             Verdict::Run => {
                 let command = HostCommand { caller: client, command: bytes.to_vec() };
-                MemberState::Running(commands.push(command, deadline, right))
+                let position = commands.push(command, deadline, right);
+                if right == Some(Right::All) && self.system.size.exceeds(&self.config) {
+                    commands.over_limit.insert(u32::try_from(position).expect("a batch has fewer commands"));
+                    return MemberState::RunningOverLimit(position);
+                }
+                MemberState::Running(position)
             }
         }
     }
@@ -249,6 +260,7 @@ impl Replica {
             self.note_results(slot, results);
         }
         self.erase_shares();
+        self.watch_limit();
         self.inbox.push_back(EngineEvent::Executed(slot));
     }
 
@@ -281,15 +293,21 @@ impl Replica {
                     kept.push(Member { client, about, state, ran });
                     continue;
                 }
-                MemberState::Running(command) if waits[command] => {
+                MemberState::Running(command) | MemberState::RunningOverLimit(command) if waits[command] => {
                     let position = u32::try_from(command).expect("a batch has fewer commands");
                     self.system.parked.park(slot, position, (client, about));
                     self.tell_parked((client, about));
                     continue;
                 }
-                MemberState::Running(command) => {
+                MemberState::Running(command) | MemberState::RunningOverLimit(command) => {
                     ran = Some((slot, u32::try_from(command).expect("a batch has fewer commands")));
-                    own.next().expect("each command is one member's, in their order")
+                    match (own.next().expect("each command is one member's, in their order"), state) {
+                        // The host has one fault for all commands that it does not allow.
+                        (Outcome::Fault(why), MemberState::RunningOverLimit(_)) if why == READS_ONLY => {
+                            Outcome::Fault(STATE_FULL.into())
+                        }
+                        (outcome, _) => outcome,
+                    }
                 }
                 MemberState::TooLarge => Outcome::Refused(Refusal::TooLarge),
                 MemberState::Expired => Outcome::Fault(EXPIRED.into()),
@@ -323,7 +341,8 @@ impl Replica {
         let later = self.executing.get(&late.slot).map(|executing| executing.members.as_slice());
         let of_slot = if late.slot == slot { members } else { later.unwrap_or_default() };
         let command = late.position as usize;
-        let found = of_slot.iter().find(|member| member.state == MemberState::Running(command));
+        let states = [MemberState::Running(command), MemberState::RunningOverLimit(command)];
+        let found = of_slot.iter().find(|member| states.contains(&member.state));
         let Member { client, about, .. } = found.expect("the host executes what it was given");
         (*client, *about)
     }
@@ -343,6 +362,7 @@ struct Commands {
     commands: Vec<HostCommand>,
     deadlines: Deadlines,
     readers: BTreeSet<u32>,
+    over_limit: BTreeSet<u32>,
 }
 
 impl Commands {

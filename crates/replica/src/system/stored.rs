@@ -10,6 +10,7 @@ use crate::configuration::first_release::Voters;
 use crate::genesis::Genesis;
 use crate::sessions::Sessions;
 use crate::settling::Settling;
+use crate::state_size::StateSize;
 use crate::succession::Succession;
 use crate::version::Version;
 
@@ -67,6 +68,7 @@ impl SystemState {
             key,
             endpoints,
             sessions: Sessions::default(),
+            size: StateSize::default(),
             parked,
             configurations,
             settling,

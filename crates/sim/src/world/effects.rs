@@ -139,6 +139,10 @@ impl World {
                 self.note(|_| Note::says(Party::Replica(machine), says));
                 self.report_later(machine, 10, Event::Read { slot, requests, answers });
             }
+            Effect::Measure => {
+                let growth = self.machines[machine].host.growth();
+                self.report_later(machine, 10, Event::Growth(growth));
+            }
             Effect::Result { slot, which } => {
                 if let Some(result) = self.machines[machine].host.result(slot, &which) {
                     self.report_later(machine, 10, Event::Result { slot, which, result });

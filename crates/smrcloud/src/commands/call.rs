@@ -395,10 +395,15 @@ const EXPIRED: &str = "nothing was executed. It may have waited for another comm
 /// Help for a command that the client may not give.
 const FORBIDDEN: &str = "[access] in the description of the service says what its clients may do: --key FILE calls it as one of them";
 
+/// Help for a command that was refused for the size of the state.
+const STATE_FULL: &str = "delete data, or raise `state_bytes_max` in [settings] of the description; commands that \
+    only read or that free space still run";
+
 /// Explains a failed call to the service `name`, with advice.
 fn explain(failure: &Failure, name: &str) -> Trouble {
     let trouble = Trouble::new(failure);
     match failure {
+        Failure::Forbidden { why: smr_wire::client::STATE_FULL } => trouble.reason("state_full").help(STATE_FULL),
         Failure::Forbidden { .. } => trouble.reason("forbidden").help(FORBIDDEN),
         Failure::Expired => trouble.reason("expired").help(EXPIRED),
         Failure::Unknown(unknown) if matches!(unknown.last, Some(Obstacle::Expires { .. })) => {

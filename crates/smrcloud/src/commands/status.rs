@@ -124,7 +124,7 @@ fn listed(services: &[Entry]) -> String {
     services.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn render(ServiceStatus { group, replicas, programs, rights }: &ServiceStatus) -> String {
+fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &ServiceStatus) -> String {
     let Diagnosis { name, n, f, protocol, summary, .. } = group;
     let widest = |cells: fn(&ReplicaStatus) -> String, title: &str| {
         replicas.iter().map(|replica| cells(replica).len()).fold(title.len(), usize::max)
@@ -143,10 +143,12 @@ fn render(ServiceStatus { group, replicas, programs, rights }: &ServiceStatus) -
         Some(rights) if rights.clients.is_some() => format!("clients: {rights} (order {})\n", rights.order),
         _ => String::new(),
     };
+    let size = size.filter(|size| size.bytes_max.is_some()).map(|size| format!("; state: {size}"));
+    let size = size.unwrap_or_default();
     let running = replicas.iter().filter_map(|replica| Some((replica.program?, replica.id)));
     let mut lines = vec![
         format!("{name}: {summary}"),
-        format!("{protocol}, n = {n}, f = {f}"),
+        format!("{protocol}, n = {n}, f = {f}{size}"),
         program + &builds(running) + &clients,
         line(["replica", "pid", "address", "state", "view", "slot", "digest"]),
     ];
@@ -215,7 +217,7 @@ fn starts(replica: &ReplicaStatus) -> Option<String> {
     let next = replica.again_in_ms.map(|ms| format!("next start in {} s", ms.div_ceil(1000)));
     let orderly = |word: &&ExitReport| matches!(word.cause, Cause::Told | Cause::Orphaned);
     let before = replica.ended.as_ref().filter(|word| replica.state != DOWN && !orderly(word));
-    let before = before.map(|word| format!("last end: {}", word.cause));
+    let before = before.map(|word| format!("last end: {}", word.reason()));
     let words: Vec<String> = again.into_iter().chain(next).chain(before).collect();
     (!words.is_empty()).then(|| words.join("; "))
 }

@@ -212,7 +212,16 @@ fn has_ended(pid: u32) -> bool {
 
 /// Resident memory of a process.
 pub(crate) fn resident_kib(pid: u32) -> u64 {
-    let text = proc_field(pid, "VmRSS").expect("a process that runs");
+    kib(pid, "VmRSS")
+}
+
+/// The most resident memory that a process has had.
+pub(crate) fn peak_kib(pid: u32) -> u64 {
+    kib(pid, "VmHWM")
+}
+
+fn kib(pid: u32, field: &str) -> u64 {
+    let text = proc_field(pid, field).expect("a process that runs");
     text.split_whitespace().next().and_then(|kib| kib.parse().ok()).expect("a number of kB")
 }
 

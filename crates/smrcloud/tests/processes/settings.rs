@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::processes::clients::Clients;
-use crate::processes::deployed::{Deployed, Kind, MENCIUS, PBFT};
+use crate::processes::deployed::{Deployed, Kind, MENCIUS, PAXOS, PBFT};
 use crate::processes::until;
 
 /// Commands that must be answered before each step.
@@ -100,6 +100,25 @@ async fn an_agreed_setting_changes_on_all_replicas_and_outlasts_their_processes(
 async fn an_agreed_setting_changes_where_the_state_is_in_memory_and_where_replicas_take_turns() {
     let (_deployed, clients) = change_what_all_agree_on(MENCIUS).await;
     clients.judge().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_state_beyond_its_limit_takes_writes_again_after_a_delete() {
+    let deployed = Deployed::described(PAXOS.on_disk());
+    deployed.describe_also("[settings]\nstate_bytes_max = \"10 KiB\"\n");
+    deployed.up_again();
+    let call = |command: &str| deployed.run(&["--json", "call", "kv", command]);
+    assert!(call(&format!("put large {}", "x".repeat(20_000))).status.success());
+    let is_full = || deployed.status()["state"]["bytes"].as_u64() > Some(10 << 10);
+    until("a checkpoint shows the size", is_full).await;
+    let refused = call("put small x");
+    let said = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
+    assert!(refused.status.code() == Some(1) && said.contains("state_full"), "{said}");
+    let advice = deployed.status()["group"]["advice"].to_string();
+    assert!(advice.contains("The state exceeds `state_bytes_max`"), "{advice}");
+    assert!(call("get large").status.success() && call("delete large").status.success());
+    until("it takes writes", || call("put small x").status.success()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

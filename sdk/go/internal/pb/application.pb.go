@@ -453,6 +453,7 @@ type Command struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Usage         string                 `protobuf:"bytes,1,opt,name=usage,proto3" json:"usage,omitempty"`
 	ReadsOnly     bool                   `protobuf:"varint,2,opt,name=reads_only,json=readsOnly,proto3" json:"reads_only,omitempty"`
+	FreesSpace    bool                   `protobuf:"varint,3,opt,name=frees_space,json=freesSpace,proto3" json:"frees_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +498,13 @@ func (x *Command) GetUsage() string {
 func (x *Command) GetReadsOnly() bool {
 	if x != nil {
 		return x.ReadsOnly
+	}
+	return false
+}
+
+func (x *Command) GetFreesSpace() bool {
+	if x != nil {
+		return x.FreesSpace
 	}
 	return false
 }
@@ -1439,11 +1447,13 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"containers\x12!\n" +
 	"\fhas_fallback\x18\x06 \x01(\bR\vhasFallback\x12\x1d\n" +
 	"\n" +
-	"own_memory\x18\a \x01(\bR\townMemory\">\n" +
+	"own_memory\x18\a \x01(\bR\townMemory\"_\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05usage\x18\x01 \x01(\tR\x05usage\x12\x1d\n" +
 	"\n" +
-	"reads_only\x18\x02 \x01(\bR\treadsOnly\"\x99\x01\n" +
+	"reads_only\x18\x02 \x01(\bR\treadsOnly\x12\x1f\n" +
+	"\vfrees_space\x18\x03 \x01(\bR\n" +
+	"freesSpace\"\x99\x01\n" +
 	"\tContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1b.smrcloud.v1.Container.KindR\x04kind\x12\x12\n" +

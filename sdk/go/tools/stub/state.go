@@ -17,7 +17,7 @@ func declareUnlocked(app *smrcloud.Application, items *smrcloud.Table[[]byte]) {
 		items.Put(ctx, args[0], []byte(args[1]))
 		return smrcloud.OK, nil
 	})
-	app.Command("delete KEY", func(ctx *smrcloud.Context, args []string) (string, error) {
+	app.FreeingCommand("delete KEY", func(ctx *smrcloud.Context, args []string) (string, error) {
 		items.Delete(ctx, args[0])
 		return smrcloud.OK, nil
 	})

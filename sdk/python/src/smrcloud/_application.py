@@ -51,13 +51,16 @@ class Application:
         """A lock that all replicas grant in the same order."""
         return Mutex(self._declare(pb.Container(name=name, kind=pb.Container.MUTEX)))
 
-    def command(self, usage: str, *, reads_only: bool = False) -> Callable[[Handler], Handler]:
+    def command(
+        self, usage: str, *, reads_only: bool = False, frees_space: bool = False
+    ) -> Callable[[Handler], Handler]:
         """Decorates the handler of a command: `book SLOT PATIENT`, `list [DOCTOR]`, `tag SLOT WORD...`.
 
         The handler gets the context, and a `str` for each word after the verb. It returns text, bytes, or
-        None for `ok`. With `reads_only`, clients that may only read may give the command.
+        None for `ok`. With `reads_only`, clients that may only read may give the command. With
+        `frees_space`, it still runs while the state exceeds the setting `state_bytes_max`.
         """
-        command = pb.Command(usage=usage, reads_only=reads_only)
+        command = pb.Command(usage=usage, reads_only=reads_only, frees_space=frees_space)
 
         def declare(handler: Handler) -> Handler:
             self._check_not_started()

@@ -92,3 +92,10 @@ fn only_questions_for_balances_only_read() {
         assert_eq!(Bank::default().only_reads(command.as_bytes()), only_reads, "{command}");
     }
 }
+
+#[test]
+fn only_commands_that_may_open_an_account_need_space() {
+    let commands = ["open a", "after 1 open a", "deposit a 1", "transfer a b 1", "pay a b 1"];
+    let frees = commands.map(|command| Bank::default().frees_space(command.as_bytes()));
+    assert_eq!(frees, [false, false, true, true, true]);
+}

@@ -77,6 +77,9 @@ impl Pair {
         self.tree(|tree| {
             let pages = tree.shared_blocks().iter().flat_map(|block| block.pages());
             assert!(pages.into_iter().all(|page| page.is_well_formed()));
+            let pages = tree.shared_blocks().iter().flat_map(|block| block.pages());
+            let bytes = pages.map(|page| page.bytes().len() as u64).sum();
+            assert_eq!((tree.page_bytes(), self.state.page_bytes()), (bytes, bytes));
             assert!(tree.blocks().iter().all(|pages| (1..=BLOCK_PAGES_MAX).contains(&(*pages as usize))));
         });
     }

@@ -24,6 +24,8 @@ pub(super) enum Action {
         command: Vec<u8>,
         times: u16,
     },
+    /// A command that runs as if the state exceeded its limit.
+    Full(Vec<u8>),
     PassMs(u64),
     As(u8),
     KillAfter(u32),
@@ -55,6 +57,7 @@ fn directive(text: &str) -> Result<Action, String> {
     Ok(match (name.to_ascii_lowercase().as_str(), rest.trim_ascii()) {
         ("words", list) => Action::Command(words(list).ok_or("`!words` takes a JSON array of strings")?),
         ("hex", digits) => Action::Command(bytes(digits).ok_or("`!hex` takes pairs of hexadecimal digits")?),
+        ("full", command) => Action::Full(command.into()),
         ("pass", time) => Action::PassMs(PASS.read(time).map_err(|bad| format!("`!pass {time}`: {bad}"))?),
         ("as", client) => Action::As(number(client, None)?),
         ("kill", steps) => Action::KillAfter(number(steps, Some(0))?),
@@ -62,7 +65,7 @@ fn directive(text: &str) -> Result<Action, String> {
         ("digest", "") => Action::Digest,
         _ => {
             return Err(
-                "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !words and !hex".into()
+                "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !words and !hex".into()
             );
         }
     })

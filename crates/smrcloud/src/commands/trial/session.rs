@@ -1,10 +1,11 @@
 //! Carries out the actions of `smrcloud try`, and words their results.
 
 use serde::Serialize;
-use smr_app::{CommandOutcome, HostCommand};
+use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
 use smr_remote::trial::{Trial, TrialError, Tried};
 use smr_wire::ClientId;
+use smr_wire::client::STATE_FULL;
 
 use super::script::Action;
 
@@ -46,6 +47,10 @@ impl Session {
             Action::Command(command) => {
                 self.add(command, 1)?;
                 tried = self.trial.execute(std::mem::take(&mut self.beside))?;
+            }
+            Action::Full(command) => {
+                self.trial.exceed_limit();
+                return self.act(Action::Command(command));
             }
             Action::Beside { command, times } => self.add(command, times.into())?,
             Action::PassMs(time_ms) => tried = self.trial.pass(time_ms)?,
@@ -89,6 +94,10 @@ impl Reply {
         match outcome {
             Some(CommandOutcome::Answer(bytes)) => {
                 Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none }
+            }
+            // All clients of a trial may write.
+            Some(CommandOutcome::Fault(CommandFault::ReadsOnly)) => {
+                Reply { fault: Some(STATE_FULL.into()), ..none }
             }
             Some(CommandOutcome::Fault(fault)) => Reply { fault: Some(fault.to_string()), ..none },
             None => Reply { waits: true, ..none },

@@ -60,12 +60,14 @@ class Declaration(_message.Message):
     def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("usage", "reads_only")
+    __slots__ = ("usage", "reads_only", "frees_space")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     READS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    FREES_SPACE_FIELD_NUMBER: _ClassVar[int]
     usage: str
     reads_only: bool
-    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ...) -> None: ...
+    frees_space: bool
+    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ..., frees_space: _Optional[bool] = ...) -> None: ...
 
 class Container(_message.Message):
     __slots__ = ("name", "kind", "json")

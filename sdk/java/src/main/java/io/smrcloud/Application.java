@@ -160,6 +160,11 @@ public final class Application {
     public void readsOnly() {
       editable().getCommandsBuilder(index).setReadsOnly(true);
     }
+
+    /** Lets the command run while the state exceeds {@code state_bytes_max}. It must take no space. */
+    public void freesSpace() {
+      editable().getCommandsBuilder(index).setFreesSpace(true);
+    }
   }
 
   private Command fixed(String usage, int arity, Handler.OfList handler) {

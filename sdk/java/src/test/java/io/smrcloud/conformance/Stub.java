@@ -49,7 +49,7 @@ public final class Stub {
     app.listCommand("echo [WORD...]", (ctx, words) -> String.join(",", words)).readsOnly();
     app.command("get KEY", (ctx, key) -> shown(items.get(ctx, key))).readsOnly();
     app.command("put KEY VALUE", this::put);
-    app.command("delete KEY", this::delete);
+    app.command("delete KEY", this::delete).freesSpace();
     app.command("fill KEY BYTES", (ctx, key, n) -> put(ctx, key, "x".repeat(Integer.parseInt(n))));
     app.command("size KEY", this::size);
     app.command("append KEY TEXT", this::append);
