@@ -12,7 +12,7 @@ use http_body_util::BodyExt;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::budget::{BODIES_BYTES_MAX, Budget, Part, SMALL_BYTES_MAX};
+use crate::budget::{BODIES_BYTES_MAX, Budget, Part};
 use crate::error::{Code, Error};
 use crate::gateway::Gateway;
 use crate::headers;
@@ -22,8 +22,11 @@ use crate::protocol::Protocol;
 pub(crate) const REQUESTS_MAX: u32 = 2048;
 
 /// Most open requests for health and reflection. They have their own limit, so a gateway at its other limits
-/// is not taken for dead.
+/// is not taken for dead. Requests for [`CHECK`] count separately, so open streams cannot keep them out.
 const STREAMS_MAX: usize = 1024;
+
+/// The method that probes call.
+const CHECK: &str = "/grpc.health.v1.Health/Check";
 
 /// Room for a command of 256 KiB even if JSON takes six bytes for each of its bytes, and for any command in
 /// Base64.
@@ -39,12 +42,14 @@ pub(crate) struct Admission {
     gateway: Arc<Gateway>,
     requests: Semaphore,
     streams: Arc<Semaphore>,
+    checks: Arc<Semaphore>,
 }
 
 impl Admission {
     pub(crate) fn new(gateway: Arc<Gateway>) -> Admission {
         let requests = Semaphore::new(REQUESTS_MAX as usize);
-        Admission { gateway, requests, streams: Arc::new(Semaphore::new(STREAMS_MAX)) }
+        let [streams, checks] = [STREAMS_MAX; 2].map(|permits| Arc::new(Semaphore::new(permits)));
+        Admission { gateway, requests, streams, checks }
     }
 
     /// Passes a request on once its body is complete. The body counts until the response begins.
@@ -60,21 +65,22 @@ impl Admission {
         }
     }
 
-    /// Passes a request on at once. Its service must limit each message to [`SMALL_BYTES_MAX`].
+    /// Passes a request on at once, and counts it until its response ends. Its service must limit the size of
+    /// each message, because the budget does not count them.
     pub(crate) async fn streamed(
         State(this): State<Arc<Admission>>,
         request: Request,
         next: Next,
     ) -> Response {
-        let Ok(permit) = this.streams.clone().try_acquire_owned() else {
+        let permits = if request.uri().path() == CHECK { &this.checks } else { &this.streams };
+        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             return Protocol::Grpc.refuse(full(&format!("{STREAMS_MAX} requests for health and reflection")));
         };
-        let room = (permit, this.gateway.bodies.overdraw(SMALL_BYTES_MAX));
-        let keep_room = move |frame| {
-            let _ = &room;
+        let keep_permit = move |frame| {
+            let _ = &permit;
             frame
         };
-        next.run(request.map(|body| Body::new(body.map_frame(keep_room)))).await
+        next.run(request).await.map(|body| Body::new(body.map_frame(keep_permit)))
     }
 
     /// `busy` promises that the command did not run, which does not hold for a repeat.
@@ -94,6 +100,11 @@ async fn read(mut body: Body, budget: &Budget) -> Result<(Bytes, Part), Error> {
         return Err(too_large());
     }
     let (mut bytes, mut part, began) = (Vec::new(), budget.part(), Instant::now());
+    let no_room = || full(&format!("{} MiB for bodies", BODIES_BYTES_MAX >> 20));
+    // A request without a body has a response too.
+    if !part.grow_to(0) {
+        return Err(no_room());
+    }
     loop {
         let time = BODY_GRACE + Duration::from_millis(bytes.len() as u64 / BYTES_PER_MS_MIN);
         let data = match timeout_at(began + time, body.frame()).await {
@@ -111,7 +122,7 @@ async fn read(mut body: Body, budget: &Budget) -> Result<(Bytes, Part), Error> {
         if length > bytes.capacity() {
             let capacity = length.next_power_of_two().min(length_max);
             if !part.grow_to(capacity) {
-                return Err(full(&format!("{} MiB for bodies", BODIES_BYTES_MAX >> 20)));
+                return Err(no_room());
             }
             bytes.reserve_exact(capacity - bytes.len());
         }

@@ -1,12 +1,16 @@
 //! One budget of memory for the bodies of all requests and responses, in both protocols.
 //!
 //! A request takes its part as its bytes arrive, and is refused if none is left. A response may overdraw the
-//! budget, because its command has run. New requests are then refused until callers have read.
+//! budget, because its command has run. New requests are then refused, and large replies wait, until callers
+//! have read. Requests never overdraw it, so waiting replies cannot block each other.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::Bytes;
+use tokio::sync::{Mutex, Notify};
+
+use crate::unsent::{Message, Unsent};
 
 /// Size of the budget.
 pub(crate) const BODIES_BYTES_MAX: usize = 128 << 20;
@@ -19,7 +23,15 @@ const KEPT_FOR_SMALL_BYTES: usize = 16 << 20;
 
 /// The bytes in use. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Budget(Arc<AtomicUsize>);
+pub(crate) struct Budget(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    used: AtomicUsize,
+    freed: Notify,
+    /// The queue of waiting replies. Only its first one waits for `freed`.
+    turn: Mutex<()>,
+}
 
 impl Budget {
     /// An empty part for a request.
@@ -27,19 +39,25 @@ impl Budget {
         Part { budget: self.clone(), bytes: 0 }
     }
 
-    /// A part of this size, whether the budget has room or not.
-    pub(crate) fn overdraw(&self, bytes: usize) -> Part {
-        self.0.fetch_add(bytes, Ordering::Relaxed);
-        Part { budget: self.clone(), bytes }
+    /// Waits until a reply of this size may be encoded. A small one never waits.
+    pub(crate) async fn room_for_reply(&self, bytes: usize) {
+        if bytes > SMALL_BYTES_MAX {
+            let _turn = self.0.turn.lock().await;
+            while self.used() > BODIES_BYTES_MAX {
+                self.0.freed.notified().await;
+            }
+        }
     }
 
-    /// The same bytes, which count until their last reference is dropped.
-    pub(crate) fn count(&self, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(Counted { _part: self.overdraw(bytes.len()), bytes })
+    /// The same bytes, which count here and in `unsent` until their last reference is dropped.
+    pub(crate) fn count(&self, bytes: Bytes, unsent: &Unsent) -> Bytes {
+        self.0.used.fetch_add(bytes.len(), Ordering::Relaxed);
+        let part = Part { budget: self.clone(), bytes: bytes.len() };
+        Bytes::from_owner(Counted { bytes, _part: part, _message: unsent.add() })
     }
 
     pub(crate) fn used(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
+        self.0.used.load(Ordering::Relaxed)
     }
 }
 
@@ -56,7 +74,7 @@ impl Part {
         let more = bytes.saturating_sub(self.bytes);
         let limit = BODIES_BYTES_MAX - if bytes > SMALL_BYTES_MAX { KEPT_FOR_SMALL_BYTES } else { 0 };
         let take = |used| Some(used + more).filter(|used| *used <= limit);
-        let has_room = self.budget.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok();
+        let has_room = self.budget.0.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok();
         if has_room {
             self.bytes += more;
         }
@@ -66,13 +84,15 @@ impl Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        self.budget.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.budget.0.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.budget.0.freed.notify_one();
     }
 }
 
 struct Counted {
     bytes: Bytes,
     _part: Part,
+    _message: Message,
 }
 
 impl AsRef<[u8]> for Counted {
@@ -83,6 +103,9 @@ impl AsRef<[u8]> for Counted {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
     use super::*;
 
     #[test]
@@ -91,9 +114,20 @@ mod tests {
         let (mut large, mut small) = (budget.part(), budget.part());
         assert!(large.grow_to(BODIES_BYTES_MAX - KEPT_FOR_SMALL_BYTES));
         assert!(!small.grow_to(SMALL_BYTES_MAX + 1) && small.grow_to(SMALL_BYTES_MAX));
-        let unread = budget.count(vec![0; KEPT_FOR_SMALL_BYTES].into()).slice(1..);
+        let unread = budget.count(vec![0; KEPT_FOR_SMALL_BYTES].into(), &Unsent::default()).slice(1..);
         assert!(!budget.part().grow_to(1));
         drop((unread, large));
         assert_eq!(budget.used(), SMALL_BYTES_MAX);
+    }
+
+    #[test]
+    fn only_large_replies_wait_while_the_budget_is_overdrawn() {
+        let (budget, mut context) = (Budget::default(), Context::from_waker(Waker::noop()));
+        let unread = budget.count(vec![0; BODIES_BYTES_MAX + 1].into(), &Unsent::default());
+        let mut large = pin!(budget.room_for_reply(SMALL_BYTES_MAX + 1));
+        assert!(large.as_mut().poll(&mut context).is_pending());
+        assert!(pin!(budget.room_for_reply(SMALL_BYTES_MAX)).poll(&mut context).is_ready());
+        drop(unread);
+        assert!(large.poll(&mut context).is_ready());
     }
 }

@@ -1,6 +1,7 @@
 //! Calls, whichever protocol brought them. Each attempt at a command is a task of its own, so its outcome is
 //! stored even if the caller hangs up.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -33,7 +34,10 @@ pub struct Gateway {
     pub(crate) client: ClientId,
     pub(crate) bodies: Budget,
     sessions: Vec<Client>,
-    limit: tokio::sync::Mutex<Limit>,
+    /// The last known `command_bytes_max`.
+    limit: AtomicU32,
+    /// The lock lets one thread at a time read the source.
+    source: tokio::sync::Mutex<Option<Source>>,
     state: Mutex<State>,
     began: Instant,
 }
@@ -55,27 +59,29 @@ impl Gateway {
             state: Mutex::new(State { keys: Keys::new(config.keys), windows: Windows::default() }),
             began: Instant::now(),
             bodies: Budget::default(),
-            limit: Limit { command_bytes_max: config.command_bytes_max, source: None }.into(),
+            limit: config.command_bytes_max.into(),
+            source: None.into(),
             config,
         })
     }
 
-    /// Lets the gateway report the current [`Config::command_bytes_max`]. It calls `source` whenever a caller
-    /// asks for the descriptor. `source` may block; if it returns `None`, the last value holds.
+    /// Lets the gateway follow the current [`Config::command_bytes_max`]. It calls `source` whenever a caller
+    /// asks for the descriptor, or a command exceeds the last value. `source` may block; if it returns
+    /// `None`, the last value holds.
     #[must_use]
     pub fn following(mut self, source: impl Fn() -> Option<u32> + Send + Sync + 'static) -> Gateway {
-        self.limit.get_mut().source = Some(Arc::new(source));
+        *self.source.get_mut() = Some(Arc::new(source));
         self
     }
 
     pub(crate) async fn command_bytes_max(&self) -> u32 {
-        let mut limit = self.limit.lock().await;
-        if let Some(source) = limit.source.clone()
+        let source = self.source.lock().await;
+        if let Some(source) = source.clone()
             && let Ok(Some(current)) = spawn_blocking(move || source()).await
         {
-            limit.command_bytes_max = current;
+            self.limit.store(current, Ordering::Relaxed);
         }
-        limit.command_bytes_max
+        self.limit.load(Ordering::Relaxed)
     }
 
     pub(crate) async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
@@ -84,12 +90,18 @@ impl Gateway {
             return Err(Code::Invalid
                 .because("this service gives no proofs: with `against = \"crash\"` see docs/clients.md"));
         }
-        let proven = match self.admit(self.bytes_of(call.command)?, call.key, call.deadline)? {
+        let (command, began) = (self.bytes_of(call.command)?, Instant::now());
+        self.check_size(command.len(), call.key).await?;
+        let proven = match self.admit(command, call.key, call.deadline)? {
             Admitted::Began(attempt) => attempt.answer().await?,
             Admitted::Joined(attempt) => timeout(call.deadline, attempt.answer()).await.map_err(|_| {
                 Code::Unknown.because("an earlier call with this idempotency key still runs")
             })??,
         };
+        let room = self.bodies.room_for_reply(proven.outcome.len());
+        timeout(call.deadline.saturating_sub(began.elapsed()), room).await.map_err(|_| {
+            Code::Unknown.because("the command has run, but unread responses leave no room for its reply")
+        })?;
         let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
         Ok(Answer { refused: proven.outcome.starts_with(b"error: "), reply: proven.outcome, proof })
     }
@@ -114,7 +126,20 @@ impl Gateway {
         closing.collect::<JoinSet<()>>().join_all().await;
     }
 
-    /// The service judges the size, because only it knows its current limit.
+    /// A contact drops a request that is too large without an outcome, with all commands in it. A repeat is
+    /// exempt, since its command may have run under an earlier limit.
+    async fn check_size(&self, length: usize, key: Option<Key>) -> Result<(), Error> {
+        if length <= self.limit.load(Ordering::Relaxed) as usize {
+            return Ok(());
+        }
+        let length_max = self.command_bytes_max().await as usize;
+        if length <= length_max || key.is_some_and(|key| self.knows(key)) {
+            return Ok(());
+        }
+        let text = format!("the command has {length} bytes, and the service takes {length_max} at most");
+        Err(Code::TooLarge.because(text))
+    }
+
     fn bytes_of(&self, command: Command) -> Result<Vec<u8>, Error> {
         match command {
             Command::Bytes(bytes) => Ok(bytes),
@@ -189,7 +214,7 @@ impl Gateway {
 pub struct Config {
     /// The service.
     pub descriptor: Descriptor,
-    /// The size of the largest command that the service takes, as the gateway reports it.
+    /// The size of the largest command that the service takes.
     pub command_bytes_max: u32,
     /// The usages of its application, as far as they are known; see [`command_of`].
     pub usages: &'static [Usage],
@@ -224,10 +249,7 @@ pub(crate) struct Load {
     bodies_bytes: usize,
 }
 
-struct Limit {
-    command_bytes_max: u32,
-    source: Option<Arc<dyn Fn() -> Option<u32> + Send + Sync>>,
-}
+type Source = Arc<dyn Fn() -> Option<u32> + Send + Sync>;
 
 struct State {
     keys: Keys<Attempt>,

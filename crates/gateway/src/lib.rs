@@ -21,6 +21,7 @@ mod routes;
 mod server;
 mod standard;
 mod unread;
+mod unsent;
 mod windows;
 mod words;
 

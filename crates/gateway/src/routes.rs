@@ -10,7 +10,7 @@ use axum::middleware::from_fn_with_state;
 use axum::response::Response;
 use axum::routing::{get, post};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::watch;
@@ -21,6 +21,7 @@ use crate::error::Code;
 use crate::gateway::Gateway;
 use crate::protocol::Protocol;
 use crate::unread::ReadToEnd;
+use crate::unsent::Unsent;
 use crate::{grpc, headers, json};
 
 pub(crate) struct Routes {
@@ -38,7 +39,7 @@ impl Routes {
         let whole = from_fn_with_state(Arc::clone(&admission), Admission::whole);
         let json = Router::new()
             .route("/v1/call", post(json::call).route_layer((whole.clone(), DefaultBodyLimit::disable())))
-            .route("/v1/descriptor", get(json::descriptor))
+            .route("/v1/descriptor", get(json::descriptor).route_layer(whole.clone()))
             .route("/v1/health", get(json::health))
             .method_not_allowed_fallback(json::not_found)
             .fallback(json::not_found)
@@ -60,7 +61,7 @@ impl Routes {
         }
     }
 
-    pub(crate) async fn respond(&self, request: Request<Incoming>) -> Response {
+    pub(crate) async fn respond(&self, request: Request<Incoming>, unsent: Unsent) -> Response {
         let (head, body) = request.map(ReadToEnd::new).into_parts();
         let protocol = Protocol::of(&head.headers);
         if let Err(error) = headers::refuse_browsers(&head, self.listen) {
@@ -72,7 +73,7 @@ impl Routes {
         };
         let mut is_given_up = self.is_given_up.subscribe();
         tokio::select! {
-            Ok(response) = router.call(Request::from_parts(head, body)) => self.count(response),
+            Ok(response) = router.call(Request::from_parts(head, body)) => self.count(response, unsent),
             _ = is_given_up.wait_for(|is| *is) => protocol.refuse(Code::Unknown.because(
                 "the gateway ends and loses its idempotency keys; the command may have run, or may still",
             )),
@@ -85,8 +86,9 @@ impl Routes {
     }
 
     /// Lets the body of a response count against the budget until it is written.
-    fn count(&self, response: Response) -> Response {
+    fn count(&self, response: Response, unsent: Unsent) -> Response {
         let bodies = self.bodies.clone();
-        response.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(|data| bodies.count(data)))))
+        let count = move |frame: Frame<Bytes>| frame.map_data(|data| bodies.count(data, &unsent));
+        response.map(|body| Body::new(body.map_frame(count)))
     }
 }

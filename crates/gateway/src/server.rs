@@ -19,6 +19,7 @@ use crate::admission::REQUESTS_MAX;
 use crate::gateway::{DEADLINE_MAX, Gateway};
 use crate::routes::Routes;
 use crate::standard::Standard;
+use crate::unsent::Unsent;
 
 /// Most open connections. Further ones wait in the queue of the listener.
 const CONNECTIONS_MAX: usize = 4096;
@@ -28,7 +29,7 @@ const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// Time without a new request after which a connection is closed, once its requests have ended.
 const IDLE: Duration = Duration::from_secs(120);
 
-/// Time for which a caller may take no byte of a response. Then its connection ends, and frees the budget.
+/// Time for which a caller may take none of its responses. Then its connection ends, and frees the budget.
 const STALL_MAX: Duration = Duration::from_secs(60);
 
 /// Pause after a failed `accept`, which would fail again at once while no file can be opened.
@@ -79,17 +80,28 @@ pub async fn serve(
 
 /// Neither generic nor async, so calls run in code of this crate. The caller of [`serve`] may be unoptimised.
 fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, routes: &Arc<Routes>, stopping: watch::Receiver<()>) {
-    tasks.spawn(converse(stream, Arc::clone(routes), stopping));
+    let (routes, unsent) = (Arc::clone(routes), Unsent::default());
+    tasks.spawn(async move {
+        tokio::select! {
+            () = converse(stream, routes, &unsent, stopping) => {}
+            () = unsent.stalled(STALL_MAX) => {}
+        }
+    });
 }
 
 /// Serves one connection. Its errors concern only the caller, which sees them itself.
-async fn converse(stream: TcpStream, routes: Arc<Routes>, mut stopping: watch::Receiver<()>) {
+async fn converse(
+    stream: TcpStream,
+    routes: Arc<Routes>,
+    unsent: &Unsent,
+    mut stopping: watch::Receiver<()>,
+) {
     let _ = prepare_for(&stream, STALL_MAX);
     let requested = Notify::new();
     let service = service_fn(|request| {
         requested.notify_one();
-        let routes = Arc::clone(&routes);
-        async move { Ok::<_, Infallible>(routes.respond(request).await) }
+        let (routes, unsent) = (Arc::clone(&routes), unsent.clone());
+        async move { Ok::<_, Infallible>(routes.respond(request, unsent).await) }
     });
     let protocols = protocols();
     let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));

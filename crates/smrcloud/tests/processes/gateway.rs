@@ -67,7 +67,9 @@ async fn refused_requests_execute_nothing() {
     assert_eq!(gateway.ask(&[("origin", "null")], "put k v").await, "403 forbidden");
     assert_eq!(gateway.ask(&[("host", "page.example")], "put k v").await, "403 forbidden");
     assert_eq!(gateway.ask(&[("content-type", "text/plain")], "put k v").await, "400 invalid");
-    assert_eq!(gateway.ask(&[], &format!("put k {}", "v".repeat(256 << 10))).await, "413 too_large");
+    let (status, long) = gateway.call(&[], json!({"command": "v".repeat((256 << 10) + 1)})).await;
+    assert_eq!(status, 413);
+    assert_eq!(long["error"], "the command has 262145 bytes, and the service takes 262144 at most");
     let padded = r#"{"command":"put k v"}"#.chars().chain(std::iter::repeat(' ')).take((2 << 20) + 1);
     assert_eq!(gateway.http(Request::post("/v1/call"), &[], padded.collect()).await.0, 413);
     assert_eq!(brief(gateway.call(&[], json!({"command": "put k v", "proof": true})).await), "400 invalid");
@@ -122,6 +124,28 @@ async fn probes_and_tools_are_answered_also_while_large_bodies_fill_the_budget()
     signal(process.0.id(), Signal::TERM);
     assert_eq!(next::<HealthCheckResponse>(&mut watch).await.status(), ServingStatus::NotServing);
     assert!(process.0.wait().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watchers_of_the_health_are_limited_and_keep_out_no_probe() {
+    let deployed = Deployed::up(PAXOS);
+    let (_process, gateway) = start(&deployed);
+    let (mut sender, connection) =
+        http2::handshake(TokioExecutor::new(), gateway.connect().await).await.unwrap();
+    tokio::spawn(connection);
+    let mut open = |method: &str| {
+        let head = Request::post(format!("http://{}/grpc.health.v1.Health/{method}", gateway.0));
+        let body = Full::new(frame(&HealthCheckRequest::default()));
+        sender.send_request(request(head, &[("content-type", "application/grpc")], body))
+    };
+    let mut watchers = Vec::new();
+    for _ in 0..1024 {
+        watchers.push(open("Watch").await.unwrap());
+    }
+    assert!(watchers.iter().all(|watcher| !watcher.headers().contains_key("smrcloud-code")));
+    assert_eq!(open("Watch").await.unwrap().headers()["smrcloud-code"], "busy");
+    let mut check = open("Check").await.unwrap();
+    assert_eq!(next::<HealthCheckResponse>(&mut check).await.status(), ServingStatus::Serving);
 }
 
 #[tokio::test(flavor = "multi_thread")]
