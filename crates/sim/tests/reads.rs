@@ -97,6 +97,30 @@ fn reads_whose_replies_exceed_the_room_of_a_slot_are_all_answered() {
 }
 
 #[test]
+fn a_read_that_fails_takes_no_other_request_to_the_log() {
+    let mut world = service(Paxos, Version::LATEST, |config| {
+        (config.reply_bytes_max, config.slot_reply_bytes_max) = (1 << 10, 1 << 10);
+    });
+    let value = "v".repeat(600);
+    assert_eq!(call(&mut world, 0, &format!("put large {value}")), "ok");
+    assert_eq!(call(&mut world, 0, &format!("put excessive {value}{value}")), "ok");
+    for client in [1, 2] {
+        world.connect(client, &[0]);
+        assert_eq!(call(&mut world, client, "get k"), "24");
+    }
+    // The query of the first read waits for the backups, so the other reads share the next one.
+    [1, 2].into_iter().for_each(|machine| world.schedule(world.now_us(), Fault::Pause(machine, 20_000)));
+    let reads =
+        [(0, "get k"), (1, "get excessive"), (2, "get large"), (0, "get large")].map(|(client, read)| {
+            pass(&mut world, 2_000);
+            ask(&mut world, client, read)
+        });
+    let [_, failed, others @ ..] = reads.map(|read| answer(&mut world, read));
+    assert!(failed.starts_with("fault: "), "{failed}");
+    assert_eq!(others, [value.as_str(); 2]);
+}
+
+#[test]
 fn a_read_sees_the_write_that_another_contact_has_just_answered() {
     for protocol in [Paxos, Mencius] {
         // An application that takes a checkpoint is not at rest, so a read would go through the log then.

@@ -172,23 +172,26 @@ impl Replica {
             && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
     }
 
-    /// Handles the result of [`Effect::Read`]. The answers end where they fill the room of a slot. The log
-    /// would turn as many into faults, so the clients of the other commands are asked to repeat them.
+    /// Handles the result of [`Effect::Read`]. The answers end at a command that cannot be answered at rest,
+    /// whose request then goes through the log, or where they fill the room of a slot. The log would turn as
+    /// many into faults, so the clients of all other commands are asked to repeat them.
     pub(super) fn on_read(
         &mut self,
         slot: Slot,
         requests: Vec<(ConnectionId, Entry)>,
         answers: Vec<Vec<u8>>,
     ) {
-        let needs_log = answers.is_empty() || self.is_silent();
+        let bytes = answers.iter().map(Vec::len).sum::<usize>() + self.config.reply_bytes_max as usize;
+        // If the room may be full, a repeat shows whether the next command fails.
+        let mut next_needs_log = bytes <= self.config.slot_reply_bytes_max as usize;
         let mut answers = answers.into_iter();
         for (connection, entry) in requests {
-            if needs_log {
+            let keys = keys_of(&entry);
+            let own: Vec<Vec<u8>> = answers.by_ref().take(keys.len()).collect();
+            if self.is_silent() || (own.len() < keys.len() && std::mem::take(&mut next_needs_log)) {
                 self.order_read(Read { connection, entry });
                 continue;
             }
-            let keys = keys_of(&entry);
-            let own: Vec<Vec<u8>> = answers.by_ref().take(keys.len()).collect();
             let (answered, rest) = keys.split_at(own.len());
             for (&key, answer) in answered.iter().zip(own) {
                 let (outcome, proof) = (Outcome::Answer(answer), ReplyProof::Channel { slot });
