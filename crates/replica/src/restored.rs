@@ -127,7 +127,9 @@ mod tests {
             let keys = [0, 1, 2, 3].map(key);
             let (certificate, snapshot) = certified(&system, &[], &genesis, (0..).map(ReplicaId).zip(&keys));
             assert_eq!((certificate.checkpoint.slot, certificate.votes.len()), (system.slot, 3));
-            assert_eq!(snapshot.read(&genesis).expect("a state").0, system);
+            // A snapshot gives the size of the state when it is read.
+            let size = crate::state_size::StateSize::new(&system, 0);
+            assert_eq!(snapshot.read(&genesis).expect("a state").0, SystemState { size, ..system });
         }
     }
 }
