@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use smr_node::{Cause, ExitReport};
+use smr_node::{Cause, ExitReport, NodeStatus};
 use smr_wire::ReplicaId;
 
+use crate::diagnosis::statuses;
 use crate::look::look;
 use crate::provider::Provider;
 use crate::record::Record;
@@ -59,7 +60,21 @@ pub(crate) fn check_change(before: &Record, now: &Record, replicas: &[ReplicaHea
         !is_due(of.replica) && (key.is_none() || key != identity(before, of.replica))
     };
     at_most(0, replicas.iter().filter(is_new))?;
-    at_most(now.blueprint.faults.into(), replicas.iter().take(now.blueprint.replicas.into()))
+    let members = &replicas[..replicas.len().min(now.blueprint.replicas.into())];
+    at_most(now.blueprint.faults.into(), members)?;
+    replays_at_most(now.blueprint.faults.into(), statuses(members))
+}
+
+/// Checks that at most `spared` replicas are silent because their replay differs. Only `up` can help them.
+pub(crate) fn replays_at_most<'a>(
+    spared: usize,
+    statuses: impl Iterator<Item = &'a NodeStatus>,
+) -> Result<(), GivenUp> {
+    let mut silent = statuses.filter_map(|status| {
+        let difference = status.replay_differs.as_ref().filter(|_| status.fetched.is_none())?;
+        Some(GivenUp { replica: status.replica, why: format!("its replay differs: {difference}") })
+    });
+    silent.nth(spared).map_or(Ok(()), Err)
 }
 
 impl ReplicaHealth {

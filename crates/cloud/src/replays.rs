@@ -11,13 +11,13 @@ use smr_replica::witness::{Accepted, Difference};
 use smr_wire::ReplicaId;
 
 use crate::diagnosis::statuses;
-use crate::replica_health::{Part, ReplicaHealth};
+use crate::replica_health::{Part, ReplicaHealth, ReplicaState};
 use crate::words::names;
 
 /// Time in which silent replicas may still fetch a state that was certified before their restart.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Time in which other replicas may still start, and so certify a state.
+/// Time in which machines that are out of reach may still return, and so certify a state.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a replay may differ.
@@ -71,11 +71,17 @@ impl DifferingReplay {
     /// The outlook after the replicas have been `silent` for so long.
     pub(crate) fn outlook(&self, faults: usize, replicas: &[ReplicaHealth], silent: Duration) -> Outlook {
         let missing = replicas.iter().filter(|of| of.part() != Part::Full).count();
-        let gone = replicas.iter().filter(|of| of.has_ended()).count() + self.replicas.len();
-        let timeout = if gone > faults { FETCH_TIMEOUT } else { START_TIMEOUT };
+        let is_lost = |replica: &&ReplicaHealth| match &replica.state {
+            ReplicaState::Up { status } => {
+                status.halted.is_some() || (status.replay_differs.is_some() && status.fetched.is_none())
+            }
+            ReplicaState::Ended { .. } => true,
+            // A replica that runs and does not answer may still read a large state.
+            ReplicaState::Down { is_away, .. } => *is_away && silent > START_TIMEOUT,
+        };
         if missing <= faults {
             Outlook::Serves
-        } else if silent > timeout {
+        } else if silent > FETCH_TIMEOUT && replicas.iter().filter(is_lost).count() > faults {
             Outlook::Stopped
         } else {
             Outlook::Open
@@ -165,7 +171,9 @@ mod tests {
         let mut replicas = differing(&[3]);
         replicas[3] = gone(3);
         assert_eq!(accepted(&replicas, 4), Some(Accepted::Replay));
-        replicas[3].state = crate::ReplicaState::Down { reason: "it starts".to_owned(), is_away: false };
+        replicas[3].state = ReplicaState::Down { reason: "it starts".to_owned(), is_away: false };
+        assert_eq!(accepted(&replicas, 999), None, "one report must not stop a service that still loads");
+        replicas[3].state = ReplicaState::Down { reason: "it is cut off".to_owned(), is_away: true };
         assert_eq!([4, 31].map(|seconds| accepted(&replicas, seconds)), [None, Some(Accepted::Replay)]);
     }
 }

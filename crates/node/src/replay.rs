@@ -76,8 +76,6 @@ pub struct Draft<'a> {
     pub state: Option<(CheckpointCertificate, Snapshot)>,
     /// All slots after that state, in order.
     pub slots: Vec<(Slot, Batch)>,
-    /// What replicas have stored of these slots. The program has to compute the same.
-    pub results: Vec<Results>,
 }
 
 impl Draft<'_> {
@@ -86,7 +84,16 @@ impl Draft<'_> {
     /// # Errors
     /// An IO error, or a state that this program cannot read.
     pub fn write(self, dir: &Path) -> Result<(), DiskError> {
-        let Draft { genesis, me, keys, state, mut slots, results } = self;
+        self.write_with(dir, Vec::new())
+    }
+
+    /// As [`Draft::write`], with the `results` that replicas have stored of these slots. The program has to
+    /// compute the same.
+    ///
+    /// # Errors
+    /// As [`Draft::write`].
+    pub fn write_with(self, dir: &Path, results: Vec<Results>) -> Result<(), DiskError> {
+        let Draft { genesis, me, keys, state, mut slots } = self;
         files::private_dir(dir)?;
         files::write_atomically(&dir.join(GENESIS_FILE), genesis.bytes(), Secrecy::Public)?;
         let configuration = match &state {

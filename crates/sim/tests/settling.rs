@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use smr_consensus::ProtocolName;
-use smr_replica::Config;
-use smr_replica::Version;
+use smr_replica::{Config, Scheduling, Version};
 use smr_sim::Misdeed;
 use smr_sim::careless::CARELESS;
 use smr_sim::check::linear;
@@ -268,4 +267,20 @@ fn a_busy_service_does_not_fill_its_log_while_it_waits_for_a_report() {
     }
     assert!(call(&mut world, "get x").contains("on which the replicas differ"));
     assert!(world.status(0).stable.0 > 80, "{:?}", world.status(0));
+}
+
+#[test]
+fn a_configuration_ends_though_many_cases_wait_for_a_replica_that_is_gone() {
+    let calm = setting(ProtocolName::Paxos, BTreeMap::new());
+    let setting = Setting { version: Version::LATEST, commands: 0, config: Config::default(), ..calm };
+    let mut world = World::new(setting, 1, Trace::off());
+    run_while(&mut world, "the key", |world| (0..3).any(|machine| !world.status(machine).share));
+    world.schedule(world.now_us(), Fault::Cut([2].into()));
+    for number in 0..20 {
+        call(&mut world, &format!("odd x{number}"));
+        world.run(world.now_us() + SECOND_US / 5, u64::MAX).expect("no violation");
+    }
+    let before = world.status(0).voters.configuration;
+    world.reschedule(&Scheduling::sequential());
+    run_while(&mut world, "the configuration", |world| world.status(0).voters.configuration == before);
 }

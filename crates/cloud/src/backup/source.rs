@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::BackupError;
 use crate::finish::{Signer, checkpoint_order};
-use crate::given_up::GivenUp;
+use crate::given_up::{GivenUp, replays_at_most};
 use crate::look::ask_all;
 use crate::record::Record;
 use crate::reports::Reports;
@@ -140,6 +140,7 @@ impl Sources {
         {
             self.ask_each(async |client| client.order(order.clone()).await).await;
         }
+        replays_at_most(self.faults, answers.iter().map(|(_, status)| status))?;
         let mut halted = answers.into_iter().filter_map(|(replica, status)| {
             let differs = status.replay_differs.map(|difference| format!("in its replay, {difference}"));
             Some(GivenUp { replica, why: status.halted.or(differs)? })

@@ -55,9 +55,9 @@ pub(super) async fn state(
             let keys = service.replica(me.index());
             let slots = slots(stores, proven);
             let results = if log == Log::Executed { stores.results() } else { Vec::new() };
-            let draft = Draft { genesis: &stores.genesis, me, keys: &keys, state: certified, slots, results };
+            let draft = Draft { genesis: &stores.genesis, me, keys: &keys, state: certified, slots };
             remove_tree(dir).map_err(|error| error.to_string())?;
-            draft.write(dir).map_err(|error| error.to_string())?;
+            draft.write_with(dir, results).map_err(|error| error.to_string())?;
             run(&program(service, options, me.index())?, dir, me.index(), &keys).await?;
             let found = result(dir, &stores.genesis).map_err(|error| error.to_string())?;
             let found = found.filter(|(certificate, _)| certificate.checkpoint.slot >= last);

@@ -12,7 +12,7 @@ use smr_replica::{Genesis, Snapshot};
 use smr_wire::ReplicaId;
 
 use crate::files::{self, FileError, Secrecy};
-use crate::identity::{Identity, IdentityError};
+use crate::identity::{Identity, IdentityError, write_seeds};
 use crate::serve::{GENESIS_FILE, RAN_FILE};
 use crate::store::opening::DiskError;
 use crate::store::restoring::create;
@@ -39,6 +39,14 @@ impl Restored {
         let keys = members.iter().map(|(replica, identity)| (*replica, &**identity.identity()));
         let (certificate, snapshot) = certified(&system, application, genesis, keys);
         Restored { genesis: genesis.clone(), certificate, snapshot: Arc::new(snapshot), system }
+    }
+
+    /// Creates the directory of a replica with its keys, and with a store that begins with this state.
+    ///
+    /// # Errors
+    /// The seeds are not those of the replica, or an IO error.
+    pub fn create_replica(&self, dir: &Path, me: ReplicaId, seeds: &[u8]) -> Result<(), RestoreError> {
+        self.continue_replica(dir, me, &write_seeds(dir, seeds)?)
     }
 
     /// Gives a directory that has the keys of a replica a store that begins with this state.

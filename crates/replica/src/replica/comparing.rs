@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::WhichCommand;
+use smr_consensus::Group;
+use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
@@ -40,8 +42,8 @@ pub(super) struct Comparing {
     shown: Slot,
     /// Hashes that are not compared yet.
     heard: BTreeMap<ReplicaId, BTreeMap<Slot, u64>>,
-    /// Slots in which a peer had another hash.
-    disputed: BTreeSet<Slot>,
+    /// The peers that had another hash of a slot.
+    disputed: BTreeMap<Slot, BTreeSet<ReplicaId>>,
     /// Number of slots in this period in which a peer had another result, as seen here and as seen there.
     differing: BTreeMap<ReplicaId, (usize, usize)>,
     /// Commands with another result at a peer, by slot and number. This replica will report on them.
@@ -68,12 +70,20 @@ impl Comparing {
         self.distrusted.insert(peer, now.plus(DISTRUSTED_SLOTS));
     }
 
-    /// The first slot above `stable` in which a peer had other results, whether that was compared or not.
-    pub(super) fn first_disputed(&self, stable: Slot) -> Option<Slot> {
-        let differs =
-            |(slot, hash): &(&Slot, &u64)| self.results.get(slot).is_some_and(|own| hash_of(own) != **hash);
-        let heard = self.heard.values().flatten().filter(differs).map(|(slot, _)| slot);
-        heard.chain(&self.disputed).copied().filter(|slot| *slot > stable).min()
+    /// The first slot above `stable` in which a correct peer had other results, whether that was compared or
+    /// not.
+    pub(super) fn first_disputed(&self, stable: Slot, group: &Group) -> Option<Slot> {
+        let mut disputed = self.disputed.clone();
+        for (peer, hashes) in &self.heard {
+            let differs = |(slot, hash): &(&Slot, &u64)| {
+                self.results.get(slot).is_some_and(|own| hash_of(own) != **hash)
+            };
+            for (slot, _) in hashes.iter().filter(differs) {
+                disputed.entry(*slot).or_default().insert(*peer);
+            }
+        }
+        let needed = if group.model == FaultModel::Crash { 1 } else { group.one_correct() };
+        disputed.range(stable.next()..).find(|(_, peers)| peers.len() >= needed).map(|(slot, _)| *slot)
     }
 
     /// Forgets the results above `slot`, whose commands are executed again.
@@ -167,7 +177,7 @@ impl Replica {
         else {
             return;
         };
-        self.comparing.disputed.insert(slot);
+        self.comparing.disputed.entry(slot).or_default().insert(from);
         let most = self.comparing.differing_max(from, &self.cases.foreseen);
         let (seen, _) = self.comparing.differing.entry(from).or_default();
         if *seen >= most {

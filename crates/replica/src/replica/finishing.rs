@@ -77,19 +77,21 @@ impl Finishing {
             Record::Reached(slot) => return self.note_cut(*slot),
             _ => return,
         };
-        if slot > self.commands && (has_commands(batch) || names_program_at_once(batch)) {
+        if slot > self.commands && (has_commands(batch, Version::LATEST) || names_program_at_once(batch)) {
             self.commands = slot;
         }
     }
 }
 
 /// Whether the application may execute or correct a command because of this batch.
-pub(super) fn has_commands(batch: &Batch) -> bool {
+pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
     batch.entries().iter().any(|entry| match entry.body() {
         EntryBody::Client(_) => true,
-        EntryBody::System(entry) => {
-            matches!(read(entry), Some(SystemCommand::Timers { .. } | SystemCommand::Report(_)))
-        }
+        EntryBody::System(entry) => match read(entry) {
+            Some(SystemCommand::Timers { .. } | SystemCommand::Report(_)) => true,
+            Some(SystemCommand::Overdue(_)) => version >= Version::V0_3_0,
+            _ => false,
+        },
     })
 }
 

@@ -27,7 +27,9 @@ pub(super) struct Idling {
 impl Replica {
     /// Whether a checkpoint follows `batch`, the next one to be admitted, because the service was idle.
     pub(super) fn ends_pause(&self, batch: &Batch) -> bool {
-        batch.time().since(self.system.time) >= IDLE_MS && self.would_replay() && !has_commands(batch)
+        batch.time().since(self.system.time) >= IDLE_MS
+            && self.would_replay()
+            && !has_commands(batch, self.system.version)
     }
 
     /// Ends a period. Periods measure the pause, because the clock of this machine may be ahead of the agreed
@@ -37,7 +39,8 @@ impl Replica {
         let is_quiet = self.idling.slot == slot && self.executed == slot;
         let quiet_ms = if is_quiet { self.idling.quiet_ms + self.config.repeat_ms } else { 0 };
         self.idling = Idling { slot, quiet_ms };
-        if quiet_ms > IDLE_MS && self.would_replay() && !self.is_silent() && !self.takes_no_commands() {
+        let may_offer = !self.is_silent() && !self.takes_no_commands() && !self.reserves_next();
+        if quiet_ms > IDLE_MS && self.would_replay() && may_offer {
             self.offer_system(&SystemCommand::Fill { end: slot });
         }
     }

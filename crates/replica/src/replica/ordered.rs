@@ -38,7 +38,7 @@ impl Replica {
     fn admit(&mut self, slot: Slot, batch: &Batch) {
         let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
-        if has_commands(batch) {
+        if has_commands(batch, self.system.version) {
             self.system.programs.note_command(slot);
         }
         let (mut members, mut commands, mut settled) = (Vec::new(), Commands::default(), Vec::new());

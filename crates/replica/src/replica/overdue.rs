@@ -21,7 +21,10 @@ impl Replica {
         let Waited(before) = &self.cases.waited;
         let count = |run: &CommandRun| (run.clone(), before.get(run).map_or(0, |periods| periods + 1));
         let waited: BTreeMap<CommandRun, u64> = self.cases.foreseen.waits.runs().map(count).collect();
-        let is_due = waited.values().any(|periods| periods * self.config.repeat_ms >= WAIT_MS);
+        // A configuration that ends has few slots left, so one request has to decide all cases.
+        let is_ending = self.system.configurations.barrier().is_some();
+        let periods = if is_ending { waited.values().min() } else { waited.values().max() };
+        let is_due = periods.is_some_and(|periods| periods * self.config.repeat_ms >= WAIT_MS);
         self.cases.waited = Waited(waited);
         if is_due {
             self.offer_overdue(Reason::Timeout);
@@ -35,7 +38,7 @@ impl Replica {
         let Some(run) = self.cases.foreseen.waits.first_without(self.local.me) else { return };
         let oldest: Slot = self.checkpoints.stable().min(run.block);
         let room = self.config.consensus.log_slots_max.min(RANGE_SLOTS);
-        if self.cases.position.slot.since(oldest) > room / 2 {
+        if self.cases.position.slot.since(oldest) > room * 3 / 4 {
             self.offer_overdue(Reason::LogFills);
         }
     }

@@ -105,7 +105,7 @@ impl Replica {
     /// Whether another program has to execute the next decided slot.
     pub(super) fn is_barred(&self) -> bool {
         let next = self.decided.front().filter(|_| self.other_program().is_some());
-        next.is_some_and(|(_, batch)| has_commands(batch))
+        next.is_some_and(|(_, batch)| has_commands(batch, self.system.version))
     }
 
     /// Ends a period. Ends the replica if another program has to continue, as soon as that can begin with the

@@ -399,7 +399,9 @@ impl Replica {
             },
         };
         // A result that differs between replicas may differ again, and its verdict is still to come.
-        if let Some(disputed) = self.comparing.first_disputed(slot).filter(|_| !self.replaying.differs()) {
+        if let Some(disputed) =
+            self.comparing.first_disputed(slot, &self.local.group).filter(|_| !self.replaying.differs())
+        {
             self.retract(disputed..=self.executed);
         }
         self.note_restored(&system, &chunks);

@@ -30,7 +30,7 @@ pub struct Overdue {
 pub enum Reason {
     /// The author has waited for [`WAIT_MS`]. Only the agreed time counts.
     Timeout,
-    /// The author's log is half full.
+    /// The author's log is three quarters full.
     LogFills,
 }
 
@@ -42,7 +42,7 @@ pub struct Waits(BTreeMap<CommandRun, Wait>);
 struct Wait {
     /// Agreed time of the (n-f)th report.
     since: Timestamp,
-    /// Replicas whose log is half full.
+    /// Replicas whose log is three quarters full.
     filling: BTreeSet<ReplicaId>,
 }
 
