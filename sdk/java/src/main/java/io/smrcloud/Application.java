@@ -161,7 +161,9 @@ public final class Application {
       editable().getCommandsBuilder(index).setReadsOnly(true);
     }
 
-    /** Lets the command run while the state exceeds {@code state_bytes_max}. It must take no space. */
+    /**
+     * Lets the command run while the state exceeds {@code state_bytes_max}. It must take no space.
+     */
     public void freesSpace() {
       editable().getCommandsBuilder(index).setFreesSpace(true);
     }
