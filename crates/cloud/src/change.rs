@@ -226,7 +226,7 @@ impl Changing<'_> {
             .max(stage.replicas - usize::from(stage.faults));
         if let Some(names) = names(&away).filter(|_| staying.len() < needed) {
             let spared = (staying.len() + away.len()).saturating_sub(needed);
-            given_up::at_most(spared, away.iter().map(|of| &replicas[of.index()]))
+            given_up::at_most(spared, away.iter().map(|replica| &replicas[replica.index()]))
                 .map_err(DeployError::ChangeBlocked)?;
             return Ok(Some(format!("enough others work. Not working: {}", names.to_lowercase())));
         }

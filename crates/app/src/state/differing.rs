@@ -46,8 +46,8 @@ impl State {
                 Some(None) => _ = tree.remove(key),
             }
         }
-        let mut anew = Tree::default();
-        tree.from(std::ops::Bound::Unbounded).for_each(|(key, value)| anew.set(key, value));
-        tree.assign(anew);
+        let mut rebuilt = Tree::default();
+        tree.from(std::ops::Bound::Unbounded).for_each(|(key, value)| rebuilt.set(key, value));
+        tree.assign(rebuilt);
     }
 }

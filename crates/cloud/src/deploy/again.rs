@@ -87,8 +87,8 @@ impl Deployment<'_> {
                 }
             }
             // The other ended replicas are not started again here.
-            let stay_down = ended.iter().filter(|of| needed_program(of).is_none()).count();
-            given_up::at_most(faults - stay_down, replicas.iter().filter(|of| !of.has_ended()))?;
+            let stay_down = ended.iter().filter(|replica| needed_program(replica).is_none()).count();
+            given_up::at_most(faults - stay_down, replicas.iter().filter(|replica| !replica.has_ended()))?;
             // The next configuration may be about to begin, and readmit some of them.
             if let Some(refusal) = refusal.filter(|_| self.asked_since.elapsed() > GRACE) {
                 return Err(self.refused(refusal));
@@ -97,7 +97,7 @@ impl Deployment<'_> {
             self.tell(Progress::Returning { ready, of });
             // Up to f replicas may be in any state. They are waited for, but not for long.
             let serves = (ready >= of - faults).then(|| *serves_since.get_or_insert_with(Instant::now));
-            let halted = statuses(replicas).filter(|of| of.halted.is_some()).count();
+            let halted = statuses(replicas).filter(|status| status.halted.is_some()).count();
             if serves.is_some_and(|since| ready + ended.len() + halted >= of || since.elapsed() > GRACE) {
                 self.upgrade(replicas).await;
                 return Ok(self.record.descriptor.clone().expect("looked at above"));

@@ -145,7 +145,7 @@ impl Deployment<'_> {
                 return Ok(replicas);
             }
             self.watch_links(&replicas);
-            given_up::at_most(0, replicas.iter().filter(|of| !of.has_ended()))?;
+            given_up::at_most(0, replicas.iter().filter(|replica| !replica.has_ended()))?;
             self.pause(phases(&replicas)).await?;
         }
     }
