@@ -28,7 +28,7 @@ use kept::Kept;
 pub use kept::without_waiting;
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
-pub use rulings::{Correction, JsonNumbers, Rulings};
+pub use rulings::{Correction, JsonNumbers, Rulings, SlotRules};
 use timers::Timers;
 pub use times::Deadlines;
 
@@ -70,6 +70,16 @@ pub trait AnyHost: Send + Sync {
     /// # Errors
     /// [`HostError`]; nothing has changed then.
     fn execute(&self, work: SlotWork) -> Result<(), HostError>;
+
+    /// Like [`AnyHost::execute`], under the rules that a service gives. A host that wraps another one must
+    /// pass them on: by default, they are ignored.
+    ///
+    /// # Errors
+    /// [`HostError`]; nothing has changed then.
+    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
+        let _ = rules;
+        self.execute(work)
+    }
 
     /// Takes a snapshot after `slot`, which must be the last slot passed, and reports
     /// [`HostEvent::Checkpointed`]. All earlier commands have ended then, and no later one has started. All
@@ -136,7 +146,11 @@ pub enum WhichCommand {
 
 impl<A: Application> AnyHost for Host<A> {
     fn execute(&self, work: SlotWork) -> Result<(), HostError> {
-        self.0.queue().execute(work)?;
+        self.execute_under(work, SlotRules::default())
+    }
+
+    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
+        self.0.queue().execute(work, rules)?;
         self.0.pump();
         Ok(())
     }
@@ -353,7 +367,7 @@ pub enum CommandFault {
     #[error("the replicas gave different replies to this command; the command has had its effect")]
     RepliesDiffer,
     /// The command may write, but its client [may only read](Rulings::readers), or the state
-    /// [exceeds its limit](Rulings::over_limit). It has had no effect.
+    /// [exceeds its limit](SlotRules::over_limit). It has had no effect.
     #[error("{}", smr_wire::client::READS_ONLY)]
     ReadsOnly,
     /// The deadline of the command passed before it began, or while it waited. It has had no effect.

@@ -50,6 +50,6 @@ pub use application::{Application, Context, Place, RestoreError, Rng, Unavailabl
 pub use host::{
     AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,
     Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Rulings,
-    SlotWork, Strategy, WhichCommand,
+    SlotRules, SlotWork, Strategy, WhichCommand,
 };
 pub use writes::Write;

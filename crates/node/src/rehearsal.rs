@@ -17,7 +17,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, CommandFault, CommandOutcome, HostEvent, Rulings, SlotWork};
+use smr_app::{AnyHost, CommandFault, CommandOutcome, HostEvent, Rulings, SlotRules, SlotWork};
 use smr_replica::system::SystemState;
 use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
@@ -120,9 +120,10 @@ fn execute(
     let mut last = slot;
     let mut open = |timers| {
         last = last.next();
-        let rulings = Rulings { json_numbers: system.version.json_numbers(), ..Rulings::default() };
+        let rulings = Rulings::default();
         let work = SlotWork { slot: last, time, seed, commands: Vec::new(), timers, fill: true, rulings };
-        host.execute(work).map_err(|error| error.to_string())
+        host.execute_under(work, SlotRules::new(system.version.json_numbers()))
+            .map_err(|error| error.to_string())
     };
     host.restore(slot, chunks);
     loop {

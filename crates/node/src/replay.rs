@@ -271,7 +271,9 @@ impl Replay {
 
     fn act(&mut self, effect: Effect) -> Result<Option<(Slot, Snapshot)>, String> {
         match effect {
-            Effect::Execute(work) => self.host.execute(work).map_err(|error| error.to_string())?,
+            Effect::Execute(work, rules) => {
+                self.host.execute_under(work, rules).map_err(|error| error.to_string())?;
+            }
             Effect::Checkpoint { slot, strategy } => {
                 self.host.checkpoint(slot, strategy).map_err(|error| error.to_string())?;
             }

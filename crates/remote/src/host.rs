@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use smr_app::host::BadHostConfig;
 use smr_app::state::Chunk;
 use smr_app::{
-    AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotWork, Strategy,
+    AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotRules, SlotWork, Strategy,
     WhichCommand,
 };
 use smr_uds::Scheduler;
@@ -107,6 +107,10 @@ impl Drop for RemoteHost {
 impl AnyHost for RemoteHost {
     fn execute(&self, work: SlotWork) -> Result<(), HostError> {
         self.host.execute(work)
+    }
+
+    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
+        self.host.execute_under(work, rules)
     }
 
     fn checkpoint(&self, slot: Slot, strategy: Strategy) -> Result<(), HostError> {

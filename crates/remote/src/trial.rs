@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, CommandOutcome, Deadlines, HostCommand, Rulings, SlotWork};
+use smr_app::{AnyHost, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
@@ -33,7 +33,7 @@ pub struct Trial {
     /// The last checkpoint of the first replica.
     checkpoint: (Slot, Vec<Chunk>),
     /// The slots after it.
-    log: Vec<SlotWork>,
+    log: Vec<(SlotWork, SlotRules)>,
     /// Number of commands that wait on a condition.
     waiting: usize,
     /// Whether a difference was reported. The states may differ from then on.
@@ -99,12 +99,11 @@ impl Trial {
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
         let limited = if std::mem::take(&mut self.is_full) { commands.len() } else { 0 };
-        let over_limit = (0..).take(limited).collect();
-        let json_numbers = JsonNumbers::Exact;
-        let rulings =
-            Rulings { deadlines: Some(Deadlines::new()), over_limit, json_numbers, ..Rulings::default() };
+        let mut rules = SlotRules::new(JsonNumbers::Exact);
+        rules.over_limit = (0..).take(limited).collect();
+        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
         let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
-        let [first, second] = self.decide(work)?;
+        let [first, second] = self.decide(work, rules)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
         self.waiting = self.waiting.saturating_sub(first.woken.len());
         let mut differences = differences::between(&first, &second);
@@ -165,12 +164,12 @@ impl Trial {
     }
 
     /// Executes a slot on both replicas. As in a service, they begin again without a command that never ends.
-    fn decide(&mut self, mut work: SlotWork) -> Result<[Executed; 2], TrialError> {
+    fn decide(&mut self, mut work: SlotWork, rules: SlotRules) -> Result<[Executed; 2], TrialError> {
         loop {
-            self.replicas.iter().try_for_each(|replica| replica.give(&work))?;
+            self.replicas.iter().try_for_each(|replica| replica.give(&work, &rules))?;
             match (self.replicas[0].executed()?, self.replicas[1].executed()?) {
                 (Ok(first), Ok(second)) => {
-                    self.log.push(work);
+                    self.log.push((work, rules));
                     return Ok([first, second]);
                 }
                 (Err(endless), _) | (_, Err(endless)) => work.rulings.stops.push(endless),
@@ -185,8 +184,8 @@ impl Trial {
         let endless = |_| TrialError::Failed("a command that has ended before does not end now".to_owned());
         for replica in &self.replicas {
             replica.restore(self.checkpoint.0, self.checkpoint.1.clone())?;
-            for work in &self.log {
-                replica.give(work)?;
+            for (work, rules) in &self.log {
+                replica.give(work, rules)?;
                 replica.executed()?.map_err(endless)?;
             }
         }

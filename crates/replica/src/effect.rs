@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use smr_app::state::{Chunk, Taken};
 use smr_app::{
-    AnyHost, CommandOutcome, CommandResult, Computing, HostCommand, LateOutcome, SlotWork, Strategy,
-    WhichCommand,
+    AnyHost, CommandOutcome, CommandResult, Computing, HostCommand, LateOutcome, SlotRules, SlotWork,
+    Strategy, WhichCommand,
 };
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::protocol::{EngineObservation, EngineTimer};
@@ -232,7 +232,7 @@ pub enum Effect {
     Deal(Box<Attempt>),
     /// Change the stored keys, also in a service in memory. If that fails, the replica asks again.
     ChangeKeys(KeyChange),
-    Execute(SlotWork),
+    Execute(SlotWork, SlotRules),
     /// Take the application's state after this slot. All slots up to it must have ended, and no later one may
     /// have begun.
     Checkpoint {

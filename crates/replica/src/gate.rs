@@ -62,7 +62,7 @@ fn counts(effect: &Effect) -> bool {
             | Effect::Reply { .. }
             | Effect::Hint { .. }
     );
-    leaves || matches!(effect, Effect::Execute(_) | Effect::Checkpoint { .. } | Effect::Restore { .. })
+    leaves || matches!(effect, Effect::Execute(..) | Effect::Checkpoint { .. } | Effect::Restore { .. })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use smr_app::state::{Chunk, Section, Taken};
-use smr_app::{CommandFault, CommandOutcome, SlotWork};
+use smr_app::{CommandFault, CommandOutcome, SlotRules, SlotWork};
 use smr_consensus::{Config as OrderingConfig, Entry, EntryBody, ProtocolName};
 use smr_crypto::{IdentityKey, Verifier};
 use smr_replica::effect::{ConnectionId, Observation};
@@ -30,6 +30,8 @@ struct Bench {
     reply_bytes: usize,
     /// Slots that wait while the test holds up execution.
     held: Option<VecDeque<SlotWork>>,
+    /// The rules of the last slot.
+    rules: SlotRules,
     /// Whether the runtime answers [`Effect::Checkpoint`] at once.
     checkpoints: bool,
     stable: Vec<Slot>,
@@ -51,6 +53,7 @@ impl Bench {
             client: crate::common::key(50),
             reply_bytes: 1,
             held: None,
+            rules: SlotRules::default(),
             checkpoints: true,
             stable: Vec::new(),
             replies: Vec::new(),
@@ -128,13 +131,16 @@ impl Runtime for Bench {
 
     fn carry_out(&mut self, effect: Effect) -> Option<Event> {
         match effect {
-            Effect::Execute(work) => match &mut self.held {
-                Some(held) => {
-                    held.push_back(work);
-                    None
+            Effect::Execute(work, rules) => {
+                self.rules = rules;
+                match &mut self.held {
+                    Some(held) => {
+                        held.push_back(work);
+                        None
+                    }
+                    None => Some(self.executed(&work)),
                 }
-                None => Some(self.executed(&work)),
-            },
+            }
             Effect::Checkpoint { slot, .. } => self.checkpoints.then(|| checkpointed(slot)),
             Effect::Chunk { slot, turn, system, application } => {
                 let state = Ok(Snapshot::new(&system, application.sections().expect("sound")));
@@ -446,10 +452,8 @@ fn json_numbers_are_exact_from_version_10_on() {
     let versions = [(Version::V0_1_0, Rounded), (Version::V0_2_0, Rounded), (Version::V0_3_0, Exact)];
     for (number, (version, rule)) in (1..).zip(versions) {
         bench.upgrade(version);
-        bench.held = Some(VecDeque::new());
         bench.command(session, number..=number);
-        assert_eq!(bench.held.as_ref().expect("held")[0].rulings.json_numbers, rule, "{version}");
-        bench.execute_held();
+        assert_eq!(bench.rules.json_numbers, rule, "{version}");
     }
 }
 

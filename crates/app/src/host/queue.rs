@@ -29,7 +29,7 @@ use super::recent::Recent;
 use super::times::Times;
 use super::{
     CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, JsonNumbers, Rulings,
-    SlotWork, Strategy, WhichCommand,
+    SlotRules, SlotWork, Strategy, WhichCommand,
 };
 use crate::application::Place;
 use crate::state::Chunk;
@@ -103,12 +103,12 @@ impl ExecutionQueue {
     }
 
     /// Appends the commands of the next slot.
-    pub(super) fn execute(&mut self, work: SlotWork) -> Result<(), HostError> {
+    pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
         let expected = self.next_slot.ok_or(HostError::NoState)?;
         if work.slot != expected {
             return Err(HostError::NotNext { slot: work.slot, expected });
         }
-        self.give(Operation::Execute(work))?;
+        self.give(Operation::Execute(work, rules))?;
         self.next_slot = Some(expected.next());
         Ok(())
     }
@@ -323,9 +323,9 @@ impl ExecutionQueue {
                     Entered::Crowded => return None,
                 }
             }
-            if matches!(self.waiting.front()?, Operation::Execute(_)) {
-                if let Some(Operation::Execute(work)) = self.waiting.pop_front() {
-                    self.begin(work);
+            if matches!(self.waiting.front()?, Operation::Execute(..)) {
+                if let Some(Operation::Execute(work, rules)) = self.waiting.pop_front() {
+                    self.begin(work, rules);
                 }
                 continue;
             }
@@ -355,7 +355,7 @@ impl ExecutionQueue {
         let restores = self.restores;
         self.rest = Rest::Busy(suspension.clone());
         match self.waiting.pop_front()? {
-            Operation::Execute(_) => unreachable!("slots start without a pause"),
+            Operation::Execute(..) => unreachable!("slots start without a pause"),
             Operation::Checkpoint(slot, strategy) => {
                 let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
                 let waiting = suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect();
@@ -396,9 +396,10 @@ impl ExecutionQueue {
         Ok(())
     }
 
-    fn begin(&mut self, work: SlotWork) {
+    fn begin(&mut self, work: SlotWork, rules: SlotRules) {
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
-        let Rulings { stops, corrections, deadlines, readers, over_limit, json_numbers } = rulings;
+        let Rulings { stops, corrections, deadlines, readers } = rulings;
+        let SlotRules { over_limit, json_numbers } = rules;
         self.compares = deadlines.is_some();
         let times = |position| {
             deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })
@@ -577,7 +578,7 @@ pub(super) struct Ticket(pub(super) u64);
 
 #[derive(Debug)]
 enum Operation {
-    Execute(SlotWork),
+    Execute(SlotWork, SlotRules),
     Checkpoint(Slot, Strategy),
     Restore(Slot, Vec<Chunk>),
 }

@@ -21,12 +21,27 @@ pub struct Rulings {
     /// The slot's commands whose clients may only read, by position. Those that may write end with
     /// [`super::CommandFault::ReadsOnly`].
     pub readers: BTreeSet<u32>,
-    /// The slot's other commands while the state exceeds its limit, by position. Those that may write and do
-    /// not [free space](crate::Application::frees_space) end in the same way, and their clients are told
-    /// [`smr_wire::client::STATE_FULL`].
+}
+
+/// The rules of a slot since release 0.3.0. Programs build [`Rulings`] with literals, so that type gets no
+/// further field. The default is the behaviour of earlier releases.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct SlotRules {
+    /// The commands of clients that may write while the state exceeds its limit, by position. Those that may
+    /// write and do not [free space](crate::Application::frees_space) end with
+    /// [`super::CommandFault::ReadsOnly`], and their clients get [`smr_wire::client::STATE_FULL`].
     pub over_limit: BTreeSet<u32>,
     /// Applies to all commands in the block of the slot, also to those that an earlier slot has decided.
     pub json_numbers: JsonNumbers,
+}
+
+impl SlotRules {
+    /// The rules of a slot while the state is within its limit.
+    #[must_use]
+    pub fn new(json_numbers: JsonNumbers) -> SlotRules {
+        SlotRules { over_limit: BTreeSet::new(), json_numbers }
+    }
 }
 
 /// How the host of an application in another language stores the numbers of a JSON value.

@@ -811,8 +811,8 @@ fn woken_delayed_and_spawned_commands_store_numbers_by_the_rule_of_their_block()
     let application = NotesNumbers(Ledger::default(), Arc::clone(&seen));
     let mut bench = Bench::of(application, HostConfig::new(preset::sequential()));
     bench.host.execute(work(1, &["pay 1 5", "after 1 time", "spawn time"])).unwrap();
-    let rulings = Rulings { json_numbers: JsonNumbers::Exact, ..Rulings::default() };
-    bench.host.execute(SlotWork { timers: true, rulings, ..work(2, &["move 0 1 5", "spawn time"]) }).unwrap();
+    let second = SlotWork { timers: true, ..work(2, &["move 0 1 5", "spawn time"]) };
+    bench.host.execute_under(second, SlotRules::new(JsonNumbers::Exact)).unwrap();
     bench.run();
     let count = |rule| seen.lock().unwrap().iter().filter(|seen| **seen == rule).count();
     assert_eq!([JsonNumbers::Rounded, JsonNumbers::Exact].map(count), [3, 5]);
@@ -969,9 +969,9 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
 #[test]
 fn beyond_the_limit_only_commands_run_that_read_or_free_space() {
     let mut bench = Bench::kv();
-    let rulings = Rulings { over_limit: (1..=5).collect(), ..Rulings::default() };
+    let rules = SlotRules { over_limit: (1..=5).collect(), ..SlotRules::default() };
     let commands = ["put k v", "put k w", "cas k v w", "get k", "delete k", "get k"];
-    bench.host.execute(SlotWork { rulings, ..work(1, &commands) }).unwrap();
+    bench.host.execute_under(work(1, &commands), rules).unwrap();
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
     let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
     let outcomes = vec![answer("ok"), refused.clone(), refused, answer("v"), answer("ok"), answer("(none)")];

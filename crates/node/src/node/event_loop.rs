@@ -364,9 +364,9 @@ impl EventLoop {
                     Err(error) => warn!(%error, "cannot change the key for shares; the replica tries again"),
                 }
             }
-            Effect::Execute(work) => {
+            Effect::Execute(work, rules) => {
                 self.questions.executes(Instant::now());
-                self.execution.give(HostWork::Execute(work));
+                self.execution.give(HostWork::Execute(work, rules));
             }
             Effect::Checkpoint { slot, strategy } => {
                 let strategy = self.runtime.local.checkpoints().map_or(strategy, Into::into);

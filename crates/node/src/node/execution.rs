@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rustix::process::{Pid, setpriority_process};
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, SlotWork, Strategy, WhichCommand};
+use smr_app::{AnyHost, SlotRules, SlotWork, Strategy, WhichCommand};
 use smr_replica::Event;
 use smr_replica::effect::WhichHost;
 use smr_uds::Workers;
@@ -38,7 +38,7 @@ pub(super) const HOST_QUEUE_MAX: u32 = 2 * IN_HOST_MAX;
 
 #[expect(clippy::large_enum_variant, reason = "nearly all values are slots")]
 pub(super) enum HostWork {
-    Execute(SlotWork),
+    Execute(SlotWork, SlotRules),
     Checkpoint(Slot, Strategy),
 }
 
@@ -176,11 +176,11 @@ impl Execution {
         {
             self.in_host += 1;
             let given = match work {
-                HostWork::Execute(slot) => {
+                HostWork::Execute(slot, rules) => {
                     let counters = &self.runtime.metrics.counters;
                     counters.slots_given.one();
                     counters.slots_filled.add(slot.fill.into());
-                    self.host.execute(slot)
+                    self.host.execute_under(slot, rules)
                 }
                 HostWork::Checkpoint(slot, strategy) => self.host.checkpoint(slot, strategy),
             };

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use smr_app::state::{Chunk, Section};
 use smr_app::{
-    AnyHost, CommandOutcome, CommandResult, HostConfig, HostEvent, Place, SlotWork, Strategy, WhichCommand,
+    AnyHost, CommandOutcome, CommandResult, HostConfig, HostEvent, Place, SlotRules, SlotWork, Strategy,
+    WhichCommand,
 };
 use smr_uds::{Workers, preset};
 use smr_wire::Slot;
@@ -39,8 +40,8 @@ impl Replica {
         Ok(Replica { host, events, _workers: workers })
     }
 
-    pub(super) fn give(&self, work: &SlotWork) -> Result<(), TrialError> {
-        self.host.execute(work.clone()).map_err(failed)
+    pub(super) fn give(&self, work: &SlotWork, rules: &SlotRules) -> Result<(), TrialError> {
+        self.host.execute_under(work.clone(), rules.clone()).map_err(failed)
     }
 
     /// Waits for the slot that was given. The inner error is a command that will never end.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use smr_app::reply_room::ReplyRoom;
-use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotWork};
+use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
@@ -79,20 +79,14 @@ impl Replica {
         let Commands { commands, deadlines, readers, over_limit } = commands;
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
-        let json_numbers = self.system.version.json_numbers();
-        let rulings = Rulings {
-            stops: self.cases.stops(slot),
-            corrections,
-            deadlines,
-            readers,
-            over_limit,
-            json_numbers,
-        };
+        let mut rules = SlotRules::new(self.system.version.json_numbers());
+        rules.over_limit = over_limit;
+        let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
         let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
         self.executing.insert(slot, Executing { batch: batch.digest(), members, history: seed, settled });
-        self.execute(work);
+        self.execute(work, rules);
         let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
         let ends_configuration = self.system.end_configuration(slot, &self.genesis);
         self.since_checkpoint += batch.bytes() as u64;

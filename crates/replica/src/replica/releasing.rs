@@ -7,8 +7,8 @@
 //!     a slot has a command       --> the replica ends, so that the right program is started
 //! ```
 
-use smr_app::SlotWork;
 use smr_app::state::Chunk;
+use smr_app::{SlotRules, SlotWork};
 use smr_wire::Slot;
 
 use super::Replica;
@@ -82,10 +82,10 @@ impl Replica {
 
     /// Has the application execute a slot. A resting application skips it: the slot has no commands. If a
     /// release in the slot named this program, the application continues after it.
-    pub(super) fn execute(&mut self, work: SlotWork) {
+    pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) {
         let slot = work.slot;
         if self.releasing.resting.is_none() {
-            self.effects.push(Effect::Execute(work));
+            self.effects.push(Effect::Execute(work, rules));
             return;
         }
         if self.other_program().is_none() {
@@ -178,7 +178,7 @@ mod tests {
         replica.decided.push_back((Slot(slot), Batch::new(Timestamp(slot), entries)));
         replica.admit_decided();
         let of_application = |effect| match effect {
-            Effect::Execute(work) => Some(("executes", work.slot.0)),
+            Effect::Execute(work, _) => Some(("executes", work.slot.0)),
             Effect::Restore { slot, .. } => Some(("restores", slot.0)),
             _ => None,
         };

@@ -11,7 +11,7 @@
 //! sealed the configuration, no command above their highest decided slot is acknowledged. So the
 //! configuration ends there.
 
-use smr_app::{Deadlines, Rulings, SlotWork};
+use smr_app::{Deadlines, Rulings, SlotRules, SlotWork};
 use smr_consensus::{EngineEvent, Protocol, Record, record};
 use smr_wire::{ConfigurationNumber, Slot};
 
@@ -107,17 +107,13 @@ impl Replica {
             commands: Vec::new(),
             timers: false,
             fill: true,
-            rulings: Rulings {
-                deadlines,
-                json_numbers: self.system.version.json_numbers(),
-                ..Rulings::default()
-            },
+            rulings: Rulings { deadlines, ..Rulings::default() },
         };
         self.executing.insert(
             slot,
             Executing { batch: digest, members: Vec::new(), history: seed, settled: Vec::new() },
         );
-        self.execute(work);
+        self.execute(work, SlotRules::new(self.system.version.json_numbers()));
         self.begin_checkpoint(slot);
     }
 
@@ -172,7 +168,7 @@ mod tests {
 
     fn executed(effects: &[Effect]) -> Vec<Slot> {
         let slot = |effect: &Effect| match effect {
-            Effect::Execute(work) => Some(work.slot),
+            Effect::Execute(work, _) => Some(work.slot),
             _ => None,
         };
         effects.iter().filter_map(slot).collect()
@@ -205,7 +201,7 @@ mod tests {
         let order = restart_certificate(&replica, 99, 0, 50);
         let effects = step(&mut replica, Event::Restart(order.clone()));
         let persists = effects.iter().position(|effect| matches!(effect, Effect::Persist(_)));
-        let executes = effects.iter().position(|effect| matches!(effect, Effect::Execute(_)));
+        let executes = effects.iter().position(|effect| matches!(effect, Effect::Execute(..)));
         assert!(persists < executes, "{effects:?}");
         assert_eq!(executed(&effects), [Slot(1)]);
         assert!(effects.iter().any(|effect| matches!(effect, Effect::Checkpoint { slot: Slot(1), .. })));

@@ -89,7 +89,7 @@ impl World {
                 let wrong = Violation::Wronged { replica: machine, wrong: "counts on a life that is none" };
                 self.fail(if real { Ok(()) } else { Err(wrong) });
             }
-            Effect::Execute(mut work) => {
+            Effect::Execute(mut work, rules) => {
                 self.note(|words| Note::says(Party::Replica(machine), words.work(&work)));
                 if self.is_correct(machine) {
                     let executes = self.observer.executes(machine, &work);
@@ -103,7 +103,7 @@ impl World {
                 if !computing.is_empty() {
                     self.machines[machine].computing.insert(work.slot, computing);
                 }
-                self.machines[machine].host.execute(work).expect("within the host's limits");
+                self.machines[machine].host.execute_under(work, rules).expect("within the host's limits");
                 self.run_host(machine);
             }
             Effect::Checkpoint { slot, strategy } => {

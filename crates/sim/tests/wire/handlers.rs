@@ -247,7 +247,7 @@ impl Recorded {
                 timers.push(timer);
             }
             Effect::Disarm(timer) => timers.retain(|other| *other != timer),
-            Effect::Execute(work) => {
+            Effect::Execute(work, _) => {
                 let (slot, commands) = (work.slot, work.commands.len());
                 let known = self.executed.entry(slot).or_insert_with(|| work.clone());
                 assert!(known.seed == work.seed && known.commands == work.commands, "slot {slot} twice");
