@@ -13,6 +13,7 @@
 mod execution;
 pub mod judgement;
 mod reading;
+mod results;
 pub mod statement;
 mod succession;
 

@@ -6,9 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libtest_mimic::Trial;
+use smr_cloud::rescue::{Choices, examine};
 use smr_cloud::{Progress, ReplicaHealth, deploy, health};
 use smr_node::program::digest;
 use smr_node::serve::PublicFile;
+use smr_wire::ReplicaId;
 use tokio::process::Command;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -186,6 +188,11 @@ async fn a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent
     let deployed = site.up().await;
     assert_eq!(call(&deployed, "").await, "a ");
     book_and_change(&site, deployed, "1 b").await;
+    let service = site.home.service(&site.blueprint.name);
+    let choices = Choices { without: [0, 1].map(ReplicaId).into(), ..Choices::default() };
+    let examined = examine(&service, &site.provider, &site.options, &choices).await.unwrap();
+    let obstacle = examined.report.obstacle.expect("a rescue compares its replay too");
+    assert!(obstacle.contains("`1` in slot") && obstacle.contains("--accept-replay"), "{obstacle}");
     site.options.accepts_replay = true;
     assert!(!call(&site.up().await, "").await.contains('b'));
     site.down().await;

@@ -8,6 +8,7 @@ use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::Digest;
 use smr_node::identity::stored_identity;
 use smr_node::replay::{DIFFERS, Draft, VERB, result};
+use smr_replica::system::SystemState;
 use smr_replica::{Configuration, Snapshot};
 use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
@@ -16,6 +17,7 @@ use tokio::process::Command;
 use super::Log;
 use super::judgement::{Certified, Judgement, Proven};
 use super::reading::Stores;
+use super::results::Expected;
 use crate::options::DeployOptions;
 use crate::programs::Programs;
 use crate::replays::CAUSE;
@@ -51,14 +53,20 @@ pub(super) async fn state(
         (Some(certified), None) => certified,
         (None, None) => return Err("there is no checkpoint yet, so all would be given up".to_owned()),
         (certified, Some(last)) => {
-            let me = with_keys(service, stores, judgement, certified.as_ref())?;
+            let system = match &certified {
+                None => SystemState::new(&stores.genesis),
+                Some((_, state)) => state.read(&stores.genesis).map_err(|error| error.to_string())?.0,
+            };
+            let me = with_keys(service, judgement, system.configurations.current())?;
             let keys = service.replica(me.index());
             let slots = slots(stores, proven);
-            let results = if log == Log::Executed { stores.results() } else { Vec::new() };
+            let stored = if log == Log::Executed { stores.results() } else { Vec::new() };
+            let expected = Expected::of(stored, system.history, &slots);
+            let dispute = expected.dispute();
             let draft = Draft { genesis: &stores.genesis, me, keys: &keys, state: certified, slots };
             remove_tree(dir).map_err(|error| error.to_string())?;
-            draft.write_with(dir, results).map_err(|error| error.to_string())?;
-            run(&program(service, options, me.index())?, dir, me.index(), &keys).await?;
+            draft.write_with(dir, expected.results).map_err(|error| error.to_string())?;
+            run(&program(service, options, me.index())?, dir, me.index(), &keys, dispute).await?;
             let found = result(dir, &stores.genesis).map_err(|error| error.to_string())?;
             let found = found.filter(|(certificate, _)| certificate.checkpoint.slot >= last);
             found.ok_or("the program has left no state")?
@@ -88,20 +96,12 @@ fn certified(stores: &Stores, proven: &Proven) -> Result<Option<Found>, String> 
     found.map(Some).ok_or_else(|| format!("the state after slot {slot} cannot be read any more"))
 }
 
-/// A member of the configuration of this state whose keys are there.
+/// A member of `configuration` whose keys are there.
 fn with_keys(
     service: &ServiceDir,
-    stores: &Stores,
     judgement: &Judgement,
-    state: Option<&Found>,
+    configuration: &Configuration,
 ) -> Result<ReplicaId, String> {
-    let configuration = match state {
-        None => Configuration::first(&stores.genesis),
-        Some((_, state)) => {
-            let (system, _) = state.read(&stores.genesis).map_err(|error| error.to_string())?;
-            system.configurations.current().clone()
-        }
-    };
     let is_member = |replica: &ReplicaId| {
         let identity = stored_identity(&service.replica(replica.index()));
         identity.is_some_and(|identity| configuration.names(*replica, &identity))
@@ -129,7 +129,13 @@ fn program(service: &ServiceDir, options: &DeployOptions, index: usize) -> Resul
     }
 }
 
-async fn run(program: &Path, draft: &Path, me: usize, keys: &Path) -> Result<(), String> {
+async fn run(
+    program: &Path,
+    draft: &Path,
+    me: usize,
+    keys: &Path,
+    dispute: Option<String>,
+) -> Result<(), String> {
     let mut command = Command::new(program);
     command.arg(VERB).arg(draft).arg(me.to_string()).arg(keys);
     command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
@@ -141,8 +147,9 @@ async fn run(program: &Path, draft: &Path, me: usize, keys: &Path) -> Result<(),
     let why = match output.status.code() {
         Some(0) => return Ok(()),
         Some(code) if code == i32::from(DIFFERS) => {
+            let dispute = dispute.map(|dispute| format!(". {dispute}")).unwrap_or_default();
             return Err(format!(
-                "{last}. {CAUSE} Put the old code back, or continue with the new results by `--accept-replay`"
+                "{last}. {CAUSE} Put the old code back, or continue with the new results by `--accept-replay`{dispute}"
             ));
         }
         Some(UNKNOWN) => "it was built with an earlier release, which cannot do that".to_owned(),

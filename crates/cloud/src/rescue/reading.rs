@@ -179,14 +179,14 @@ impl Stores {
         found.chain([Batch::nil()]).map(|batch| (batch.digest(), batch)).collect()
     }
 
-    /// The results that the replicas have stored. The last one of a slot counts.
-    pub(super) fn results(&self) -> Vec<Results> {
-        let of = |survivor: &Survivor| {
+    /// The results that the replicas have stored.
+    pub(super) fn results(&self) -> Vec<(ReplicaId, Results)> {
+        let of = |(&replica, survivor): (&ReplicaId, &Survivor)| {
             let mut witness = Witness::default();
             survivor.records.iter().for_each(|written| _ = witness.read(&written.record));
-            witness.into_results()
+            witness.into_results().map(move |results| (replica, results))
         };
-        self.survivors.values().flat_map(of).collect()
+        self.survivors.iter().flat_map(of).collect()
     }
 
     /// The group of the last configuration that is known.
