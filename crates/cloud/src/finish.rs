@@ -183,11 +183,14 @@ fn done(told: &[Finishing]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::diagnosis::tests::up;
+    use crate::diagnosis::tests::{four_with, up};
     use crate::look::tests::replica;
     use crate::provider::process::Processes;
     use crate::service::Home;
     use crate::service::tests::blueprint;
+    use serde_json::json;
+    use smr_crypto::Digest;
+    use smr_replica::programs::Released;
     use tokio::sync::Barrier;
 
     #[tokio::test]
@@ -213,5 +216,29 @@ mod tests {
         assert!(!is_over(Finishing::Under) && !is_over(Finishing::Done(Slot(4))));
         assert!(is_over(AT_8) && is_over(Finishing::Unable));
         assert!(super::is_over(&[Finishing::Unable, Finishing::Unable, AT_8, Finishing::Under], 3));
+    }
+
+    #[test]
+    fn one_liar_chooses_no_slot_of_an_order_and_prevents_no_order() {
+        let signer = (IdentityKey::from_seed(&[1; 32]), ServiceId(Digest::default()));
+        let after_checkpoint = |slot: Slot| {
+            let released = [Released { from: Slot(1), number: 1, builds: Vec::new() }];
+            serde_json::from_value(json!({ "released": released, "checkpoint": slot, "command": slot }))
+                .unwrap()
+        };
+        let ordered = |claimed, version| {
+            let replicas = four_with(|status| {
+                let (slot, version) =
+                    if status.replica.0 == 0 { (claimed, version) } else { (8, Version::LATEST) };
+                (status.programs, status.version) = (after_checkpoint(Slot(slot)), version);
+            });
+            match checkpoint_order(&signer, Reports::of(&replicas, 1)) {
+                Some(Order::Checkpoint(order)) => Some(order.last),
+                _ => None,
+            }
+        };
+        for (claimed, version) in [(1000, Version::LATEST), (0, Version::LATEST), (8, Version::V0_1_0)] {
+            assert_eq!(ordered(claimed, version), Some(Slot(8)));
+        }
     }
 }

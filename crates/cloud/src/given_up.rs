@@ -62,17 +62,19 @@ pub(crate) fn check_change(before: &Record, now: &Record, replicas: &[ReplicaHea
     at_most(0, replicas.iter().filter(is_new))?;
     let members = &replicas[..replicas.len().min(now.blueprint.replicas.into())];
     at_most(now.blueprint.faults.into(), members)?;
-    replays_at_most(now.blueprint.faults.into(), statuses(members))
+    silent_at_most(now.blueprint.faults.into(), statuses(members))
 }
 
-/// Checks that at most `spared` replicas are silent because their replay differs. Only `up` can help them.
-pub(crate) fn replays_at_most<'a>(
+/// Checks that at most `spared` running replicas have halted, or have a replay that differs and no state to
+/// fetch. Only `up` can help them.
+pub(crate) fn silent_at_most<'a>(
     spared: usize,
     statuses: impl Iterator<Item = &'a NodeStatus>,
 ) -> Result<(), GivenUp> {
     let mut silent = statuses.filter_map(|status| {
-        let difference = status.replay_differs.as_ref().filter(|_| status.fetched.is_none())?;
-        Some(GivenUp { replica: status.replica, why: format!("its replay differs: {difference}") })
+        let difference = status.replay_differs.as_ref().filter(|_| status.fetched.is_none());
+        let differs = difference.map(|difference| format!("its replay differs: {difference}"));
+        Some(GivenUp { replica: status.replica, why: status.halted.clone().or(differs)? })
     });
     silent.nth(spared).map_or(Ok(()), Err)
 }
@@ -105,6 +107,9 @@ fn recurs(cause: Cause) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use smr_replica::witness::{Difference, DifferenceKind};
+    use smr_wire::Slot;
+
     use super::*;
     use crate::apply::{Renewal, Wish};
     use crate::diagnosis::tests::{four_with, gone, gone_of};
@@ -150,5 +155,23 @@ mod tests {
         assert_eq!(reason(1, &replicas), halted);
         let ended = "replica 2 cannot go on: its application does not start. so it says";
         assert_eq!(reason(0, &replicas[2..]), Err(ended.to_owned()));
+    }
+
+    #[test]
+    fn a_replica_whose_replay_differs_counts_with_halted_ones_unless_it_fetches_a_state() {
+        let check = |fetched| {
+            let replicas = four_with(|status| match status.replica.0 {
+                0 => status.halted = Some("it cannot read the state".to_owned()),
+                1 => {
+                    let (command, kind) = ("put".to_owned(), DifferenceKind::Result);
+                    status.replay_differs = Some(Difference { slot: Slot(3), command, kind });
+                    status.fetched = fetched;
+                }
+                _ => {}
+            });
+            silent_at_most(1, statuses(&replicas))
+        };
+        assert!(check(None).unwrap_err().why.starts_with("its replay differs: `put` in slot 3"));
+        assert_eq!(check(Some((1, 2))), Ok(()));
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::BackupError;
 use crate::finish::{Signer, checkpoint_order};
-use crate::given_up::{GivenUp, replays_at_most};
+use crate::given_up::{GivenUp, silent_at_most};
 use crate::look::ask_all;
 use crate::record::Record;
 use crate::reports::Reports;
@@ -130,7 +130,7 @@ impl Sources {
     }
 
     /// Sends the order for the next checkpoint. Any checkpoint uses an order up, also one that comes too
-    /// early for this backup, so the caller repeats it. Fails if too many replicas have halted to certify
+    /// early for this backup, so the caller repeats it. Fails if too many replicas are silent to certify
     /// one.
     async fn order_checkpoint(&mut self, signer: &Signer) -> Result<(), GivenUp> {
         let answers = self.ask_each(async |client| client.status().await).await;
@@ -140,12 +140,7 @@ impl Sources {
         {
             self.ask_each(async |client| client.order(order.clone()).await).await;
         }
-        replays_at_most(self.faults, answers.iter().map(|(_, status)| status))?;
-        let mut halted = answers.into_iter().filter_map(|(replica, status)| {
-            let differs = status.replay_differs.map(|difference| format!("in its replay, {difference}"));
-            Some(GivenUp { replica, why: status.halted.or(differs)? })
-        });
-        halted.nth(self.faults).map_or(Ok(()), Err)
+        silent_at_most(self.faults, answers.iter().map(|(_, status)| status))
     }
 
     /// Waits a moment until f+1 replicas have this snapshot, and drops the others.

@@ -491,3 +491,15 @@ fn the_only_replica_that_a_zone_sees_is_readmitted() {
     let problems = Diagnosis::of(&Record::new(blueprint("kv", 1)), Watch::Kept, replicas).problems;
     assert!(problems.iter().any(|problem| matches!(problem, Problem::Unadmitted(_))), "{problems:?}");
 }
+
+#[test]
+fn a_liar_that_claims_a_later_configuration_takes_no_votes_from_the_others() {
+    let has = |voting: u16| {
+        let replicas = four_with(|status| {
+            status.votes = status.replica.0 < voting;
+            status.configuration = ConfigurationNumber(if status.replica.0 == 0 { 9 } else { 1 });
+        });
+        has_voters(&blueprint("kv", 1), &replicas)
+    };
+    assert_eq!([3, 2].map(has), [true, false]);
+}
