@@ -13,7 +13,7 @@ use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::members::Seat::{New, Present};
 use smr_sim::world::{Setting, World};
-use smr_wire::{Call, ConfigurationNumber, ReplicaId, Request, Slot};
+use smr_wire::{Call, ConfigurationNumber, ReplicaId, Request, Slot, View};
 
 const SECOND_US: u64 = 1_000_000;
 
@@ -275,4 +275,28 @@ fn lagging_member_enters_first(seed: u64) -> bool {
     suffer(&mut world, [0, 1].map(Fault::Thaw));
     finish(&mut world);
     is_first
+}
+
+#[test]
+fn a_primary_that_lost_a_proposal_in_a_crash_makes_no_other_for_its_slot() {
+    let losses = (1..=8).filter(|seed| primary_crashes_ahead_of_its_disk(*seed)).count();
+    assert!(losses > 0, "the disk of the primary always had its last proposal");
+}
+
+/// The primary crashes in the step in which it proposes, and returns before its backups leave the view.
+/// Returns whether it has lost the proposal.
+fn primary_crashes_ahead_of_its_disk(seed: u64) -> bool {
+    let mut world = started_with(Setting { commands: 20, ..setting(Paxos) }, seed);
+    let proposed = |world: &World| world.replica(0).engine().lanes().expect("paxos").outline().proposed;
+    // Proposals leave ahead of the disk after the first period.
+    let period_us = world.genesis().config.repeat_ms * 1000;
+    run_for(&mut world, period_us);
+    let before = proposed(&world);
+    run_until(&mut world, "a proposal", |world| proposed(world) > before);
+    let slot = proposed(&world);
+    crash_and_return(&mut world, 0, 20_000);
+    assert_eq!(world.status(1).view, View(0));
+    let is_lost = proposed(&world) < slot;
+    finish(&mut world);
+    is_lost
 }
