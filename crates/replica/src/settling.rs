@@ -25,7 +25,7 @@ use smr_crypto::Digest;
 use smr_wire::client::{CommandId, FaultModel};
 use smr_wire::{ClientId, Outcome, ReplicaId, Slot};
 
-use self::waits::{Overdue, Waits};
+use self::waits::{Overdue, Reason, Waits};
 use crate::sessions::LogPosition;
 use crate::version::Version;
 
@@ -303,12 +303,38 @@ impl Settling {
         at: LogPosition,
         group: &Group,
     ) -> Vec<Settled> {
+        if let Reason::Witnessed { witness, block } = overdue.reason {
+            return self.report_for(witness, author, block, at, group);
+        }
         let due = self.waits.due(author, overdue, at.now, group);
         let decide = |run| {
             let verdict = self.differ(&run, group);
             self.close(run, verdict)
         };
         due.into_iter().map(decide).collect()
+    }
+
+    /// Adds the reports of `author` on `block` as those of `witness`. A replica that may lie cannot speak for
+    /// another one.
+    fn report_for(
+        &mut self,
+        witness: ReplicaId,
+        author: ReplicaId,
+        block: Slot,
+        at: LogPosition,
+        group: &Group,
+    ) -> Vec<Settled> {
+        if group.model != FaultModel::Crash || !group.contains(witness) {
+            return Vec::new();
+        }
+        let runs = self.waits.runs().filter(|run| run.block == block);
+        let reports: Vec<Report> =
+            runs.filter_map(|run| self.open.get(run)?.reports.get(&author)).cloned().collect();
+        // A replica that lagged may have many other results, and only that replica begins their cases.
+        let barred = self.barred.clone();
+        let settled = reports.into_iter().filter_map(|of| self.report(witness, of, at, group)).collect();
+        self.barred = barred;
+        settled
     }
 
     fn close(&mut self, run: CommandRun, verdict: Verdict) -> Settled {
@@ -522,7 +548,7 @@ mod tests {
     use smr_crypto::PublicKey;
     use smr_wire::{RequestNumber, SessionId, Timestamp};
 
-    use super::waits::{Reason, WAIT_MS};
+    use super::waits::WAIT_MS;
     use super::*;
     use crate::common::genesis;
 
@@ -689,6 +715,23 @@ mod tests {
         assert_eq!([0, 0].map(|author| bench.overdue(author, 9, Reason::LogFills)), [None, None]);
         assert_eq!(bench.overdue(2, 4, Reason::LogFills), None, "it lags behind the command");
         assert!(bench.overdue(1, 9, Reason::LogFills).is_some());
+    }
+
+    #[test]
+    fn a_report_counts_for_a_silent_witness_only_under_crash_faults() {
+        let witnessed =
+            |witness, block| Reason::Witnessed { witness: ReplicaId(witness), block: Slot(block) };
+        let mut bench = Bench::new(ProtocolName::Paxos);
+        assert_eq!(bench.verdict([ended(5, "changed", 9), ended(5, "x", 1)]), None);
+        for other in [witnessed(2, 4), witnessed(3, 5), witnessed(1, 5), witnessed(0, 5)] {
+            assert_eq!(bench.overdue(1, 9, other), None, "{other:?}");
+        }
+        assert_eq!(corrected(bench.overdue(1, 9, witnessed(2, 5))).1[0].1, Some(Some(vec![1])));
+        assert!(bench.kinds().is_empty() && !bench.settling.is_barred(ReplicaId(0)));
+
+        let mut bench = Bench::new(ProtocolName::Pbft);
+        assert_eq!(bench.verdict([ended(5, "lie", 9), ended(5, "x", 1), ended(5, "y", 2)]), None);
+        assert_eq!(bench.overdue(0, 9, witnessed(3, 5)), None);
     }
 
     #[test]

@@ -121,6 +121,12 @@ impl Witness {
         digests.iter().take(ASKED_MAX).find(is_other).map_or(ALL_SLOTS, |(slot, _)| slot.minus(1))
     }
 
+    /// The slots of a peer's `digests` for which this replica has the same one.
+    pub(crate) fn shared(&self, digests: &[(Slot, u64)]) -> Vec<Slot> {
+        let is_equal = |(slot, digest): &&(Slot, u64)| self.digest(*slot) == Some(*digest);
+        digests.iter().take(ASKED_MAX).filter(is_equal).map(|(slot, _)| *slot).collect()
+    }
+
     /// The results that can be compared, in the order of their slots.
     pub fn into_results(self) -> impl Iterator<Item = Results> {
         self.recent.into_values()
@@ -150,7 +156,8 @@ pub struct Difference {
 pub enum DifferenceKind {
     /// The command gives another reply, or writes other values.
     Result,
-    /// The command has computed for [`crate::config::ENDLESS_MS`], though it ended before.
+    /// The command ended before. Now it has computed for [`crate::config::ENDLESS_MS`], or waits for commands
+    /// that the log does not have.
     Endless,
 }
 

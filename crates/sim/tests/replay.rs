@@ -183,6 +183,30 @@ fn witnesses_that_differ_form_no_quorum_with_a_replica_that_lagged() {
     }
 }
 
+#[test]
+fn a_replica_that_lagged_gets_no_value_marked_while_a_witness_is_silent() {
+    let groups = [(ProtocolName::Paxos, 1), (ProtocolName::Mencius, 1), (ProtocolName::Paxos, 2)];
+    for ((protocol, faults), seed) in groups.into_iter().zip(SEEDS) {
+        let mut service = Service::new(setting(protocol, faults), seed);
+        let (all, before) = (service.all.clone(), service.past());
+        // Replica 0 keeps running with the old code.
+        let (silent, lagging) = all[1..].split_at(faults.into());
+        service.world.schedule(service.world.now_us(), Fault::Cut(lagging.iter().copied().collect()));
+        // More slots differ than replicas compare in a period.
+        service.world.load(3 * COMMANDS);
+        service.until("the second round", |world| world.clients().are_done());
+        service.pass(SECOND_US);
+        let missed = before.end().next()..=*service.past().end();
+        service.restart(&all[1..], Some(&missed));
+        assert_eq!(service.differing(), silent, "{}", service.what);
+        service.world.schedule(service.world.now_us(), Fault::Mend);
+        service.agrees();
+        assert_eq!(service.world.status(0).program_faults, [], "{}", service.what);
+        service.world.load(COMMANDS);
+        service.has_kept_its_history();
+    }
+}
+
 /// Under `paxos`, a contact answers before the others have executed the command.
 #[test]
 fn replicas_that_lagged_do_not_outvote_the_only_witness() {

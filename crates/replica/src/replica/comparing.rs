@@ -44,6 +44,8 @@ pub(super) struct Comparing {
     heard: BTreeMap<ReplicaId, BTreeMap<Slot, u64>>,
     /// The peers that had another hash of a slot.
     disputed: BTreeMap<Slot, BTreeSet<ReplicaId>>,
+    /// The silent peers whose stored digest of a slot is this replica's.
+    witnesses: BTreeMap<Slot, BTreeSet<ReplicaId>>,
     /// Number of slots in this period in which a peer had another result, as seen here and as seen there.
     differing: BTreeMap<ReplicaId, (usize, usize)>,
     /// Commands with another result at a peer, by slot and number. This replica will report on them.
@@ -70,6 +72,19 @@ impl Comparing {
         self.distrusted.insert(peer, now.plus(DISTRUSTED_SLOTS));
     }
 
+    /// Notes that the silent `peer` had this replica's results in `slots`. A verdict voids the digests, so
+    /// they cannot be compared later.
+    pub(super) fn note_witness(&mut self, peer: ReplicaId, slots: Vec<Slot>) {
+        for slot in slots {
+            self.witnesses.entry(slot).or_default().insert(peer);
+        }
+    }
+
+    /// The silent peers that had this replica's results in `slot`.
+    pub(super) fn witnesses(&self, slot: Slot) -> impl Iterator<Item = ReplicaId> {
+        self.witnesses.get(&slot).into_iter().flatten().copied()
+    }
+
     /// The first slot above `stable` in which a correct peer had other results, whether that was compared or
     /// not.
     pub(super) fn first_disputed(&self, stable: Slot, group: &Group) -> Option<Slot> {
@@ -89,6 +104,7 @@ impl Comparing {
     /// Forgets the results above `slot`, whose commands are executed again.
     pub(super) fn begin_again(&mut self, slot: Slot) {
         self.results.retain(|executed, _| *executed <= slot);
+        self.witnesses.retain(|executed, _| *executed <= slot);
         self.shown = self.shown.min(slot);
     }
 
@@ -107,6 +123,7 @@ impl Replica {
         let comparing = &mut self.comparing;
         comparing.results = comparing.results.split_off(&oldest);
         comparing.disputed = comparing.disputed.split_off(&oldest);
+        comparing.witnesses = comparing.witnesses.split_off(&oldest);
         comparing.accused = comparing.accused.split_off(&(oldest, 0));
         comparing.distrusted.retain(|_, until| *until > now);
         comparing.differing.clear();
@@ -216,5 +233,29 @@ impl Replica {
             self.comparing.asked.insert(key, peer);
             self.effects.push(Effect::Result { slot, which: WhichCommand::Nth(index) });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_consensus::ProtocolName;
+
+    use super::*;
+    use crate::common::genesis;
+
+    #[test]
+    fn a_slot_is_disputed_only_if_a_correct_peer_had_other_results() {
+        // Each of `peers` had another hash of slot 3, and the same one of slot 2.
+        let first = |protocol, peers: &[u16], stable| {
+            let mut comparing = Comparing::default();
+            [2, 3].into_iter().for_each(|slot| comparing.note(Slot(slot), vec![1]));
+            let hashes = BTreeMap::from([(Slot(2), hash_of(&[1])), (Slot(3), hash_of(&[9])), (Slot(4), 9)]);
+            comparing.heard.extend(peers.iter().map(|peer| (ReplicaId(*peer), hashes.clone())));
+            comparing.first_disputed(Slot(stable), &genesis(protocol, 1).group())
+        };
+        assert_eq!(first(ProtocolName::Paxos, &[1], 0), Some(Slot(3)));
+        assert_eq!(first(ProtocolName::Paxos, &[1], 3), None, "the checkpoint covers it");
+        assert_eq!(first(ProtocolName::Pbft, &[1], 0), None, "one peer may lie");
+        assert_eq!(first(ProtocolName::Pbft, &[1, 2], 0), Some(Slot(3)));
     }
 }

@@ -1,9 +1,9 @@
 //! Asks the log to decide cases that have waited long enough for their last reports; see
 //! [`crate::settling::waits`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use smr_wire::Slot;
+use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
 use crate::settling::waits::{Overdue, Reason, WAIT_MS};
@@ -26,6 +26,7 @@ impl Replica {
         let periods = if is_ending { waited.values().min() } else { waited.values().max() };
         let is_due = periods.is_some_and(|periods| periods * self.config.repeat_ms >= WAIT_MS);
         self.cases.waited = Waited(waited);
+        self.report_for_witnesses();
         if is_due {
             self.offer_overdue(Reason::Timeout);
         } else {
@@ -39,7 +40,22 @@ impl Replica {
         let oldest: Slot = self.checkpoints.stable().min(run.block);
         let room = self.config.consensus.log_slots_max.min(RANGE_SLOTS);
         if self.cases.position.slot.since(oldest) > room * 3 / 4 {
+            self.report_for_witnesses();
             self.offer_overdue(Reason::LogFills);
+        }
+    }
+
+    /// Has this replica's reports count for the silent peers that had the same results. Otherwise a replica
+    /// that lagged, and has caught up under changed code, would get these results marked.
+    fn report_for_witnesses(&mut self) {
+        let foreseen = &self.cases.foreseen;
+        let mut missing: BTreeSet<(Slot, ReplicaId)> = BTreeSet::new();
+        for run in foreseen.waits.runs().filter(|run| foreseen.has_report(run, self.local.me)) {
+            let silent = self.comparing.witnesses(run.block).filter(|peer| !foreseen.has_report(run, *peer));
+            missing.extend(silent.map(|peer| (run.block, peer)));
+        }
+        for (block, witness) in missing {
+            self.offer_overdue(Reason::Witnessed { witness, block });
         }
     }
 

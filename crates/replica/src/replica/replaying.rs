@@ -31,8 +31,8 @@ use crate::status::Flaw;
 use crate::version::Version;
 use crate::witness::{Accepted, Difference, DifferenceKind, Witness, abridged};
 
-/// Periods of `repeat_ms` after which a starving replay lets the ordering start. Changed code may take other
-/// locks, and then needs a fill marker to end its slot.
+/// Periods of `repeat_ms` after which a starving replay differs. The log has all slots that the earlier
+/// execution needed, so only code that takes other locks waits for more.
 const STARVING_PERIODS_MAX: u8 = 2;
 
 #[derive(Clone, Debug, Default)]
@@ -200,7 +200,7 @@ impl Replica {
         self.replaying.witness.age(self.checkpoints.stable());
         self.replaying.starving = self.replaying.starving.map(|periods| periods.saturating_add(1));
         if self.replaying.is_under_way() && self.replaying.starving >= Some(STARVING_PERIODS_MAX) {
-            self.end_replay();
+            self.on_replay_starved();
         }
         if let Some(first) = self.replaying.difference().map(|difference| difference.slot) {
             let digests = self.replaying.witness.digests(first);
@@ -208,8 +208,21 @@ impl Replica {
         }
     }
 
+    /// Falls silent. Only a further slot could end the replay, and this replica must not vote for one.
+    fn on_replay_starved(&mut self) {
+        let slots: Vec<Slot> = self.executing.keys().copied().collect();
+        let differs = slots.into_iter().any(|slot| self.stalls_replay(slot, ""));
+        // Without a vote, the replica follows the log while it differs.
+        if !differs || !self.local.votes {
+            self.end_replay();
+        }
+    }
+
     pub(super) fn on_history_query(&mut self, from: ReplicaId, first: Slot, digests: &[(Slot, u64)]) {
         let confirmed = self.replaying.witness.confirms(digests);
+        if self.local.group.model == FaultModel::Crash {
+            self.comparing.note_witness(from, self.replaying.witness.shared(digests));
+        }
         self.send(from, PeerMessage::History { first, confirmed });
         if let Some(certificate) = self.checkpoints.certificate_from(first) {
             self.send(from, PeerMessage::Stable(certificate.clone()));
@@ -380,15 +393,34 @@ mod tests {
         assert!(!replica.replaying.withholds_votes() && !replica.cases.holds_back(SLOT));
     }
 
-    #[test]
-    fn a_replay_that_starves_lets_the_ordering_start() {
+    /// A replica whose replay has starved for the whole timeout.
+    fn starved() -> Replica {
         let mut replica = replaying(ProtocolName::Paxos, Running::default());
-        let mut phase_after_periods = |event| {
+        for event in [Event::TimersDue, Event::Starving] {
+            assert_eq!(replica.status().phase, Phase::CatchingUp);
             step(&mut replica, event);
             (0..STARVING_PERIODS_MAX).for_each(|_| drop(step(&mut replica, Event::Timer(Timer::Repeat))));
-            replica.status().phase
-        };
-        assert_eq!(phase_after_periods(Event::TimersDue), Phase::CatchingUp);
-        assert_ne!(phase_after_periods(Event::Starving), Phase::CatchingUp);
+        }
+        replica
+    }
+
+    #[test]
+    fn a_replay_that_starves_does_not_vote_before_it_has_compared() {
+        let mut replica = starved();
+        assert!(replica.holds_ordering());
+        let difference = replica.status().replay_differs.expect("it does not end");
+        assert_eq!(difference.to_string(), "a command in slot 1 does not end, though it did before");
+        step(&mut replica, executed([1, 2]));
+        assert!(!replica.holds_ordering());
+    }
+
+    #[test]
+    fn a_replay_that_starves_votes_once_the_operator_accepts_it() {
+        let mut replica = starved();
+        step(&mut replica, Event::AcceptReplay { slot: SLOT, accepted: Accepted::Replay });
+        step(&mut replica, Event::Timer(Timer::Repeat));
+        assert!(!replica.holds_ordering());
+        step(&mut replica, executed([9, 9]));
+        assert_eq!(replica.status().replay_differs, None);
     }
 }

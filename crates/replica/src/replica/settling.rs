@@ -229,6 +229,8 @@ impl Replica {
                 Ok(SystemCommand::Report(report)) if at.version >= Version::V0_2_0 => report,
                 Ok(SystemCommand::Overdue(overdue)) => {
                     for settled in self.cases.foreseen.overdue(*author, overdue, at, &self.local.group) {
+                        // Such a verdict bars no replica, so it shows no peer to be wrong.
+                        self.cases.accusers.remove(&settled.run);
                         executes_again |= self.on_foreseen(settled, slot);
                     }
                     continue;

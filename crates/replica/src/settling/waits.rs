@@ -6,6 +6,9 @@
 //! - [`WAIT_MS`] of agreed time after the (n-f)th report;
 //! - earlier if f+1 replicas say that the log is filling up. No checkpoint becomes stable while results
 //!   differ, and a full log could not order the decision any more.
+//!
+//! A replica whose replay differs reports nothing. Under crash faults, a peer that has the results of its
+//! stored digests reports for it, with [`Reason::Witnessed`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +35,8 @@ pub enum Reason {
     Timeout,
     /// The author's log is three quarters full.
     LogFills,
+    /// The silent `witness` had the author's results in `block`, so the author's reports count for both.
+    Witnessed { witness: ReplicaId, block: Slot },
 }
 
 /// Part of the replicated state from [`crate::Version::V0_3_0`] on.
