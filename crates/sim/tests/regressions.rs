@@ -1,5 +1,5 @@
 //! Rare situations in which the product or the simulator once failed. Each test builds its situation step by
-//! step, so it needs no particular seed. `bugs/regressions.toml` has the mistake with which it fails.
+//! step, so it needs no particular seed. `bugs/` has the mistake with which it fails.
 
 use smr_consensus::ProtocolName::{self, Ebawa, Minbft, Paxos, Pbft};
 use smr_consensus::protocol::{Barrier, EngineEffects, EngineInput};
