@@ -13,8 +13,8 @@
 //! - A round without progress makes the next one larger.
 //! - A blocked primary gives up its turns when no primary runs.
 //! - Fill markers are ordered like tasks. The tasks before a marker go on without newcomers.
-//! - A cycle of waits ends its youngest task.
-//! - Conditions, semaphores, barriers and spawned tasks are new.
+//! - A cycle of waits ends its youngest task, or undoes it if it has only key locks.
+//! - Conditions, semaphores, barriers, key locks and spawned tasks are new.
 //!
 //! Grants do not depend on timing, because:
 //! 1. The primaries of a round are the first tasks of the list that have not left. So they follow from the
@@ -29,6 +29,7 @@
 
 mod at_once;
 mod deadlock;
+mod keys;
 mod limits;
 mod list;
 mod lock;
@@ -40,6 +41,8 @@ mod turns;
 mod wait;
 
 use crate::config::{BadConfig, Config, Order, Start};
+pub use keys::{Access, KeyRequest, Span};
+use keys::{KEYS, KeyTable, TaskKeys};
 use limits::{Limits, Times};
 use list::{Entry, List, Marker, Node};
 use lock::{Hold, Lock};
@@ -68,6 +71,7 @@ pub struct Core {
     locks: Objects<Lock>,
     conditions: Objects<Condition>,
     barriers: Objects<Barrier>,
+    keys: KeyTable,
     limits: Limits,
     round: Round,
     /// The scheduler stands at a suspension marker and was not resumed yet.
@@ -88,7 +92,7 @@ struct Counts {
     counted: u32,
     /// Tasks on conditions and at barriers.
     waiting: u32,
-    /// Blocked tasks without a place in the list.
+    /// Blocked and undone tasks without a place in the list.
     displaced: u32,
     /// Spawned tasks that have not left.
     spawned: u32,
@@ -126,6 +130,7 @@ impl Core {
             locks: Objects::new(),
             conditions: Objects::new(),
             barriers: Objects::new(),
+            keys: KeyTable::default(),
             limits: Limits::new(),
             round: Round::new(config.primaries, config.order),
             suspended: false,
@@ -253,14 +258,20 @@ impl Core {
         let index = self.running(task)?;
         self.check(index, op)?;
         self.begin_use(op);
+        self.ask(index, op, effects);
+        Ok(())
+    }
+
+    /// Stops a running task at a valid request.
+    #[inline]
+    fn ask(&mut self, index: usize, op: Op, effects: &mut Vec<Effect>) {
         self.tasks[index].phase = Phase::Asks(op);
-        let Some(place) = self.tasks[index].place else { return Ok(()) };
+        let Some(place) = self.tasks[index].place else { return };
         self.round.running -= 1;
         if self.round.running == 0 || self.round.turn() == Turn::Of(place) {
             self.advance(effects);
         }
         // Otherwise the primary that has the next turn still runs, or has not joined yet.
-        Ok(())
     }
 
     /// A running task gives back its share of a lock or semaphore. The longest
@@ -386,6 +397,7 @@ impl Core {
             clock: 0,
             ahead: 0,
             held: Vec::new(),
+            keys: None,
             behind: None,
             wait: 0,
             waits_on: None,
@@ -447,6 +459,7 @@ impl Core {
 
     fn end_use(&mut self, op: Op) {
         match op {
+            Op::Acquire { lock: KEYS, .. } => {}
             Op::Acquire { lock, .. } => self.locks.end_use(lock.0),
             Op::Wait { condition: at, .. } | Op::NotifyOne(at) | Op::NotifyAll(at) => {
                 self.conditions.end_use(at.0);
@@ -671,6 +684,8 @@ struct Task {
     ahead: u64,
     /// In the order of grants.
     held: Vec<Hold>,
+    /// `None` until it asks for keys.
+    keys: Option<Box<TaskKeys>>,
     /// The last task that queued for exclusive ownership of the same lock before this one.
     behind: Option<usize>,
     /// Number of the current wait, in the order in which waits began.
@@ -699,6 +714,8 @@ enum Phase {
     Ends,
     /// Learns of its fault as soon as it is a primary.
     Denied(Denial),
+    /// Was the victim of a cycle, and waits outside of the list for the oldest task of that cycle.
+    Undone,
     Left,
 }
 

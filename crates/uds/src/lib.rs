@@ -42,11 +42,12 @@ pub mod sync;
 pub mod task;
 
 pub use config::{BadConfig, Blocked, Config, Order, Start};
-pub use core::Resume;
+pub use core::{Access, KeyRequest, Resume, Span};
 pub use executor::{Scheduler, Seeded, Suspension, Workers};
 pub use sync::{
     Barrier, BarrierWaitResult, Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard,
-    Semaphore, SemaphorePermit, advance, compute_elsewhere, set_time, spawn, wake_due, yield_now,
+    Semaphore, SemaphorePermit, Undone, advance, compute_elsewhere, lock_keys, set_time, spawn, wake_due,
+    yield_now,
 };
 pub use task::{Fault, Sink, TaskEnd, WokenBy};
 

@@ -1,4 +1,4 @@
-//! Named settings: `sequential`, `sat`, `mat`, `pds1`, `pds2`, `kendo`, `rounds`, `blocks`.
+//! Named settings: `sequential`, `sat`, `mat`, `pds1`, `pds2`, `kendo`, `rounds`, `blocks`, and [`auto`].
 //!
 //! A preset imitates the order in which a published scheduler grants locks. Threads, pools and processor
 //! counters of the original correspond to tasks, primaries and [`crate::advance`].
@@ -80,6 +80,14 @@ pub const fn rounds(primaries: u32, steps: u32) -> Config {
 #[must_use]
 pub const fn blocks(primaries: u32, steps: u32) -> Config {
     Config { order: Order::Blocks, ..base(primaries, steps) }
+}
+
+/// For a caller that admits its tasks in batches, with a fill marker after each. A round then has as many
+/// primaries as its batch has tasks, up to 1,024. So the scheduler follows the load without a change of its
+/// settings. [`NAMES`] does not list it, because its rounds would hardly ever fill without these markers.
+#[must_use]
+pub const fn auto() -> Config {
+    base(1024, 2)
 }
 
 /// All names that [`by_name`] knows.

@@ -8,6 +8,7 @@
 mod barrier;
 mod binding;
 mod condvar;
+mod keys;
 mod lock;
 mod mutex;
 mod request;
@@ -20,6 +21,7 @@ use std::sync::TryLockError;
 
 pub use barrier::{Barrier, BarrierWaitResult};
 pub use condvar::Condvar;
+pub use keys::{Undone, lock_keys};
 pub use mutex::{Mutex, MutexGuard};
 pub use rwlock::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 pub use semaphore::{Semaphore, SemaphorePermit};

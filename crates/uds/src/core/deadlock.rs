@@ -6,21 +6,33 @@
 
 use super::*;
 
+/// Two tasks of a cycle of waits.
+struct Cycle {
+    youngest: usize,
+    oldest: usize,
+}
+
 impl Core {
-    /// Ends the youngest task of every cycle of waits that a primary waits for.
+    /// Ends or undoes the youngest task of every cycle of waits that a primary waits for.
     /// Returns whether there was one.
     pub(super) fn doom_cycles(&mut self) -> bool {
         let before = self.walks;
         let mut found = false;
         for place in 0..self.round.primaries.len() {
             let start = self.round.primaries[place];
+            if matches!(self.tasks[start].phase, Phase::Queued(KEYS, _)) && !self.tasks[start].holds_any() {
+                // Each cycle has a task that holds a lock.
+                continue;
+            }
             // The search leaves a task alone once everything that it waits for was
             // visited without finding a cycle.
             while self.tasks[start].walk <= before {
                 self.walks += 1;
                 match self.cycle_from(start, before) {
-                    Some(youngest) => {
-                        self.doom(youngest);
+                    Some(Cycle { youngest, oldest }) => {
+                        if !self.undo(youngest, oldest) {
+                            self.doom(youngest);
+                        }
                         found = true;
                     }
                     None => break,
@@ -30,9 +42,9 @@ impl Core {
         found
     }
 
-    /// A depth-first search from `start`. Returns the youngest task of the first cycle. Tasks that lead to no
-    /// cycle are marked, and later searches skip them.
-    fn cycle_from(&mut self, start: usize, before: u64) -> Option<usize> {
+    /// A depth-first search from `start`. Returns the first cycle. Tasks that lead to no cycle are marked,
+    /// and later searches skip them.
+    fn cycle_from(&mut self, start: usize, before: u64) -> Option<Cycle> {
         let mut path: Vec<(usize, Vec<usize>)> = vec![(start, self.blockers(start))];
         while let Some((at, ahead)) = path.last_mut() {
             let at = *at;
@@ -42,7 +54,12 @@ impl Core {
                 continue;
             };
             if let Some(first) = path.iter().position(|(on, _)| *on == next) {
-                return path[first..].iter().map(|(on, _)| *on).max_by_key(|on| self.tasks[*on].rank);
+                let cycle = || path[first..].iter().map(|(on, _)| *on);
+                let rank = |on: &usize| self.tasks[*on].rank;
+                return Some(Cycle {
+                    youngest: cycle().max_by_key(rank)?,
+                    oldest: cycle().min_by_key(rank)?,
+                });
             }
             if self.tasks[next].walk <= before {
                 let blockers = self.blockers(next);
@@ -58,6 +75,11 @@ impl Core {
         let (Phase::Asks(Op::Acquire { lock, share }) | Phase::Queued(lock, share)) = task.phase else {
             return Vec::new();
         };
+        if lock == KEYS {
+            // A request that has had no turn is not in the table yet.
+            let is_queued = matches!(task.phase, Phase::Queued(..));
+            return if is_queued { self.key_blockers(index) } else { Vec::new() };
+        }
         let record = &self.locks[lock.0];
         if record.is_counted() {
             return Vec::new();
@@ -95,6 +117,7 @@ impl Core {
         let displaced = task.place.is_none() && matches!(task.phase, Phase::Queued(..));
         match std::mem::replace(&mut task.phase, Phase::Denied(Denial::Deadlock)) {
             Phase::Asks(op) => self.end_use(op),
+            Phase::Queued(KEYS, _) => self.withdraw_keys(index),
             Phase::Queued(lock, _) => self.withdraw(index, lock),
             phase => unreachable!("a task in phase {phase:?} waits for no lock"),
         }

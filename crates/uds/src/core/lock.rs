@@ -73,8 +73,7 @@ impl Lock {
         trace.grant(&mut self.chain, task.rank.unwrap_or(u64::MAX), task.step);
     }
 
-    /// Empties the queue. The tasks ask again in new turns.
-    pub(super) fn flush(&mut self) {
+    fn flush(&mut self) {
         self.queue.clear();
         self.last_alone = None;
     }
@@ -115,7 +114,7 @@ impl Core {
         if share == Share::All {
             record.last_alone = Some(index);
         }
-        self.round.holder_queued |= !task.held.is_empty();
+        self.round.holder_queued |= task.holds_any();
         effects.extend(owner.map(|owner| Effect::Wanted(self.id(owner))));
     }
 
@@ -127,6 +126,13 @@ impl Core {
         if share == Share::All && !record.queue.is_empty() {
             effects.push(Effect::Wanted(id));
         }
+        self.after_grant(index, effects);
+    }
+
+    /// Lets a task continue whose request was granted: a primary at once, a displaced task in the next round.
+    #[inline]
+    pub(super) fn after_grant(&mut self, index: usize, effects: &mut Vec<Effect>) {
+        let task = &mut self.tasks[index];
         if task.place.is_some() {
             self.go_on(index, effects);
         } else {
@@ -177,6 +183,11 @@ impl Core {
         let record = &mut self.locks[lock.0];
         let (_, share) = *record.queue.front()?;
         if record.fits(share) { record.queue.pop_front() } else { None }
+    }
+
+    /// Empties the queue of a lock. Its tasks ask again in new turns.
+    pub(super) fn flush(&mut self, lock: LockId) {
+        if lock == KEYS { self.flush_keys() } else { self.locks[lock.0].flush() }
     }
 
     /// Removes a task from the queue of a lock.

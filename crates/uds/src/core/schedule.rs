@@ -29,7 +29,7 @@ impl Core {
         let round = &self.round;
         !round.closed
             && !round.progress
-            && round.size >= self.size_limit()
+            && round.size + self.counts.displaced >= self.size_limit()
             && self.config.blocked == Blocked::KeepsPlace
     }
 
@@ -117,7 +117,7 @@ impl Core {
                 self.round.progress = true;
                 effects.push(Effect::Denied(id, denial));
             }
-            Phase::Queued(..) | Phase::Waits(_) | Phase::Left => {
+            Phase::Undone | Phase::Queued(..) | Phase::Waits(_) | Phase::Left => {
                 unreachable!("task {id:?} is listed in phase {:?}", task.phase)
             }
         }
@@ -153,6 +153,7 @@ impl Core {
     /// Carries out a request in its turn.
     pub(super) fn perform(&mut self, index: usize, op: Op, effects: &mut Vec<Effect>) {
         match op {
+            Op::Acquire { lock: KEYS, .. } => self.acquire_keys(index, effects),
             Op::Acquire { lock, share } => self.acquire(index, lock, share, effects),
             Op::Wait { condition, lock, then } => self.wait(index, condition, lock, then, effects),
             Op::NotifyOne(condition) => self.notify(index, condition, 1, effects),
@@ -218,6 +219,7 @@ impl Core {
         while let Some(Hold { lock, permits }) = self.tasks[index].held.first().copied() {
             self.release(index, lock, Share::Part(permits), effects);
         }
+        self.finish_with_keys(index, effects);
         self.event(index, Kind::Left);
         let task = &mut self.tasks[index];
         task.phase = Phase::Left;
@@ -287,9 +289,9 @@ impl Core {
             Phase::Queued(lock, share) if keeps_place => {
                 task.phase = Phase::Asks(Op::Acquire { lock, share });
                 task.behind = None;
-                self.locks[lock.0].flush();
+                self.flush(lock);
             }
-            Phase::Queued(..) => {
+            Phase::Queued(..) | Phase::Undone => {
                 self.round.vacated.extend(task.node.take());
                 self.counts.displaced += 1;
             }
@@ -299,6 +301,7 @@ impl Core {
 
     /// Puts displaced tasks whose requests were granted back to the front of the list, by age.
     pub(super) fn take_back(&mut self) {
+        self.release_victims();
         while let Some(index) = self.round.returning.pop() {
             let rank = self.tasks[index].rank;
             let mut at = self.list.after(HEAD);
@@ -344,7 +347,7 @@ impl Core {
             if let Phase::Queued(lock, share) = task.phase {
                 task.phase = Phase::Asks(Op::Acquire { lock, share });
                 task.behind = None;
-                self.locks[lock.0].flush();
+                self.flush(lock);
                 self.round.returning.push(index);
             }
         }

@@ -55,6 +55,8 @@ pub(super) enum Kind {
     Denied = 0x2545_f491,
     Left = 0x4f6c_dd1d,
     WokeDue = 0x7feb_352d,
+    LockedKeys = 0x68e3_1da4,
+    Undone = 0x3c6e_f372,
 }
 
 fn identity(task: u64, step: u64) -> u64 {

@@ -166,6 +166,7 @@ impl Core {
         self.counts.live -= 1;
         self.counts.ranked_live -= 1;
         effects.push(Effect::Waits(self.id(index)));
+        self.finish_with_keys(index, effects);
     }
 
     fn end_wait(&mut self, index: usize) {

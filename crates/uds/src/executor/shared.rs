@@ -225,8 +225,8 @@ impl Shared {
     }
 
     /// Passes the request at which a task stopped to the core. Returns the task to poll next.
-    pub(crate) fn ask<C: Choose>(&self, body: Body, op: Op, choose: &mut C) -> Option<Body> {
-        let (task, times) = (body.stand.task, body.stand.times);
+    pub(crate) fn ask<C: Choose>(&self, mut body: Body, op: Op, choose: &mut C) -> Option<Body> {
+        let (task, times, keys) = (body.stand.task, body.stand.times, body.stand.keys.take());
         let mut state = self.lock();
         state.hear(&body.stand);
         state.park(body);
@@ -234,7 +234,10 @@ impl Shared {
         if let Some(times) = times {
             core.set_time(task, times.now, times.until.min(times.limit)).expect("a polled task runs");
         }
-        let asked = core.request(task, op, effects);
+        let asked = match keys {
+            None => core.request(task, op, effects),
+            Some(keys) => core.lock_keys(task, *keys, effects),
+        };
         let granted = state.settle(Some(task));
         let own = match asked {
             Ok(()) => granted.map(|mut body| {
@@ -408,6 +411,11 @@ impl State {
     fn carry_out(&mut self, effect: Effect) -> Option<Body> {
         match effect {
             Effect::Granted(task) => Some(self.unpark(task)),
+            Effect::Denied(task, _) if self.core.take_undone(task) => {
+                let mut body = self.unpark(task);
+                body.stand.is_undone = true;
+                Some(body)
+            }
             Effect::Denied(task, denial) => {
                 let mut body = self.unpark(task);
                 body.stand.fail(match denial {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use crate::core::{LockId, Op, Share, TaskId, Then};
+use crate::core::{KeyRequest, LockId, Op, Share, TaskId, Then};
 use crate::executor::away::Away;
 use crate::executor::returned::Returned;
 use crate::sync::time::Times;
@@ -69,6 +69,10 @@ pub(crate) struct Stand {
     pub(crate) woken: bool,
     /// The task that the outstanding request spawns.
     pub(crate) child: Option<Box<dyn Work>>,
+    /// The keys for which the outstanding request takes its turn.
+    pub(crate) keys: Option<Box<KeyRequest>>,
+    /// That request has cost the task its key locks.
+    pub(crate) is_undone: bool,
     /// Set in a poll that stops at [`crate::compute_elsewhere`].
     away: Option<Arc<Away>>,
     /// Guards and permits that the task has.
@@ -115,6 +119,8 @@ impl Stand {
             fault: None,
             woken: false,
             child: None,
+            keys: None,
+            is_undone: false,
             away: None,
             held: 0,
             wrote: false,

@@ -17,8 +17,7 @@ use crate::task::Fault;
 /// The mutex is not re-entrant. A panic does not poison it: the changes of the task that panicked stay, on
 /// every replica alike. Misuse ends the task with a [`Fault`], the same on every replica.
 pub struct Mutex<T> {
-    /// Empty while a guard has the value. Never contended, since only the owner of
-    /// the deterministic lock uses it.
+    /// Empty while a guard has the value. Only [`Mutex::unordered`] contends for it.
     cell: std::sync::Mutex<Option<Box<T>>>,
     binding: Binding<LockId>,
 }
@@ -48,6 +47,16 @@ impl<T> Mutex<T> {
         cell_at_rest(&self.cell)?.as_deref_mut().map(look).ok_or(NotAtRest)
     }
 
+    /// Gives access to the value at once, without a turn, for a value whose parts [`crate::lock_keys`]
+    /// protects. Other threads wait meanwhile, in an order that differs between replicas. So the result of
+    /// `work` must depend only on parts that the task has locked, and `work` must use no other lock.
+    ///
+    /// # Panics
+    /// If a task has the value from [`Mutex::lock`]. Use a mutex in only one of the two ways.
+    pub fn unordered<R>(&self, work: impl FnOnce(&mut T) -> R) -> R {
+        work(self.cell().as_deref_mut().expect("no task locks a mutex that is used without order"))
+    }
+
     /// The guard of a task that holds the lock.
     pub(super) async fn guard(&self, task: TaskId) -> MutexGuard<'_, T> {
         let value = self.cell().take();
@@ -58,7 +67,7 @@ impl<T> Mutex<T> {
     }
 
     fn cell(&self) -> std::sync::MutexGuard<'_, Option<Box<T>>> {
-        // Only `at_rest` runs foreign code with the cell locked, and its panic leaves the value in place.
+        // A panic in `at_rest` or `unordered` leaves the value in place.
         self.cell.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
