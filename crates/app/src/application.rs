@@ -14,8 +14,8 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use crate::host::JsonNumbers;
-use crate::state::{Chunk, Cut, State};
+use crate::host::{Committed, JsonNumbers};
+use crate::state::{Chunk, Cut, Further, State, Transaction};
 
 pub use crate::state::RestoreError;
 
@@ -25,7 +25,8 @@ pub trait Application: Send + Sync + 'static {
     ///
     /// Many commands run at the same time. All replicas grant each lock in the same order, which follows from
     /// the order of the commands. A panic, or awaiting a future that is not from `smr_uds`, gives the client
-    /// a fault instead of a reply. Changes made before the fault stay.
+    /// a fault instead of a reply. Changes made before the fault stay, unless the application is
+    /// [atomic](Application::atomic). The rules for waiting below also apply only if it is not.
     ///
     /// A command may wait on a [`smr_uds::Condvar`] while it has changed nothing, has spawned nothing and
     /// holds no lock except the mutex of the condition. The scheduler then drops it and starts it from the
@@ -37,6 +38,21 @@ pub trait Application: Send + Sync + 'static {
     /// The application refuses malformed commands in its reply. For commands that people type, see
     /// [`crate::text`].
     fn execute(&self, ctx: &Context, command: &[u8]) -> impl Future<Output = Vec<u8>> + Send;
+
+    /// Whether each command is a transaction. An atomic application keeps all its state in the containers of
+    /// [`Application::state`]. The answer must be constant. By default, an application is not atomic.
+    ///
+    /// - **All or nothing.** Writes, delayed commands, further commands and notifications take effect
+    ///   together, after `execute` has returned. A panic has no effect, nor has a reply that begins with
+    ///   `error: `. A command that exceeds a limit at its commit gets such a reply.
+    /// - **Serializable.** Each use of a container locks its keys until the command ends. Commands that
+    ///   [only read](Application::only_reads) share their locks.
+    /// - **No deadlock.** The youngest command of a cycle of waits is undone and runs again. So `execute` may
+    ///   run more than once for a command, and must change nothing but containers.
+    /// - A command may wait at any point. It is undone, and runs again when its key is notified.
+    fn atomic(&self) -> bool {
+        false
+    }
 
     /// Whether `command` changes nothing, whatever the state is, and starts no other command. A service can
     /// have clients that may only read: it refuses their other commands. All replicas must give the same
@@ -152,8 +168,9 @@ pub(crate) trait Surroundings: Send + Sync {
     /// The rule of the command's block.
     fn json_numbers(&self) -> JsonNumbers;
 
-    /// Starts a command now, at `place`.
-    fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_>;
+    /// Starts a command now, at `place`. With `parent`, it runs only if that command commits.
+    fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>, parent: Option<Committed>)
+    -> Asked<'_>;
 
     /// Starts a command when the agreed time reaches `due`.
     fn after(&self, due: Timestamp, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_>;
@@ -227,7 +244,7 @@ impl Context {
 
     /// Starts another command of the same client, after this one in the order and concurrent with it. Its
     /// reply is dropped, and it cannot wait on a condition. Like a lock, this call takes a turn in the
-    /// scheduler.
+    /// scheduler. An atomic command starts it at its commit.
     ///
     /// # Errors
     /// [`Unavailable`]; no command has started then.
@@ -236,18 +253,47 @@ impl Context {
         if self.place.path.len() >= DEPTH_MAX {
             return Err(Unavailable::TooDeep);
         }
-        surroundings.spawn(self.child()?, self.caller, command).await
+        let place = self.child()?;
+        let Some(transaction) = Transaction::current() else {
+            return surroundings.spawn(place, self.caller, command, None).await;
+        };
+        transaction.start(Further { due: None, place, command });
+        Ok(())
+    }
+
+    /// Starts a further command of an atomic one, which waits for the decision of its `parent`.
+    pub(crate) async fn spawn_after(
+        &self,
+        parent: Committed,
+        place: Place,
+        command: Vec<u8>,
+    ) -> Result<(), Unavailable> {
+        let surroundings = self.surroundings.as_ref().ok_or(Unavailable::NoHost)?;
+        surroundings.spawn(place, self.caller, command, Some(parent)).await
     }
 
     /// Starts another command of the same client after `delay_ms` milliseconds of agreed time, at the
     /// beginning of a slot. Its reply is dropped, and it cannot wait on a condition. The call takes a lock,
     /// so the calling command cannot wait on a condition afterwards either.
     ///
+    /// An atomic command adds the timer at its commit, and is refused there if too many commands wait.
+    ///
     /// # Errors
     /// [`Unavailable`]; no command will start then.
     pub async fn after(&self, delay_ms: u64, command: Vec<u8>) -> Result<(), Unavailable> {
         let surroundings = self.surroundings.as_ref().ok_or(Unavailable::NoHost)?;
-        surroundings.after(self.now.plus_ms(delay_ms), self.child()?, self.caller, command).await
+        let (due, place) = (self.now.plus_ms(delay_ms), self.child()?);
+        let Some(transaction) = Transaction::current() else {
+            return surroundings.after(due, place, self.caller, command).await;
+        };
+        transaction.start(Further { due: Some(due), place, command });
+        Ok(())
+    }
+
+    /// Lets the next attempt of an atomic command draw the same numbers and positions as the first.
+    pub(crate) fn rewind(&self) {
+        self.rngs.store(0, Ordering::Relaxed);
+        self.children.store(0, Ordering::Relaxed);
     }
 
     /// A position that no other command has.

@@ -2,6 +2,7 @@
 //! concurrently, without a barrier between slots. Outcomes are reported slot by slot.
 
 mod activity;
+mod atomic;
 mod kept;
 mod pending;
 mod queue;
@@ -24,6 +25,8 @@ use crate::application::{Application, Asked, Context, Place, RestoreError, Surro
 use crate::state::{Chunk, Damaged, State, Taken};
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
+use atomic::Atomic;
+pub(crate) use atomic::Committed;
 use kept::Kept;
 pub use kept::without_waiting;
 use pending::PendingCommand;
@@ -31,6 +34,10 @@ use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, JsonNumbers, Rulings, SlotRules};
 use timers::Timers;
 pub use times::Deadlines;
+
+/// The reason why an application with its own snapshot cannot be atomic.
+pub const ATOMIC_NEEDS_STATE: &str = "an atomic application must keep its state in containers, and may not have \
+                                      `snapshot` and `restore`: the host cannot undo changes to other memory";
 
 /// An application with its execution queue. No call blocks; the sink receives the results.
 ///
@@ -45,12 +52,28 @@ impl<A: Application> Host<A> {
     ///
     /// # Errors
     /// If a setting is out of range.
+    ///
+    /// # Panics
+    /// If the application is atomic, but has its own snapshot.
     pub fn new(application: A, config: HostConfig, sink: EventSink) -> Result<Host<A>, BadHostConfig> {
         let scheduler = Scheduler::new(config.validate()?)?;
         let queue = Mutex::new(ExecutionQueue::new(&config));
-        let (application, timers) = (Arc::new(application), Timers::new());
+        let (application, timers) = (Arc::new(application), Arc::new(Timers::new()));
+        let atomic = application.atomic().then(|| {
+            application.state().expect(ATOMIC_NEEDS_STATE).make_atomic();
+            Arc::new(Atomic::new(Arc::clone(&timers), config.reply_bytes_max))
+        });
         let snapshot_bytes = AtomicU64::new(0);
-        Ok(Host(Arc::new(Inner { application, scheduler, config, timers, queue, sink, snapshot_bytes })))
+        Ok(Host(Arc::new(Inner {
+            application,
+            atomic,
+            scheduler,
+            config,
+            timers,
+            queue,
+            sink,
+            snapshot_bytes,
+        })))
     }
 
     /// Like [`AnyHost::computing`], for commands that compute without a thread of the scheduler.
@@ -475,9 +498,11 @@ pub enum HostError {
 
 struct Inner<A> {
     application: Arc<A>,
+    /// `None` unless the application is atomic.
+    atomic: Option<Arc<Atomic>>,
     scheduler: Scheduler,
     config: HostConfig,
-    timers: Timers,
+    timers: Arc<Timers>,
     queue: Mutex<ExecutionQueue>,
     sink: EventSink,
     /// Bytes of the pages at the last snapshot or restore.
@@ -595,7 +620,7 @@ impl<A: Application> Inner<A> {
                 }
                 for (index, (caller, command)) in (0..).zip(host.timers.take_due(now).await) {
                     let place = Place { path: vec![index], ..own.place().clone() };
-                    host.spawn(&around, PendingCommand::child(place, caller, command)).await;
+                    host.spawn(&around, PendingCommand::child(place, caller, command), None).await;
                 }
                 Ok(Vec::new())
             }
@@ -614,6 +639,10 @@ impl<A: Application> Inner<A> {
                 if host.queue().begins(ticket).is_some()
                     && let Some(state) = host.application.state()
                 {
+                    let _commits = match &host.atomic {
+                        Some(atomic) => Some(atomic.lock_entries(&corrections).await),
+                        None => None,
+                    };
                     for correction in &*corrections {
                         let Correction { table, key, value, .. } = correction;
                         let own = || host.queue().own_write(correction);
@@ -632,27 +661,40 @@ impl<A: Application> Inner<A> {
     }
 
     /// The command of `ticket` and its context. `None` if a restore has dropped it.
-    fn begins(self: &Arc<Self>, ticket: Ticket) -> Option<(Context, Arc<Activity>)> {
+    fn begins(self: &Arc<Self>, ticket: Ticket) -> Option<Begun> {
         let (activity, now, json_numbers) = self.queue().begins(ticket)?;
         let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, json_numbers });
         let PendingCommand { caller, place, times, .. } = activity.pending();
         let decided = times.map_or(now, |times| times.decided);
         let context = Context::hosted(*caller, now, place.clone(), surroundings);
-        Some((context.decided_at(decided), activity))
+        Some(Begun { context: context.decided_at(decided), activity, atomic: self.atomic.clone() })
     }
 
-    /// Starts a command in the block of its parent.
-    async fn spawn(self: &Arc<Self>, around_parent: &Around<A>, pending: PendingCommand) {
+    /// Starts a command in the block of its parent. With `committed`, it runs only if the parent commits.
+    async fn spawn(
+        self: &Arc<Self>,
+        around_parent: &Around<A>,
+        pending: PendingCommand,
+        committed: Option<Committed>,
+    ) {
         let Around { ticket: parent, now, .. } = *around_parent;
         let activity = self.queue().spawned(parent, pending);
         let child = Child { host: Arc::downgrade(self), parent };
         let surroundings = Arc::new(Around { host: Arc::downgrade(self), ..*around_parent });
-        let application = Arc::clone(&self.application);
+        let (application, atomic) = (Arc::clone(&self.application), self.atomic.clone());
         smr_uds::spawn(async move {
             let _child = child;
+            if let Some(committed) = committed
+                && !*committed.lock().await
+            {
+                return;
+            }
             let PendingCommand { caller, place, command, .. } = activity.pending();
             let context = Context::hosted(*caller, now, place.clone(), surroundings);
-            watched(&activity, application.execute(&context, command)).await;
+            match atomic {
+                Some(atomic) => atomic.execute(&*application, &context, &activity).await,
+                None => watched(&activity, application.execute(&context, command)).await,
+            };
         })
         .await;
     }
@@ -674,6 +716,7 @@ impl<A: Application> Inner<A> {
     fn rested(&self, restores: u64, event: HostEvent, waiting: Vec<Arc<PendingCommand>>) {
         let bytes = self.application.state().map_or(0, State::page_bytes);
         self.snapshot_bytes.store(bytes, Ordering::Relaxed);
+        self.atomic.iter().for_each(|atomic| atomic.forget_conditions());
         let is_wanted = self.queue().rested(restores, &event, waiting);
         // An unwanted event is dropped here. If it contains a snapshot, dropping that locks the queue.
         if is_wanted {
@@ -682,11 +725,24 @@ impl<A: Application> Inner<A> {
     }
 }
 
+/// A command that begins from the top.
+struct Begun {
+    context: Context,
+    activity: Arc<Activity>,
+    atomic: Option<Arc<Atomic>>,
+}
+
 /// Executes a command from the top, unless a restore has dropped it.
-async fn run<A: Application>(application: Arc<A>, begins: Option<(Context, Arc<Activity>)>) -> Reply {
-    let Some((context, activity)) = begins else { return Ok(Vec::new()) };
+async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Reply {
+    let Some(Begun { context, activity, atomic }) = begins else { return Ok(Vec::new()) };
     let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
+    if let Some(atomic) = atomic {
+        if !watched(&activity, async { allowed.includes(&*application, command) }).await {
+            return Err(CommandFault::ReadsOnly);
+        }
+        return Ok(atomic.execute(&*application, &context, &activity).await);
+    }
     let mut is_refused = false;
     let run = async {
         is_refused = !allowed.includes(&*application, command);
@@ -762,10 +818,16 @@ impl<A: Application> Surroundings for Around<A> {
         self.json_numbers
     }
 
-    fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_> {
+    fn spawn(
+        &self,
+        place: Place,
+        caller: ClientId,
+        command: Vec<u8>,
+        parent: Option<Committed>,
+    ) -> Asked<'_> {
         Box::pin(async move {
             let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
-            host.spawn(self, PendingCommand::child(place, caller, command)).await;
+            host.spawn(self, PendingCommand::child(place, caller, command), parent).await;
             Ok(())
         })
     }
@@ -773,7 +835,7 @@ impl<A: Application> Surroundings for Around<A> {
     fn after(&self, due: Timestamp, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_> {
         Box::pin(async move {
             let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
-            host.timers.add(due, PendingCommand::child(place, caller, command)).await
+            host.timers.add(vec![(due, PendingCommand::child(place, caller, command))]).await
         })
     }
 }

@@ -89,6 +89,8 @@ mod cell;
 mod chunk;
 mod cut;
 mod differing;
+mod entry;
+mod held;
 mod key;
 mod many;
 mod page;
@@ -96,6 +98,7 @@ mod run;
 mod section;
 mod stripes;
 mod table;
+mod transaction;
 mod tree;
 mod value;
 mod view;
@@ -109,14 +112,16 @@ use stripes::Stripes;
 pub use cell::{Cell, CellGuard, Counter};
 pub use chunk::{Chunk, PIECE_BYTES, RestoreError};
 pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
+pub use entry::{Entries, Entry};
 pub use key::{Key, KeyBytes};
 pub use many::Many;
 pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
-pub use table::{Entries, Entry, Table};
+pub use table::Table;
+pub(crate) use transaction::{Effects, Further, Interrupt, Transaction, lock_key};
 pub use tree::Load;
 pub use value::Value;
-pub use view::{View, Whole};
+pub use view::{RangeView, View, Whole};
 
 /// Default number of stripes of a table. With more stripes, more commands run concurrently, but a view of all
 /// entries takes more locks.
@@ -182,6 +187,11 @@ impl State {
         let first = draw.checked_rem(self.tables.len()).unwrap_or_default();
         let tables = self.tables.values().cycle().skip(first).take(self.tables.len());
         tables.into_iter().any(|table| table.flip_bit(draw / 7))
+    }
+
+    /// From now on, commands use the containers only through their transactions.
+    pub(crate) fn make_atomic(&self) {
+        self.tables.values().for_each(|table| table.make_atomic());
     }
 
     /// Bytes of all pages. It takes no lock, so it depends on timing while commands run.

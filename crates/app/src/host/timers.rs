@@ -50,15 +50,17 @@ impl Timers {
         (due != u64::MAX).then_some(Timestamp(due))
     }
 
-    pub(super) async fn add(&self, due: Timestamp, pending: PendingCommand) -> Result<(), Unavailable> {
+    /// Adds all commands, each with its time, or none.
+    pub(super) async fn add(&self, commands: Vec<(Timestamp, PendingCommand)>) -> Result<(), Unavailable> {
         let mut table = self.table.lock().await;
-        let bytes = table.bytes + pending.command.len();
-        if table.timed.len() >= TIMERS_MAX || bytes > TIMERS_BYTES_MAX {
+        let bytes = table.bytes + commands.iter().map(|(_, pending)| pending.command.len()).sum::<usize>();
+        if table.timed.len() + commands.len() > TIMERS_MAX || bytes > TIMERS_BYTES_MAX {
             return Err(Unavailable::TooManyTimers);
         }
         table.bytes = bytes;
-        let command = pending.command.into();
-        Arc::make_mut(&mut table.timed).insert((due, pending.place), (pending.caller, command));
+        for (due, PendingCommand { place, caller, command, .. }) in commands {
+            Arc::make_mut(&mut table.timed).insert((due, place), (caller, command.into()));
+        }
         self.hint(&table);
         Ok(())
     }

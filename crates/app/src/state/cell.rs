@@ -4,7 +4,8 @@ use std::ops::{Deref, DerefMut};
 
 use smr_wire::Timestamp;
 
-use super::table::{Entry, Table};
+use super::entry::Entry;
+use super::table::Table;
 use super::value::Value;
 
 /// A single value behind a lock. Every access encodes or decodes the whole value, so use a [`Table`] for

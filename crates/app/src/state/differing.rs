@@ -26,7 +26,7 @@ pub(super) fn readable(value: &[u8]) -> &[u8] {
 impl State {
     /// Gives an entry the `agreed` value, or a mark if there is none. If it has changed since a command
     /// wrote its `own` value, it stays. `own` is looked up under the lock, since the command may have had it
-    /// just before.
+    /// just before. In an atomic application, the caller holds the lock of the key and that of commits.
     ///
     /// The boundaries of pages depend on the lengths of earlier values. So all replicas build the pages
     /// anew, also those that had the agreed value.
@@ -38,16 +38,15 @@ impl State {
     ) {
         let Some(stripes) = self.tables.get(table) else { return };
         let stripes: &Stripes = stripes;
-        let mut tree = stripes.of(key).tree.lock().await;
-        if own().is_some_and(|own| own.as_deref() == tree.get(key)) {
-            match agreed {
-                None => tree.set(key, DIFFERS),
-                Some(Some(value)) => tree.set(key, value),
-                Some(None) => _ = tree.remove(key),
+        let correct = |tree: &mut Tree| {
+            if own().is_some_and(|own| own.as_deref() == tree.get(key)) {
+                tree.store(key, agreed.as_ref().map_or(Some(DIFFERS), Option::as_deref));
             }
-        }
-        let mut rebuilt = Tree::default();
-        tree.from(std::ops::Bound::Unbounded).for_each(|(key, value)| rebuilt.set(key, value));
-        tree.assign(rebuilt);
+            let mut rebuilt = Tree::default();
+            tree.from(std::ops::Bound::Unbounded).for_each(|(key, value)| rebuilt.set(key, value));
+            tree.assign(rebuilt);
+        };
+        let tree = &stripes.of(key).tree;
+        if stripes.is_atomic() { tree.unordered(correct) } else { correct(&mut *tree.lock().await) }
     }
 }

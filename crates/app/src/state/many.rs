@@ -1,32 +1,27 @@
 //! Locked entries of a table, whose number is known only when the command runs.
 
 use std::marker::PhantomData;
+use std::sync::Arc;
 
-use smr_uds::MutexGuard;
 use smr_wire::Timestamp;
 
+use super::held::Held;
 use super::key::{Key, KeyBytes};
 use super::stripes::Stripes;
-use super::tree::Tree;
-use super::value::{Value, decode, writable, write_back};
+use super::value::{Value, writable};
 
 /// The entries that [`super::Table::lock_many`] has locked. The table stores each write at once.
 pub struct Many<'a, K, V> {
-    stripes: &'a Stripes,
+    stripes: &'a Arc<Stripes>,
     /// Sorted.
     keys: Vec<Vec<u8>>,
-    /// The locks, each with the index of its stripe, in ascending order.
-    trees: Vec<(usize, MutexGuard<'a, Tree>)>,
+    held: Held<'a>,
     types: PhantomData<fn() -> (K, V)>,
 }
 
 impl<'a, K: Key, V: Value> Many<'a, K, V> {
-    pub(super) fn new(
-        stripes: &'a Stripes,
-        keys: Vec<Vec<u8>>,
-        trees: Vec<(usize, MutexGuard<'a, Tree>)>,
-    ) -> Many<'a, K, V> {
-        Many { stripes, keys, trees, types: PhantomData }
+    pub(super) fn new(stripes: &'a Arc<Stripes>, keys: Vec<Vec<u8>>, held: Held<'a>) -> Many<'a, K, V> {
+        Many { stripes, keys, held, types: PhantomData }
     }
 
     /// Number of locked keys.
@@ -38,7 +33,7 @@ impl<'a, K: Key, V: Value> Many<'a, K, V> {
     /// Whether `key` is one of the locked keys.
     #[must_use]
     pub fn has_locked<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> bool {
-        self.tree_of(&key.key_bytes()).is_some()
+        self.contains(&key.key_bytes())
     }
 
     /// The value of `key`.
@@ -48,7 +43,8 @@ impl<'a, K: Key, V: Value> Many<'a, K, V> {
     #[must_use]
     pub fn get<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
         let key = key.key_bytes();
-        self.trees[self.tree_of(&key).expect(LOCKED)].1.get(&key).map(decode)
+        assert!(self.contains(&key), "{LOCKED}");
+        self.held.get(self.stripes, &key)
     }
 
     /// Sets or removes the value of `key`.
@@ -57,8 +53,8 @@ impl<'a, K: Key, V: Value> Many<'a, K, V> {
     /// If the key is not locked, or as [`super::Table::insert`].
     pub fn set<Q: KeyBytes<Of = K> + ?Sized>(&mut self, key: &Q, value: Option<&V>) {
         let key = key.key_bytes();
-        let tree = self.tree_of(writable(&key)).expect(LOCKED);
-        write_back(&self.stripes.name, &mut self.trees[tree].1, &key, value);
+        assert!(self.contains(writable(&key)), "{LOCKED}");
+        self.held.set(self.stripes, &key, value);
     }
 
     /// Waits at the only locked entry, as [`super::Entry::wait`] or [`super::Entry::wait_until`].
@@ -67,18 +63,21 @@ impl<'a, K: Key, V: Value> Many<'a, K, V> {
     /// Unless exactly one key is locked.
     pub async fn wait(&mut self, until: Option<Timestamp>) {
         assert!(self.count() == 1, "a command waits with one locked key, not {}", self.count());
-        let (place, tree) = self.trees.remove(0);
+        let trees = match &mut self.held {
+            Held::Stripes(trees) => trees,
+            Held::Keys(transaction) => return transaction.wait(self.stripes, &self.keys[0], until).await,
+        };
+        let (place, tree) = trees.remove(0);
         let changed = &self.stripes.at(place).changed;
         let tree = match until {
             Some(until) => changed.wait_until(tree, until.0).await.0,
             None => changed.wait(tree).await,
         };
-        self.trees.push((place, tree));
+        trees.push((place, tree));
     }
 
-    fn tree_of(&self, key: &[u8]) -> Option<usize> {
-        self.keys.binary_search_by(|locked| locked.as_slice().cmp(key)).ok()?;
-        self.trees.binary_search_by_key(&self.stripes.place_of(key), |(place, _)| *place).ok()
+    fn contains(&self, key: &[u8]) -> bool {
+        self.keys.binary_search_by(|locked| locked.as_slice().cmp(key)).is_ok()
     }
 }
 

@@ -2,15 +2,16 @@
 //!
 //! A lock guards a *stripe*: the entries whose keys have the same hash modulo the number of stripes. So
 //! commands on neighbouring keys rarely contend, and an entry needs no lock of its own. A command that holds
-//! all stripes excludes phantoms.
+//! all stripes excludes phantoms. Atomic commands lock keys instead; see [`super::transaction`].
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use smr_uds::{Condvar, Mutex, MutexGuard};
 
 use super::chunk::RestoreError;
 use super::page::Page;
+use super::transaction::Transaction;
 use super::tree::Tree;
 
 /// Maximum bytes of an encoded key.
@@ -28,6 +29,8 @@ pub(super) struct Stripes {
     stripes: Box<[Stripe]>,
     /// Whether bytes decode to a key and a value of the table's types.
     fits: fn(&[u8], &[u8]) -> bool,
+    /// Set before the first command of an atomic application.
+    is_atomic: AtomicBool,
 }
 
 pub(super) struct Stripe {
@@ -52,7 +55,30 @@ impl Stripes {
             let gauge = Arc::default();
             Stripe { tree: Mutex::new(Tree::with_gauge(Arc::clone(&gauge))), changed: Condvar::new(), gauge }
         };
-        Stripes { name: Arc::from(name), stripes: (0..count).map(stripe).collect(), fits }
+        Stripes {
+            name: Arc::from(name),
+            stripes: (0..count).map(stripe).collect(),
+            fits,
+            is_atomic: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn make_atomic(&self) {
+        self.is_atomic.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_atomic(&self) -> bool {
+        self.is_atomic.load(Ordering::Relaxed)
+    }
+
+    /// The transaction of the running command, if the application is atomic.
+    ///
+    /// # Panics
+    /// In a task that is no command.
+    #[inline]
+    pub(super) fn transaction(&self) -> Option<Arc<Transaction>> {
+        const OUTSIDE: &str = "only commands of an atomic application use containers; see `Context::spawn`";
+        self.is_atomic().then(|| Transaction::current().expect(OUTSIDE))
     }
 
     pub(super) fn of(&self, key: &[u8]) -> &Stripe {
@@ -101,6 +127,11 @@ impl Stripes {
     /// All entries at one moment.
     pub(super) async fn view(&self) -> Vec<Tree> {
         self.lock_all().await.iter().map(|tree| Tree::clone(tree)).collect()
+    }
+
+    /// The entries for a transaction. Only those that it has locked are equal on all replicas.
+    pub(super) fn unordered(&self) -> Vec<Tree> {
+        self.stripes.iter().map(|stripe| stripe.tree.unordered(|tree| tree.clone())).collect()
     }
 
     /// All entries, while no command runs.

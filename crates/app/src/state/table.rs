@@ -1,31 +1,33 @@
 //! An ordered map from keys to values, with locks for single entries.
 
 use std::marker::PhantomData;
-use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, OnceLock};
-
-use smr_uds::MutexGuard;
-use smr_wire::Timestamp;
+use std::ops::RangeBounds;
+use std::sync::Arc;
 
 use super::differing::{DIFFERS, readable};
+use super::entry::{Entries, Entry};
+use super::held::Held;
 use super::key::{Key, KeyBytes};
 use super::many::Many;
-use super::stripes::{Stripe, Stripes};
-use super::tree::{Load, Tree};
-use super::value::{TOO_LONG, Value, decode, fits, writable, write_back};
-use super::view::{View, Whole};
+use super::stripes::Stripes;
+use super::value::{TOO_LONG, Value, decode, fits, writable};
+use super::view::{EVERYTHING, RangeView, View, Whole, bounds};
 use crate::writes::note;
 
 /// Entries sorted by key. Clones are cheap and share the table.
 ///
-/// The entries are distributed over locks by their keys, so commands on different keys nearly always run
-/// concurrently. **Hold at most one lock of a table at a time.** Two entries may share a lock, and a command
-/// that requests it twice ends with a fault. To lock several entries, request them in one call of
-/// [`Table::lock_each`] or [`Table::lock_all`], which cannot deadlock. If a command holds entries of several
-/// tables, all commands must lock the tables in the same order.
+/// In an [atomic](crate::Application::atomic) application, each call locks its keys until the command ends,
+/// in any order. Commands on different keys do not wait for each other. While a command has the guard of an
+/// entry, any other use of that entry ends it with a fault.
+///
+/// In other applications, the entries are distributed over 16 locks by their keys. **Hold at most one lock of
+/// a table at a time.** Two entries may share a lock, and a command that requests it twice ends with a fault.
+/// To lock several entries, request them in one call of [`Table::lock_each`] or [`Table::lock_all`], which
+/// cannot deadlock. If a command holds entries of several tables, all commands must lock the tables in the
+/// same order.
 ///
 /// A value is decoded at its first access and encoded when its guard is dropped. If the value's own
-/// `BorshSerialize` fails, the entry stays unchanged.
+/// `BorshSerialize` fails, the entry stays unchanged, and an atomic command ends with a fault.
 pub struct Table<K, V> {
     stripes: Arc<Stripes>,
     types: PhantomData<fn() -> (K, V)>,
@@ -47,6 +49,10 @@ impl<K: Key, V: Value> Table<K, V> {
     /// The value of `key`.
     pub async fn get<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
         let key = key.key_bytes();
+        if let Some(transaction) = self.stripes.transaction() {
+            transaction.lock(&self.stripes, &[&key]).await;
+            return transaction.read(&self.stripes, &key).as_deref().map(decode);
+        }
         let tree = self.stripes.of(&key).tree.lock().await;
         tree.get(&key).map(decode)
     }
@@ -54,6 +60,10 @@ impl<K: Key, V: Value> Table<K, V> {
     /// Whether `key` has a value.
     pub async fn contains<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> bool {
         let key = key.key_bytes();
+        if let Some(transaction) = self.stripes.transaction() {
+            transaction.lock(&self.stripes, &[&key]).await;
+            return transaction.read(&self.stripes, &key).as_deref().map(readable).is_some();
+        }
         self.stripes.of(&key).tree.lock().await.get(&key).map(readable).is_some()
     }
 
@@ -64,6 +74,10 @@ impl<K: Key, V: Value> Table<K, V> {
     /// [`super::VALUE_BYTES_MAX`]. The panic ends the command with a fault.
     pub async fn insert<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q, value: &V) {
         let key = key.key_bytes();
+        if let Some(transaction) = self.stripes.transaction() {
+            transaction.lock(&self.stripes, &[writable(&key)]).await;
+            return transaction.write(&self.stripes, &key, Some(value));
+        }
         // Encoding needs no lock, so it runs concurrently with other commands.
         let Ok(value) = borsh::to_vec(value) else { return };
         assert!(fits(&value), "{TOO_LONG}");
@@ -75,6 +89,10 @@ impl<K: Key, V: Value> Table<K, V> {
     /// Removes the value of `key`. Returns whether there was one.
     pub async fn remove<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> bool {
         let key = key.key_bytes();
+        if let Some(transaction) = self.stripes.transaction() {
+            transaction.lock(&self.stripes, &[&key]).await;
+            return transaction.remove(&self.stripes, &key);
+        }
         let mut tree = self.stripes.of(&key).tree.lock().await;
         note(&self.stripes.name, &key, None);
         tree.get(&key).is_some() && tree.remove(&key)
@@ -87,7 +105,11 @@ impl<K: Key, V: Value> Table<K, V> {
     pub async fn lock<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Entry<'_, V> {
         let key = key.key_bytes().into_owned();
         let stripe = self.stripes.of(writable(&key));
-        Entry::new(&self.stripes.name, stripe, stripe.tree.lock().await, key)
+        if let Some(transaction) = self.stripes.transaction() {
+            transaction.lock(&self.stripes, &[&key]).await;
+            return Entry::of_transaction(&self.stripes, transaction, key);
+        }
+        Entry::of_stripe(&self.stripes, stripe, stripe.tree.lock().await, key)
     }
 
     /// Locks the entries of these keys, which must be different.
@@ -104,39 +126,46 @@ impl<K: Key, V: Value> Table<K, V> {
             assert!(!keys[..index].contains(key), "two keys are equal");
             writable(key);
         }
-        let guards = self.stripes.lock_each(&keys).await;
-        let places = keys.each_ref().map(|key| {
-            let place = self.stripes.place_of(key);
-            guards.iter().position(|(other, _)| *other == place).expect("all were locked")
-        });
-        let mut value = keys.iter().zip(places).map(|(key, place)| guards[place].1.get(key).map(decode));
-        let values = std::array::from_fn(|_| value.next().expect("as many as keys"));
-        drop(value);
-        Entries { stripes: &self.stripes, guards, keys, places, values, wrote: false }
+        Entries::new(&self.stripes, Held::lock(&self.stripes, &keys).await, keys)
     }
 
     /// Locks the entries of any number of keys, without deadlock.
     pub async fn lock_many<Q: KeyBytes<Of = K>>(&self, keys: &[Q]) -> Many<'_, K, V> {
         let mut keys: Vec<Vec<u8>> = keys.iter().map(|key| key.key_bytes().into_owned()).collect();
         keys.sort_unstable();
-        let trees = self.stripes.lock_each(&keys).await;
-        Many::new(&self.stripes, keys, trees)
+        let held = Held::lock(&self.stripes, &keys).await;
+        Many::new(&self.stripes, keys, held)
     }
 
     /// Wakes all commands that wait at the entry of `key`, as [`Entry::notify_all`].
     pub async fn notify_all<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) {
-        self.stripes.of(&key.key_bytes()).changed.notify_all().await;
+        let key = key.key_bytes();
+        match self.stripes.transaction() {
+            Some(transaction) => transaction.notify(&self.stripes, &key),
+            None => self.stripes.of(&key).changed.notify_all().await,
+        }
     }
 
-    /// A consistent view of all entries. It holds no lock, so entries may have changed since. Use it for
-    /// replies, not to decide what to write. A later write copies the pages that the view shares.
+    /// A consistent view of all entries. A later write copies the pages that the view shares.
+    ///
+    /// An atomic command locks the whole table for it. Other commands hold no lock afterwards, so entries may
+    /// have changed since: they can use the view for replies, but not to decide what to write.
     pub async fn view(&self) -> View<K, V> {
-        View::new(self.stripes.view().await)
+        View::of(&self.stripes, &EVERYTHING).await
+    }
+
+    /// Like [`Table::view`], for the entries with keys in `range`. An atomic command locks only this range,
+    /// with its absent keys.
+    pub fn range<Q: KeyBytes<Of = K> + ?Sized>(
+        &self,
+        range: impl RangeBounds<Q>,
+    ) -> impl Future<Output = RangeView<K, V>> + Send {
+        RangeView::of(&self.stripes, bounds(&range))
     }
 
     /// Locks all entries until the guard is dropped. No command can insert one meanwhile.
     pub async fn lock_all(&self) -> Whole<'_, K, V> {
-        Whole::new(&self.stripes, self.stripes.lock_all().await)
+        Whole::lock(&self.stripes).await
     }
 
     /// The value of `key`, while no command runs.
@@ -162,225 +191,5 @@ impl<K, V> Clone for Table<K, V> {
 impl<K, V> std::fmt::Debug for Table<K, V> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Table").field(&self.stripes.name).finish()
-    }
-}
-
-/// A locked entry. It dereferences to the value, which is `None` if the key has none; assign to it to write.
-/// The table stores the value when the guard is dropped. A value longer than [`super::VALUE_BYTES_MAX`] then
-/// ends the command with a fault.
-pub struct Entry<'a, V: Value> {
-    table: &'a Arc<str>,
-    stripe: &'a Stripe,
-    /// `None` after [`Entry::wait`] has taken the lock.
-    tree: Option<MutexGuard<'a, Tree>>,
-    key: Vec<u8>,
-    /// Decoded at the first access.
-    value: OnceLock<Option<V>>,
-    wrote: bool,
-}
-
-const HELD: &str = "an entry has its lock until it waits or is dropped";
-
-impl<'a, V: Value> Entry<'a, V> {
-    fn new(
-        table: &'a Arc<str>,
-        stripe: &'a Stripe,
-        tree: MutexGuard<'a, Tree>,
-        key: Vec<u8>,
-    ) -> Entry<'a, V> {
-        Entry { table, stripe, tree: Some(tree), key, value: OnceLock::new(), wrote: false }
-    }
-
-    /// Sets the value without decoding the old one.
-    pub fn set(&mut self, value: V) {
-        self.value = OnceLock::from(Some(value));
-        self.wrote = true;
-    }
-
-    /// Removes the value without decoding it.
-    pub fn clear(&mut self) {
-        self.value = OnceLock::from(None);
-        self.wrote = true;
-    }
-
-    /// The encoded value in the table, without changes made through this guard.
-    #[must_use]
-    pub fn stored(&self) -> Option<&[u8]> {
-        self.tree().get(&self.key).map(readable)
-    }
-
-    /// The length of [`Entry::stored`], without reading it.
-    #[must_use]
-    pub fn stored_bytes(&self) -> Option<usize> {
-        self.tree().get(&self.key).map(<[u8]>::len)
-    }
-
-    /// Number and bytes of all entries that share this lock, without changes made through this guard. An
-    /// application can enforce a byte limit with it, without a lock that all writers share.
-    #[must_use]
-    pub fn load(&self) -> Load {
-        self.tree().load()
-    }
-
-    /// Releases the lock until a command calls [`Entry::notify_all`] on an entry with the same lock, and
-    /// takes it again. Check the condition again afterwards, because that may be another entry.
-    /// [`smr_uds::Condvar::wait`] and [`crate::Application::execute`] describe when a command may wait.
-    #[must_use = "the entry is locked again"]
-    pub async fn wait(mut self) -> Entry<'a, V> {
-        self.flush();
-        let (table, stripe, key) = (self.table, self.stripe, std::mem::take(&mut self.key));
-        let tree = self.tree.take().expect(HELD);
-        drop(self);
-        Entry::new(table, stripe, stripe.changed.wait(tree).await, key)
-    }
-
-    /// Waits while `condition` holds for the value.
-    #[must_use = "the entry is locked again"]
-    pub async fn wait_while(mut self, condition: impl Fn(&Option<V>) -> bool) -> Entry<'a, V> {
-        while condition(&self) {
-            self = self.wait().await;
-        }
-        self
-    }
-
-    /// Like [`Entry::wait`], but at most until the agreed time `until`. Also returns whether that time has
-    /// come. The command begins from the top then, like after any wait, and does not wait here any more. So
-    /// count from [`Context::decided`](crate::Context::decided), which stays the same:
-    ///
-    /// ```
-    /// # use smr_app::{Context, state::Table};
-    /// # async fn seat(seats: &Table<String, String>, ctx: &Context) -> &'static str {
-    /// let until = ctx.decided().plus_ms(60_000);
-    /// let (mut seat, is_late) = seats.lock("12a").await.wait_while_until(Option::is_some, until).await;
-    /// if is_late {
-    ///     return "error: the seat was taken for a whole minute";
-    /// }
-    /// *seat = Some(ctx.caller().to_string());
-    /// # "ok" }
-    /// ```
-    ///
-    /// In a service that behaves by a version before 3, the wait has no limit.
-    pub async fn wait_until(mut self, until: Timestamp) -> (Entry<'a, V>, bool) {
-        self.flush();
-        let (table, stripe, key) = (self.table, self.stripe, std::mem::take(&mut self.key));
-        let tree = self.tree.take().expect(HELD);
-        drop(self);
-        let (tree, is_over) = stripe.changed.wait_until(tree, until.0).await;
-        (Entry::new(table, stripe, tree, key), is_over)
-    }
-
-    /// Waits while `condition` holds for the value, but at most until the agreed time `until`, as
-    /// [`Entry::wait_until`]. Also returns whether the condition still holds.
-    pub async fn wait_while_until(
-        mut self,
-        condition: impl Fn(&Option<V>) -> bool,
-        until: Timestamp,
-    ) -> (Entry<'a, V>, bool) {
-        let mut is_over = false;
-        while condition(&self) {
-            if is_over {
-                return (self, true);
-            }
-            (self, is_over) = self.wait_until(until).await;
-        }
-        (self, false)
-    }
-
-    /// Wakes all commands that wait at this entry. Like a lock, this call takes a turn in the scheduler.
-    pub async fn notify_all(&mut self) {
-        self.stripe.changed.notify_all().await;
-    }
-
-    fn tree(&self) -> &Tree {
-        self.tree.as_deref().expect(HELD)
-    }
-
-    /// Accesses the tree mutably only if there is a change: a command may not wait after a mutable access.
-    fn flush(&mut self) {
-        if std::mem::take(&mut self.wrote)
-            && let Some(tree) = self.tree.as_deref_mut()
-        {
-            write_back(self.table, tree, &self.key, self.value.get().and_then(Option::as_ref));
-        }
-    }
-}
-
-impl<V: Value> Deref for Entry<'_, V> {
-    type Target = Option<V>;
-
-    fn deref(&self) -> &Option<V> {
-        self.value.get_or_init(|| self.tree().get(&self.key).map(decode))
-    }
-}
-
-impl<V: Value> DerefMut for Entry<'_, V> {
-    fn deref_mut(&mut self) -> &mut Option<V> {
-        let _ = &**self;
-        self.wrote = true;
-        self.value.get_mut().expect("just decoded")
-    }
-}
-
-impl<V: Value> Drop for Entry<'_, V> {
-    fn drop(&mut self) {
-        // After a wait the guard has no tree, and the changes were written before.
-        self.flush();
-    }
-}
-
-impl<V: Value> std::fmt::Debug for Entry<'_, V> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Entry").field("key", &self.key).finish_non_exhaustive()
-    }
-}
-
-/// Several locked entries. They dereference to their values, in the order of the given keys.
-pub struct Entries<'a, V: Value, const N: usize> {
-    stripes: &'a Stripes,
-    /// The locks, each with the index of its stripe, in ascending order.
-    guards: Vec<(usize, MutexGuard<'a, Tree>)>,
-    keys: [Vec<u8>; N],
-    /// The index in `guards` for each key.
-    places: [usize; N],
-    values: [Option<V>; N],
-    wrote: bool,
-}
-
-impl<V: Value, const N: usize> Entries<'_, V, N> {
-    /// Wakes all commands that wait at the entry at `index`. Like a lock, this call takes a turn in the
-    /// scheduler.
-    pub async fn notify_all(&mut self, index: usize) {
-        self.stripes.at(self.guards[self.places[index]].0).changed.notify_all().await;
-    }
-}
-
-impl<V: Value, const N: usize> Deref for Entries<'_, V, N> {
-    type Target = [Option<V>; N];
-
-    fn deref(&self) -> &[Option<V>; N] {
-        &self.values
-    }
-}
-
-impl<V: Value, const N: usize> DerefMut for Entries<'_, V, N> {
-    fn deref_mut(&mut self) -> &mut [Option<V>; N] {
-        self.wrote = true;
-        &mut self.values
-    }
-}
-
-impl<V: Value, const N: usize> Drop for Entries<'_, V, N> {
-    fn drop(&mut self) {
-        if self.wrote {
-            for ((key, place), value) in self.keys.iter().zip(self.places).zip(&self.values) {
-                write_back(&self.stripes.name, &mut self.guards[place].1, key, value.as_ref());
-            }
-        }
-    }
-}
-
-impl<V: Value, const N: usize> std::fmt::Debug for Entries<'_, V, N> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Entries").field("keys", &self.keys).finish_non_exhaustive()
     }
 }

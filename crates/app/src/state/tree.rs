@@ -32,6 +32,13 @@ pub struct Load {
     pub bytes: u64,
 }
 
+impl Load {
+    /// The load of one key.
+    pub(super) fn of(key: &[u8], value: Option<&[u8]>) -> Load {
+        value.map_or_else(Load::default, |value| Load { entries: 1, bytes: bytes_of(key, value) })
+    }
+}
+
 impl Sum for Load {
     fn sum<I: Iterator<Item = Load>>(loads: I) -> Load {
         loads.fold(Load::default(), |sum, load| Load {
@@ -195,6 +202,14 @@ impl Tree {
                 self.merge(at);
             }
             Put::CutUp(pages) => self.replace(at, pages),
+        }
+    }
+
+    /// Sets or removes the value of `key`.
+    pub(super) fn store(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match value {
+            Some(value) => self.set(key, value),
+            None => _ = self.remove(key),
         }
     }
 

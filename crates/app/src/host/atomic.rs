@@ -1,0 +1,186 @@
+//! Executes the commands of an [atomic](Application::atomic) application, by strict two-phase locking.
+//!
+//! ```text
+//!   attempt --reply-----> check the limits --> commit --> the task ends, which frees its key locks
+//!      |  \--refusal, fault-------------------------------^
+//!      |--victim of a deadlock--> the next attempt, once the oldest command of the cycle has ended
+//!      \--waits at a key--------> frees its key locks, and starts from the top when it is notified
+//! ```
+//!
+//! The pages of a table depend on the order of writes. So a commit holds one lock of the scheduler, which
+//! orders all commits equally on all replicas. Locks of single stripes would cost a turn each, and a turn
+//! waits for the work of other commands.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::{Arc, MutexGuard, PoisonError};
+
+use smr_uds::{Access, Condvar, KeyRequest, Mutex, Span};
+use smr_wire::Timestamp;
+
+use super::Correction;
+use super::activity::{Activity, watched};
+use super::pending::PendingCommand;
+use super::timers::Timers;
+use crate::application::{Application, Context, Unavailable};
+use crate::state::{Effects, Further, Interrupt, Transaction, lock_key};
+
+/// The beginning of a reply that refuses a command.
+const REFUSAL: &[u8] = b"error: ";
+
+/// Whether a command has committed. Its task holds the lock until that is decided.
+pub(crate) type Committed = Arc<Mutex<bool>>;
+
+/// What the commands of an atomic application share.
+#[derive(Debug)]
+pub(super) struct Atomic {
+    commits: Mutex<()>,
+    /// The conditions of keys at which a command has waited. They change only under the lock of commits.
+    conditions: std::sync::Mutex<BTreeMap<Vec<u8>, Arc<Condvar>>>,
+    timers: Arc<Timers>,
+    reply_bytes_max: u32,
+}
+
+/// The reason why a command does not commit. The texts are replies, so all replicas must have the same.
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("the reply has {bytes} bytes, but at most {bytes_max} are allowed")]
+    ReplyTooLong { bytes: usize, bytes_max: u32 },
+    #[error("the command is declared to only read, but it wrote or started another command")]
+    ReadsOnly,
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+}
+
+impl Atomic {
+    pub(super) fn new(timers: Arc<Timers>, reply_bytes_max: u32) -> Atomic {
+        Atomic { commits: Mutex::new(()), conditions: std::sync::Mutex::default(), timers, reply_bytes_max }
+    }
+
+    /// Executes the command of `activity`, and returns its reply. The future is boxed, so that the tasks of
+    /// other applications do not carry it.
+    pub(super) fn execute<'a>(
+        &'a self,
+        application: &'a impl Application,
+        context: &'a Context,
+        activity: &'a Activity,
+    ) -> Pin<Box<impl Future<Output = Vec<u8>> + Send>> {
+        let command = &activity.pending().command;
+        let attempt = move || async move {
+            let access = if application.only_reads(command) { Access::Read } else { Access::Write };
+            let run = application.execute(context, command);
+            Some((access, Transaction::attempt(access, context.now(), run).await))
+        };
+        Box::pin(async move {
+            loop {
+                match watched(activity, attempt()).await.filter(|_| activity.fault().is_none()) {
+                    // The execution queue replaces the reply by the fault.
+                    None => return Vec::new(),
+                    Some((access, Ok((reply, effects)))) => {
+                        return self.finish(context, activity, access, reply, effects).await;
+                    }
+                    Some((_, Err(Interrupt::Undone))) => {}
+                    Some((_, Err(Interrupt::Waits(key, until)))) => self.wait(key, until).await,
+                }
+                context.rewind();
+            }
+        })
+    }
+
+    /// Locks the entries of `corrections`, and excludes commits until the guard is dropped.
+    pub(super) async fn lock_entries(&self, corrections: &[Correction]) -> smr_uds::MutexGuard<'_, ()> {
+        let spans = corrections.iter().map(|entry| Span::Key(lock_key(&entry.table, &entry.key))).collect();
+        let locked = smr_uds::lock_keys(KeyRequest::new(spans, Access::Write)).await;
+        locked.expect("the first request of a task never undoes it");
+        self.commits.lock().await
+    }
+
+    /// Forgets all conditions, at a checkpoint or restore. All waiting commands start again then. A
+    /// notification takes a turn only if its key has a condition, and a restored replica has none.
+    pub(super) fn forget_conditions(&self) {
+        self.conditions().clear();
+    }
+
+    async fn finish(
+        &self,
+        context: &Context,
+        activity: &Activity,
+        access: Access,
+        reply: Vec<u8>,
+        effects: Effects,
+    ) -> Vec<u8> {
+        let (bytes, bytes_max) = (reply.len(), self.reply_bytes_max);
+        // The reply of a command that another one started is dropped.
+        let committed = if bytes > bytes_max as usize && context.place().path.is_empty() {
+            Err(Refusal::ReplyTooLong { bytes, bytes_max })
+        } else if reply.starts_with(REFUSAL) {
+            Ok(())
+        } else if access == Access::Read && (effects.has_writes() || !effects.further.is_empty()) {
+            Err(Refusal::ReadsOnly)
+        } else {
+            self.commit(context, activity, effects).await.map_err(Refusal::from)
+        };
+        match committed {
+            Ok(()) => reply,
+            Err(why) => [REFUSAL, format!("{why}; the command has had no effect").as_bytes()].concat(),
+        }
+    }
+
+    /// Applies all effects or none. All that can fail comes before the first change.
+    async fn commit(
+        &self,
+        context: &Context,
+        activity: &Activity,
+        mut effects: Effects,
+    ) -> Result<(), Unavailable> {
+        let (mut at_once, mut delayed) = (Vec::new(), Vec::new());
+        for Further { due, place, command } in std::mem::take(&mut effects.further) {
+            match due {
+                None => at_once.push((place, command)),
+                Some(due) => delayed.push((due, PendingCommand::child(place, context.caller(), command))),
+            }
+        }
+        // The scheduler may refuse a task. So the tasks start first, and each waits for the decision.
+        let committed = (!at_once.is_empty()).then(Committed::default);
+        let mut decision = None;
+        if let Some(committed) = &committed {
+            decision = Some(committed.lock().await);
+            for (place, command) in at_once {
+                context.spawn_after(Arc::clone(committed), place, command).await?;
+            }
+        }
+        if !delayed.is_empty() {
+            self.timers.add(delayed).await?;
+        }
+        if effects.has_writes() || !effects.notified.is_empty() {
+            for condition in self.store(activity, effects).await {
+                condition.notify_all().await;
+            }
+        }
+        if let Some(mut decision) = decision {
+            *decision = true;
+        }
+        Ok(())
+    }
+
+    /// Stores the writes, and returns the conditions to notify.
+    async fn store(&self, activity: &Activity, mut effects: Effects) -> Vec<Arc<Condvar>> {
+        let _commits = self.commits.lock().await;
+        effects.store(&mut activity.writes().all());
+        effects.notified.iter().filter_map(|key| self.conditions().remove(key)).collect()
+    }
+
+    /// Waits at a key. The scheduler frees the key locks in the same turn, so no notification is lost.
+    async fn wait(&self, key: Vec<u8>, until: Option<Timestamp>) {
+        let commits = self.commits.lock().await;
+        let condition = Arc::clone(self.conditions().entry(key).or_default());
+        drop(condition.wait_until(commits, until.map_or(u64::MAX, |until| until.0)).await);
+    }
+
+    fn conditions(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Arc<Condvar>>> {
+        self.conditions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,387 @@
+//! Atomic commands under a host, with all schedulers and seeded orders of polls.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use smr_crypto::{Digest, PublicKey};
+use smr_uds::{Config, Seeded, Workers, preset};
+use smr_wire::{ClientId, Slot, Timestamp};
+
+use crate::host::timers::TIMERS_MAX;
+use crate::state::{Chunk, Counter, Section, State, Table, VALUE_BYTES_MAX};
+use crate::{
+    AnyHost, Application, CommandFault, CommandOutcome, Context, Correction, Deadlines, Host, HostCommand,
+    HostConfig, HostEvent, Place, Rulings, SlotWork, Strategy,
+};
+
+/// Executes each command as a script: operations with `;` between them, whose results form the reply.
+struct Scripts {
+    state: State,
+    numbers: Table<u64, u64>,
+    texts: Table<u64, String>,
+    turns: Counter,
+    attempts: AtomicU64,
+}
+
+impl Scripts {
+    fn new() -> Scripts {
+        let mut state = State::new();
+        let (numbers, texts) = (state.table_in_stripes("numbers", 2), state.table("texts"));
+        Scripts { numbers, texts, turns: state.counter("turns"), state, attempts: AtomicU64::new(0) }
+    }
+
+    async fn perform(&self, ctx: &Context, words: &[&str]) -> Result<String, &'static str> {
+        let (table, number) = (&self.numbers, |at: usize| words[at].parse::<u64>().unwrap());
+        let rest = |at: usize| words[at..].join(" ").replace(',', ";").into_bytes();
+        match words[0] {
+            "get" | "read" => return Ok(table.get(&number(1)).await.unwrap_or(0).to_string()),
+            "add" => {
+                let old = table.get(&number(1)).await.unwrap_or(0);
+                table.insert(&number(1), &old.wrapping_add(number(2))).await;
+            }
+            "put" => table.insert(&number(1), &number(2)).await,
+            "drop" => return Ok(table.remove(&number(1)).await.to_string()),
+            "swap" => table.lock_each([&number(1), &number(2)]).await.swap(0, 1),
+            "scan" | "list" => {
+                let entries: Vec<_> = table.range(number(1)..number(2)).await.iter().collect();
+                return Ok(format!("{entries:?}"));
+            }
+            "size" => return Ok(table.view().await.load().entries.to_string()),
+            "shift" => {
+                let mut whole = table.lock_all().await;
+                let first = whole.iter().next();
+                if let Some((key, value)) = first {
+                    whole.remove(&key);
+                    whole.insert(&(key + 1), &value);
+                }
+            }
+            "text" => self.texts.insert(&number(1), &"x".repeat(words[2].parse().unwrap())).await,
+            "turn" => return Ok(self.turns.add(1).await.unwrap().to_string()),
+            "await" => drop(table.lock(&number(1)).await.wait_while(Option::is_none).await),
+            "until" => {
+                let entry = table.lock(&number(1)).await;
+                return Ok(entry.wait_while_until(Option::is_none, Timestamp(number(2))).await.1.to_string());
+            }
+            "notify" => table.notify_all(&number(1)).await,
+            "twice" => drop((table.lock(&number(1)).await, table.lock(&number(1)).await)),
+            "after" => ctx.after(1, rest(1)).await.unwrap(),
+            "spawn" => ctx.spawn(rest(1)).await.unwrap(),
+            "random" => return Ok(ctx.rng().next_u64().to_string()),
+            "long" => return Ok("x".repeat(2 << 20)),
+            "refuse" => return Err("error: refused"),
+            _ => std::panic::resume_unwind(Box::new(())),
+        }
+        Ok(String::new())
+    }
+}
+
+impl Application for Scripts {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        self.attempts.fetch_add(1, Ordering::Relaxed);
+        let mut reply = Vec::new();
+        for operation in str::from_utf8(command).unwrap().split(';') {
+            match self.perform(ctx, &operation.split_whitespace().collect::<Vec<_>>()).await {
+                Ok(result) => reply.push(result),
+                Err(refusal) => return refusal.into(),
+            }
+        }
+        reply.join(" ").trim().into()
+    }
+
+    fn atomic(&self) -> bool {
+        true
+    }
+
+    fn only_reads(&self, command: &[u8]) -> bool {
+        command.starts_with(b"read") || command.starts_with(b"list")
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.state)
+    }
+}
+
+struct Bench {
+    host: Host<Scripts>,
+    events: Receiver<HostEvent>,
+    /// `None` if worker threads poll the tasks.
+    order: Option<Seeded>,
+    slot: Slot,
+    rulings: Rulings,
+}
+
+impl Bench {
+    fn new(scheduler: Config, seed: u64) -> Bench {
+        let (sender, events) = channel();
+        let sink = Arc::new(move |event| sender.send(event).unwrap());
+        let host = Host::new(Scripts::new(), HostConfig::new(scheduler), sink).unwrap();
+        Bench { host, events, order: Some(Seeded::new(seed)), slot: Slot(0), rulings: Rulings::default() }
+    }
+
+    fn event(&mut self) -> HostEvent {
+        let Some(order) = &mut self.order else {
+            return self.events.recv_timeout(Duration::from_secs(60)).expect("the slot ends");
+        };
+        order.run(self.host.scheduler());
+        self.events.try_recv().expect("the slot ends")
+    }
+
+    /// Executes a slot at the time of its number. Returns its replies, and those of commands that waited.
+    fn slot(&mut self, commands: &[impl AsRef<str>]) -> Vec<String> {
+        self.slot = self.slot.next();
+        let caller = ClientId(PublicKey([0; 32]));
+        let commands =
+            commands.iter().map(|text| HostCommand { caller, command: text.as_ref().into() }).collect();
+        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..std::mem::take(&mut self.rulings) };
+        let (slot, time, seed) = (self.slot, Timestamp(self.slot.0), Digest::default());
+        self.host
+            .execute(SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings })
+            .unwrap();
+        let HostEvent::Executed { outcomes, late, .. } = self.event() else { panic!("no slot") };
+        let text = |outcome| match outcome {
+            None => "waits".to_owned(),
+            Some(CommandOutcome::Answer(reply)) => String::from_utf8(reply).unwrap(),
+            Some(CommandOutcome::Fault(CommandFault::Task(fault))) => format!("{fault:?}"),
+            Some(CommandOutcome::Fault(fault)) => format!("{fault:?}"),
+        };
+        outcomes.into_iter().chain(late.into_iter().map(|late| Some(late.outcome))).map(text).collect()
+    }
+
+    fn checkpoint(&mut self) -> Vec<Chunk> {
+        self.host.checkpoint(self.slot, Strategy::Quiescent).unwrap();
+        let HostEvent::Checkpointed { state, .. } = self.event() else { panic!("no checkpoint") };
+        Section::flat(&state.sections().unwrap())
+    }
+
+    fn restore(&mut self, slot: Slot, chunks: Vec<Chunk>) {
+        self.slot = slot;
+        self.host.restore(slot, chunks);
+        assert_eq!(self.event(), HostEvent::Restored { slot, result: Ok(()) });
+    }
+
+    fn attempts(&self) -> u64 {
+        self.host.application().attempts.load(Ordering::Relaxed)
+    }
+}
+
+fn side_by_side() -> Bench {
+    Bench::new(preset::auto(), 1)
+}
+
+fn schedulers() -> impl Iterator<Item = Config> {
+    let named = preset::NAMES.into_iter().map(|name| preset::by_name(name, 3).unwrap());
+    let yielding = Config { blocked: smr_uds::Blocked::YieldsPlace, ..preset::rounds(8, 2) };
+    named.chain([preset::auto(), preset::rounds(32, 1), yielding])
+}
+
+/// Commands with many conflicts. Each that commits names its place in the serial order last.
+fn contended(seed: u64, count: usize) -> Vec<String> {
+    let place = Place { slot: Slot(seed), position: 0, path: Vec::new(), history: Digest::default() };
+    let mut rng = Context::new(ClientId(PublicKey([0; 32])), Timestamp(0), place).rng();
+    let operation = |rng: &mut crate::Rng| {
+        let (key, value) = (rng.below(8), rng.below(1000));
+        match rng.below(24) {
+            0..6 => format!("add {key} {value}"),
+            6..9 => format!("get {key}"),
+            9..11 => format!("put {key} {value}"),
+            11..13 => format!("drop {key}"),
+            13..15 => format!("swap {key} {}", (key + 1 + value % 7) % 8),
+            15..18 => format!("scan {key} {}", key + value % 4),
+            18..21 => format!("text {value} {}", 3 * value),
+            21 => ["size", "shift"][usize::from(value % 2 == 0)].to_owned(),
+            22 => "refuse".to_owned(),
+            _ => "panic".to_owned(),
+        }
+    };
+    let command = |_| (0..=rng.below(3)).map(|_| operation(&mut rng) + ";").collect::<String>() + "turn";
+    (0..count).map(command).collect()
+}
+
+#[test]
+fn all_schedulers_give_the_replies_of_a_serial_order_and_no_deadlock() {
+    let mut repeats = 0;
+    for (seed, scheduler) in (0..).zip(schedulers().flat_map(|scheduler| [scheduler; 12])) {
+        let (mut bench, commands) = (Bench::new(scheduler, seed), contended(seed, 32));
+        let mut serial = BTreeMap::new();
+        for (command, reply) in commands.iter().zip(bench.slot(&commands)) {
+            if command.contains("refuse") || command.contains("panic") {
+                assert!(["error: refused", "Panicked"].contains(&reply.as_str()), "{command}: {reply}");
+            } else {
+                let turn: u64 = reply.rsplit(' ').next().unwrap().parse().expect(&reply);
+                assert!(serial.insert(turn, (command, reply)).is_none(), "two commands have turn {turn}");
+            }
+        }
+        let mut alone = Bench::new(preset::sequential(), 0);
+        for (command, reply) in serial.into_values() {
+            assert_eq!(alone.slot(&[command]), [reply], "{command} under {scheduler:?}, seed {seed}");
+        }
+        repeats += bench.attempts() - 32;
+        assert_eq!(bench.slot(&["list 0 99"]), alone.slot(&["list 0 99"]));
+    }
+    assert!(repeats > 100, "only {repeats} deadlocks");
+}
+
+#[test]
+fn replicas_with_other_timings_and_restores_have_equal_replies_and_checkpoints() {
+    for (number, scheduler) in (0..).zip(schedulers()) {
+        let mut benches = [1, 2, 3].map(|seed| Bench::new(scheduler, seed));
+        let _workers = Workers::start(benches[2].host.scheduler(), NonZeroUsize::new(3).unwrap()).unwrap();
+        benches[2].order = None;
+        for slot in 0..8 {
+            let mut commands = contended(100 * number + slot, 24);
+            let (key, other) = (20 + slot % 3, 20 + (slot + 1) % 3);
+            commands.insert(1, format!("add 1 1; await {key}; drop {key}; add 2 1; turn"));
+            commands.insert(5, format!("until {other} {}; add 3 1; turn", slot + 2));
+            commands.insert(9, format!("add 2 1; put {other} 1; notify {other}; add 1 1; turn"));
+            commands.insert(13, "spawn add 4 1, add 3 1; add 3 1; after add 5 1, random; add 4 1".to_owned());
+            commands.splice(3..3, ["read 1; read 2", "list 0 5; read 7", "read 2; read 1"].map(String::from));
+            let [first, second, third] = benches.each_mut().map(|bench| bench.slot(&commands));
+            assert!(!first.contains(&"Deadlock".to_owned()), "{scheduler:?}");
+            assert!(first == second && first == third, "slot {slot} under {scheduler:?}");
+            if slot % 2 == 1 {
+                let [first, second, third] = benches.each_mut().map(Bench::checkpoint);
+                assert!(first == second && first == third, "slot {slot} under {scheduler:?}");
+                benches[1] = Bench::new(scheduler, 10 + slot);
+                benches[1].restore(Slot(slot + 1), first);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_command_that_fails_leaves_no_write_timer_further_command_or_notification() {
+    let too_long = format!("text 1 {VALUE_BYTES_MAX}");
+    let long_reply =
+        "error: the reply has 2097152 bytes, but at most 1048576 are allowed; the command has had no effect";
+    let ends = [
+        ("refuse", "error: refused"),
+        ("panic", "Panicked"),
+        (&too_long, "Panicked"),
+        ("twice 9", "Panicked"),
+    ];
+    for (end, reply) in ends.into_iter().chain([("long", long_reply)]) {
+        let mut bench = side_by_side();
+        assert_eq!(bench.slot(&["await 1"]), ["waits"]);
+        assert_eq!(bench.slot(&[format!("put 1 1; notify 1; after put 2 1; spawn put 3 1; {end}")]), [reply]);
+        assert_eq!((bench.attempts(), bench.host.due()), (2, None));
+        assert_eq!(bench.slot(&["size"]), ["0"]);
+    }
+}
+
+#[test]
+fn a_limit_that_the_commit_meets_leaves_no_effect() {
+    let mut bench = Bench::new(Config { spawned_max: 2, ..preset::auto() }, 1);
+    assert_eq!(bench.slot(&["put 1 1; spawn put 2 1; spawn put 3 1; spawn put 4 1"]), ["TooManySpawned"]);
+    assert_eq!(bench.slot(&["size"]), ["0"]);
+    let mut commands = vec![["after turn"; 64].join(";"); TIMERS_MAX / 64];
+    commands[0] = ["after turn"; 63].join(";");
+    commands.push("spawn put 2 1; put 1 1; after put 3 1; after put 4 1".to_owned());
+    let mut bench = Bench::new(preset::sequential(), 1);
+    let refusal = "error: too many commands wait for their time; the command has had no effect";
+    assert_eq!(bench.slot(&commands).last().unwrap(), refusal);
+    assert_eq!(bench.host.application().numbers.view_at_rest().load().entries, 0);
+}
+
+#[test]
+fn a_command_that_is_declared_to_only_read_cannot_write() {
+    let mut bench = side_by_side();
+    assert!(bench.slot(&["read 1; put 1 1"])[0].starts_with("error: the command is declared to only read"));
+    assert_eq!(bench.slot(&["size"]), ["0"]);
+}
+
+#[test]
+fn increments_without_a_lock_all_count_and_are_not_repeated() {
+    let mut bench = side_by_side();
+    bench.slot(&["add 1 1"; 48]);
+    assert_eq!((bench.attempts(), bench.slot(&["get 1"])), (48, vec!["48".to_owned()]));
+}
+
+#[test]
+fn the_youngest_command_of_a_deadlock_runs_again_with_the_same_random_numbers() {
+    let commands = ["add 1 1; add 2 1; turn", "random; add 2 1; add 1 1; turn"];
+    let mut bench = side_by_side();
+    assert_eq!(bench.slot(&commands), Bench::new(preset::sequential(), 1).slot(&commands));
+    assert_eq!(bench.attempts(), 3);
+}
+
+/// The first command has more turns, so the second one commits first unless it has to wait.
+#[test]
+fn commands_wait_for_each_other_only_where_their_keys_conflict() {
+    let overtakes = |first: &str, second: &str| {
+        let replies = side_by_side()
+            .slot(&[format!("{first}; get 90; get 91; get 92; turn"), format!("{second}; turn")]);
+        replies[0].ends_with('2')
+    };
+    assert!((2..40).all(|key| overtakes("put 1 1", &format!("put {key} 1"))));
+    assert!(
+        overtakes("scan 2 5", "put 5 1")
+            && overtakes("scan 2 5", "put 1 1")
+            && overtakes("scan 2 5", "scan 5 9")
+    );
+    assert!(
+        !overtakes("scan 2 5", "put 2 1")
+            && !overtakes("scan 2 5", "scan 4 9")
+            && !overtakes("get 4", "scan 2 5")
+    );
+    assert!(!overtakes("get 1", "get 1") && !overtakes("size", "put 77 1"));
+}
+
+#[test]
+fn commands_that_only_read_share_their_locks() {
+    let mut bench = side_by_side();
+    bench.slot(&["read 1; read 2", "read 2; read 1", "list 0 9; read 20", "read 20; list 0 9"]);
+    assert_eq!(bench.attempts(), 4);
+}
+
+#[test]
+fn a_command_sees_its_own_writes_in_ranges_and_sizes() {
+    let mut bench = side_by_side();
+    bench.slot(&["put 1 1; put 3 3; put 5 5; put 9 9"]);
+    let reply = bench.slot(&["put 0 7; drop 1; put 3 4; put 4 4; drop 6; put 8 8; scan 0 8; size"]);
+    assert_eq!(reply, ["true   false  [(0, 7), (3, 4), (4, 4), (5, 5)] 6"]);
+}
+
+#[test]
+fn a_wait_undoes_the_command_and_frees_its_locks_and_only_its_key_wakes_it() {
+    let mut bench = side_by_side();
+    assert_eq!(bench.slot(&["add 7 1; await 1; get 7", "get 7"]), ["waits", "0"]);
+    let others: Vec<String> = (2..40).map(|key| format!("notify {key}")).collect();
+    bench.slot(&others);
+    assert_eq!(bench.attempts(), 2 + 38);
+    assert_eq!(bench.slot(&["notify 1; put 1 1"]), ["", "1"]);
+    assert_eq!(bench.slot(&["add 7 1; until 2 5; get 7"]), ["waits"]);
+    assert_eq!(bench.slot(&[""; 0]), ["true 2"]);
+}
+
+#[test]
+fn a_correction_precedes_all_commands_of_its_slot() {
+    let mut bench = side_by_side();
+    bench.slot(&["put 1 1; put 2 1"]);
+    let place = Place { slot: Slot(1), position: 0, path: Vec::new(), history: Digest::default() };
+    let correction = |key: u64, value| {
+        let (table, key) = ("numbers".to_owned(), key.to_be_bytes().to_vec());
+        Correction { block: Slot(1), place: place.clone(), table, key, value }
+    };
+    bench.rulings.corrections =
+        vec![correction(1, None), correction(2, Some(Some(7_u64.to_le_bytes().to_vec())))];
+    assert_eq!(bench.slot(&["get 2", "put 3 1; get 1", "get 3"]), ["7", "ReadsDiffering", "0"]);
+}
+
+#[test]
+#[should_panic(expected = "an atomic application must keep its state in containers")]
+fn an_atomic_application_with_its_own_snapshot_is_refused() {
+    struct Own;
+    impl Application for Own {
+        async fn execute(&self, _: &Context, _: &[u8]) -> Vec<u8> {
+            Vec::new()
+        }
+        fn atomic(&self) -> bool {
+            true
+        }
+    }
+    drop(Host::new(Own, HostConfig::new(preset::mat()), Arc::new(drop)));
+}

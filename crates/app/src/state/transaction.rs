@@ -1,0 +1,321 @@
+//! One attempt of an atomic command: its key locks, and the effects that it keeps back until the commit.
+//!
+//! The containers of an atomic application find the transaction through the thread that polls the command.
+//! They lock each key or range at its first use. Reads then need no turn of the scheduler: the key lock fixes
+//! the value, and [`smr_uds::Mutex::unordered`] protects the pages.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::{pending, poll_fn};
+use std::ops::Bound;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+
+use smr_uds::{Access, KeyRequest, Span};
+use smr_wire::Timestamp;
+
+use super::stripes::Stripes;
+use super::value::{TOO_LONG, Value, fits};
+use super::view::KeyRange;
+use crate::application::Place;
+use crate::writes::Write;
+
+/// Most ranges that a command locks in one table. For a further one it locks the whole table, since the
+/// scheduler compares each request with all ranges.
+const RANGES_MAX: usize = 64;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Transaction>>> = const { RefCell::new(None) };
+}
+
+#[derive(Debug)]
+pub(crate) struct Transaction {
+    access: Access,
+    now: Timestamp,
+    /// Only the task of the command uses it.
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    tables: BTreeMap<Arc<str>, Used>,
+    notified: BTreeSet<Vec<u8>>,
+    further: Vec<Further>,
+    interrupt: Option<Interrupt>,
+}
+
+/// What a command has done to one table.
+#[derive(Debug)]
+struct Used {
+    keys: BTreeSet<Vec<u8>>,
+    ranges: Vec<Interval>,
+    /// Keys whose values are in a guard, which may have changed them.
+    guarded: BTreeSet<Vec<u8>>,
+    /// Shared with views.
+    written: Arc<Written>,
+}
+
+/// The writes of a command to one table.
+#[derive(Clone, Debug)]
+pub(super) struct Written {
+    pub(super) stripes: Arc<Stripes>,
+    /// `None` removes the entry.
+    pub(super) entries: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+}
+
+/// The reason why an attempt ends before its command does. It has no effect then.
+#[derive(Debug)]
+pub(crate) enum Interrupt {
+    /// It was the victim of a deadlock.
+    Undone,
+    /// It waits until a command notifies this [`lock_key`], or until this time.
+    Waits(Vec<u8>, Option<Timestamp>),
+}
+
+/// All effects of an attempt.
+#[derive(Debug)]
+pub(crate) struct Effects {
+    written: Vec<Arc<Written>>,
+    /// The [`lock_key`] of each entry whose waiting commands start again.
+    pub(crate) notified: BTreeSet<Vec<u8>>,
+    pub(crate) further: Vec<Further>,
+}
+
+/// A command that another one starts.
+#[derive(Debug)]
+pub(crate) struct Further {
+    /// `None` to start it at once.
+    pub(crate) due: Option<Timestamp>,
+    pub(crate) place: Place,
+    pub(crate) command: Vec<u8>,
+}
+
+impl Transaction {
+    /// Runs `command` as a new transaction at the agreed time `now`.
+    pub(crate) async fn attempt<T>(
+        access: Access,
+        now: Timestamp,
+        command: impl Future<Output = T>,
+    ) -> Result<(T, Effects), Interrupt> {
+        let transaction = Arc::new(Transaction { access, now, progress: Mutex::default() });
+        let mut command = pin!(command);
+        let output = poll_fn(|cx| {
+            let _current = Current::set(&transaction);
+            let polled = command.as_mut().poll(cx);
+            transaction.progress().interrupt.take().map_or(polled.map(Ok), |why| Poll::Ready(Err(why)))
+        });
+        let output = output.await?;
+        let Progress { tables, notified, further, .. } = std::mem::take(&mut *transaction.progress());
+        let written = tables.into_values().map(|used| used.written);
+        let written = written.filter(|written| !written.entries.is_empty()).collect();
+        Ok((output, Effects { written, notified, further }))
+    }
+
+    /// The transaction of the command that this thread polls.
+    pub(crate) fn current() -> Option<Arc<Transaction>> {
+        CURRENT.with_borrow(Clone::clone)
+    }
+
+    /// Starts another command at the commit.
+    pub(crate) fn start(&self, further: Further) {
+        self.progress().further.push(further);
+    }
+
+    /// Locks those of `keys` that it has not locked yet, in one turn.
+    pub(super) async fn lock(&self, table: &Arc<Stripes>, keys: &[impl AsRef<[u8]> + Sync]) {
+        let keys = keys.iter().map(AsRef::as_ref);
+        let new: Vec<&[u8]> = self.using(table, |used| keys.filter(|key| !used.has_locked(key)).collect());
+        if !new.is_empty() {
+            self.request(new.iter().map(|key| Span::Key(lock_key(&table.name, key))).collect()).await;
+            self.using(table, |used| used.keys.extend(new.into_iter().map(<[u8]>::to_vec)));
+        }
+    }
+
+    /// Locks all keys in `range`, also the absent ones.
+    pub(super) async fn lock_range(&self, table: &Arc<Stripes>, range: &KeyRange) {
+        let wanted = Interval::of(range);
+        let missing = self.using(table, |used| {
+            let is_locked = used.ranges.iter().any(|locked| locked.covers(&wanted));
+            (!is_locked).then(|| if used.ranges.len() < RANGES_MAX { wanted } else { Interval::default() })
+        });
+        if let Some(interval) = missing {
+            self.request(vec![interval.span(&table.name)]).await;
+            self.using(table, |used| used.ranges.push(interval));
+        }
+    }
+
+    /// The encoded value of a locked key.
+    pub(super) fn read(&self, table: &Arc<Stripes>, key: &[u8]) -> Option<Vec<u8>> {
+        let written = self.using(table, |used| used.unguarded(key).entries.get(key).cloned());
+        written.unwrap_or_else(|| table.of(key).tree.unordered(|tree| tree.get(key).map(<[u8]>::to_vec)))
+    }
+
+    /// Sets or removes the value of a locked key.
+    ///
+    /// # Panics
+    /// If the value cannot be stored, unless the command panics already.
+    pub(super) fn write<V: Value>(&self, table: &Arc<Stripes>, key: &[u8], value: Option<&V>) {
+        match value.map(borsh::to_vec).transpose() {
+            Ok(value) if value.as_deref().is_none_or(fits) => self.using(table, |used| {
+                Arc::make_mut(used.unguarded(key)).entries.insert(key.to_vec(), value);
+            }),
+            Ok(_) => assert!(smr_uds::executor::is_panicking(), "{TOO_LONG}"),
+            Err(error) => assert!(smr_uds::executor::is_panicking(), "a value cannot be encoded: {error}"),
+        }
+    }
+
+    /// Removes the value of a locked key. Returns whether there was one.
+    pub(super) fn remove(&self, table: &Arc<Stripes>, key: &[u8]) -> bool {
+        let was_there = self.read(table, key).is_some();
+        self.write::<()>(table, key, None);
+        was_there
+    }
+
+    /// Its writes to a table so far, for a view of `range`.
+    pub(super) fn written(&self, table: &Arc<Stripes>, range: &KeyRange) -> Arc<Written> {
+        let interval = Interval::of(range);
+        self.using(table, |used| {
+            assert!(!used.guarded.iter().any(|key| interval.contains(key)), "{GUARDED}");
+            Arc::clone(&used.written)
+        })
+    }
+
+    /// A guard has the value of a key. Other uses of the key fail until [`Transaction::unguard`].
+    pub(super) fn guard(&self, table: &Arc<Stripes>, key: &[u8]) {
+        self.using(table, |used| used.guarded.insert(key.to_vec()));
+    }
+
+    pub(super) fn unguard(&self, table: &Arc<Stripes>, key: &[u8]) {
+        self.using(table, |used| used.guarded.remove(key));
+    }
+
+    /// Wakes the commands that wait at a key, at the commit.
+    pub(super) fn notify(&self, table: &Stripes, key: &[u8]) {
+        self.progress().notified.insert(lock_key(&table.name, key));
+    }
+
+    /// Ends the attempt to wait at a key. Returns only if the time `until` has come.
+    pub(super) async fn wait(&self, table: &Stripes, key: &[u8], until: Option<Timestamp>) {
+        if until.is_none_or(|until| self.now < until) {
+            self.interrupt(Interrupt::Waits(lock_key(&table.name, key), until)).await;
+        }
+    }
+
+    async fn request(&self, spans: Vec<Span>) {
+        if smr_uds::lock_keys(KeyRequest::new(spans, self.access)).await.is_err() {
+            self.interrupt(Interrupt::Undone).await;
+        }
+    }
+
+    async fn interrupt(&self, why: Interrupt) {
+        self.progress().interrupt.get_or_insert(why);
+        pending::<()>().await;
+    }
+
+    fn using<R>(&self, table: &Arc<Stripes>, work: impl FnOnce(&mut Used) -> R) -> R {
+        let mut progress = self.progress();
+        work(progress.tables.entry(Arc::clone(&table.name)).or_insert_with(|| Used::new(table)))
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        // Guards are dropped after a panic too.
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+const GUARDED: &str = "a command used an entry while it had a guard of that entry; use the guard, or drop it";
+
+impl Used {
+    fn new(table: &Arc<Stripes>) -> Used {
+        let written = Arc::new(Written { stripes: Arc::clone(table), entries: BTreeMap::new() });
+        Used { keys: BTreeSet::new(), ranges: Vec::new(), guarded: BTreeSet::new(), written }
+    }
+
+    fn has_locked(&self, key: &[u8]) -> bool {
+        self.keys.contains(key) || self.ranges.iter().any(|range| range.contains(key))
+    }
+
+    /// The writes, to use `key`. Two guards of one entry would each write their own value back.
+    fn unguarded(&mut self, key: &[u8]) -> &mut Arc<Written> {
+        assert!(!self.guarded.contains(key), "{GUARDED}");
+        &mut self.written
+    }
+}
+
+impl Effects {
+    pub(crate) fn has_writes(&self) -> bool {
+        !self.written.is_empty()
+    }
+
+    /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,
+    /// so the caller must hold the lock of commits.
+    pub(crate) fn store(&mut self, log: &mut Vec<Write>) {
+        for Written { stripes, entries } in self.written.drain(..).map(Arc::unwrap_or_clone) {
+            for (key, value) in entries {
+                stripes.of(&key).tree.unordered(|tree| tree.store(&key, value.as_deref()));
+                log.push(Write { table: Arc::clone(&stripes.name), key, value });
+            }
+        }
+    }
+}
+
+/// The key of an entry among the keys of all tables. No name contains the byte between the two parts.
+pub(crate) fn lock_key(table: &str, key: &[u8]) -> Vec<u8> {
+    [table.as_bytes(), &[0xfe], key].concat()
+}
+
+/// The keys from `start` up to but excluding `end`. The default is all keys.
+#[derive(Debug, Default)]
+struct Interval {
+    start: Vec<u8>,
+    end: Option<Vec<u8>>,
+}
+
+impl Interval {
+    fn of((start, end): &KeyRange) -> Interval {
+        let next = |key: &[u8]| [key, &[0]].concat();
+        let start = match start {
+            Bound::Included(key) => key.clone(),
+            Bound::Excluded(key) => next(key),
+            Bound::Unbounded => Vec::new(),
+        };
+        let end = match end {
+            Bound::Included(key) => Some(next(key)),
+            Bound::Excluded(key) => Some(key.clone()),
+            Bound::Unbounded => None,
+        };
+        Interval { start, end }
+    }
+
+    fn contains(&self, key: &[u8]) -> bool {
+        *self.start <= *key && self.end.as_deref().is_none_or(|end| key < end)
+    }
+
+    fn covers(&self, other: &Interval) -> bool {
+        let reaches = |end: &Vec<u8>| other.end.as_ref().is_some_and(|other| other <= end);
+        self.start <= other.start && self.end.as_ref().is_none_or(reaches)
+    }
+
+    fn span(&self, table: &str) -> Span {
+        let after_all = || [table.as_bytes(), &[0xff]].concat();
+        let end = self.end.as_ref().map_or_else(after_all, |end| lock_key(table, end));
+        Span::Range(lock_key(table, &self.start)..end)
+    }
+}
+
+/// Makes a transaction the current one of this thread, until it is dropped.
+struct Current;
+
+impl Current {
+    fn set(transaction: &Arc<Transaction>) -> Current {
+        CURRENT.set(Some(Arc::clone(transaction)));
+        Current
+    }
+}
+
+impl Drop for Current {
+    fn drop(&mut self) {
+        CURRENT.set(None);
+    }
+}
