@@ -55,7 +55,8 @@ pub mod memory {
 /// What an application consists of. It must be the same at each start.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Declaration {
-    /// 1. A host refuses a version that it does not know.
+    /// 2 for an atomic application, otherwise 1. A host refuses a version that it does not know, so no host
+    /// ignores `atomic`.
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The value of SMRCLOUD_TOKEN.
@@ -73,6 +74,11 @@ pub struct Declaration {
     /// Whether the process keeps the state itself, behind containers of the kind MUTEX. It has no others then.
     #[prost(bool, tag = "7")]
     pub own_memory: bool,
+    /// Whether each command is a transaction. The host then keeps each lock until the command ends, and applies
+    /// its effects only with a reply that does not begin with `error: `. It may abort a run at any operation, to
+    /// start the command again. Not with `own_memory`.
+    #[prost(bool, tag = "8")]
+    pub atomic: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Command {
@@ -165,8 +171,8 @@ pub mod turn {
         /// Of the last operation of the run's last Step.
         #[prost(message, tag = "3")]
         Result(super::Result),
-        /// The run is over: it waits on a condition, or broke a rule. Its locks are released. The application
-        /// unwinds it, and sends nothing more for it. A command that waited starts again as a new run.
+        /// The run is over: it waits on a condition, was undone, or broke a rule. Its locks are released. The
+        /// application unwinds it, and sends nothing more for it. A command starts again as a new run.
         #[prost(message, tag = "4")]
         Abort(super::Nothing),
     }
@@ -226,13 +232,15 @@ pub mod step {
         /// By convention `ok`, a value, or `error: ` and a reason.
         #[prost(bytes, tag = "3")]
         Reply(::prost::alloc::vec::Vec<u8>),
-        /// An exception or panic, for the replica's log. The client gets a fault. Earlier writes stay.
+        /// An exception or panic, for the replica's log. The client gets a fault. Earlier writes stay, unless the
+        /// application is atomic.
         #[prost(string, tag = "4")]
         Failure(::prost::alloc::string::String),
     }
 }
 /// A run holds at most one lock of a container. While it does, it may read and write only the locked keys of
-/// that container. Without a lock, each read and write takes and releases one by itself.
+/// that container. Without a lock, each read and write takes and releases one by itself. An atomic run may use
+/// all keys at any time, and `unlock` only lets it lock the container again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Operation {
     /// An index into Declaration.containers. Unused by `spawn`.
@@ -300,7 +308,8 @@ pub struct Scan {
     #[prost(uint32, optional, tag = "3")]
     pub limit: ::core::option::Option<u32>,
 }
-/// Waits on the one key that the run has locked. The run must hold no other lock, and have changed nothing.
+/// Waits on the one key that the run has locked. The run must hold no other lock, and have changed nothing,
+/// unless it is atomic.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Wait {
     /// The agreed time at which the wait ends. Count it from `decided_ms`.

@@ -1,15 +1,17 @@
 //! What an application says of itself, checked.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
+use smr_app::host::ATOMIC_NEEDS_STATE;
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::{Container, Declaration};
 
 use crate::commands::{Commands, Others};
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 
-/// The version of the protocol.
-const VERSION: u32 = 1;
+/// The versions of the protocol. The second one adds `atomic`.
+const VERSIONS: RangeInclusive<u32> = 1..=2;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Declared {
@@ -18,6 +20,7 @@ pub(crate) struct Declared {
     /// With different names, and of known kinds.
     pub(crate) containers: Vec<Container>,
     pub(crate) keeper: Keeper,
+    pub(crate) is_atomic: bool,
 }
 
 /// Where the state of an application is.
@@ -29,9 +32,14 @@ pub(crate) enum Keeper {
 
 impl Declared {
     pub(crate) fn new(declaration: Declaration) -> Result<Declared, String> {
-        let Declaration { version, name, commands, containers, has_fallback, own_memory, .. } = declaration;
-        if version != VERSION {
-            return Err(format!("its SDK speaks version {version} of the protocol, and smrcloud {VERSION}"));
+        let Declaration { version, name, commands, containers, has_fallback, own_memory, atomic, .. } =
+            declaration;
+        if !VERSIONS.contains(&version) {
+            let latest = VERSIONS.end();
+            return Err(format!("its SDK speaks version {version} of the protocol, and smrcloud {latest}"));
+        }
+        if atomic && own_memory {
+            return Err(ATOMIC_NEEDS_STATE.to_owned());
         }
         if commands.len().max(containers.len()) > DECLARED_MAX {
             return Err(format!("it has more than {DECLARED_MAX} commands or containers"));
@@ -40,7 +48,13 @@ impl Declared {
         let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
         check_containers(&containers, keeper)?;
         let others = if has_fallback { Others::Passed } else { Others::Refused };
-        Ok(Declared { name, commands: Commands::new(&commands, others)?, containers, keeper })
+        Ok(Declared {
+            name,
+            commands: Commands::new(&commands, others)?,
+            containers,
+            keeper,
+            is_atomic: atomic,
+        })
     }
 }
 
@@ -81,7 +95,10 @@ mod tests {
             change(&mut declaration);
             Declared::new(declaration).unwrap_err()
         };
-        assert!(refusal(|it| it.version = 2).contains("version 2"));
+        assert!(refusal(|it| it.version = 3).contains("version 3"));
+        assert!(
+            refusal(|it| (it.atomic, it.own_memory) = (true, true)).contains("an atomic application must")
+        );
         assert!(refusal(|it| it.name.push('\n')).contains("printable"));
         assert!(refusal(|it| it.own_memory = true).contains("only mutexes"));
         assert!(refusal(|it| it.containers[0].kind = 9).contains("kind of `slots`"));

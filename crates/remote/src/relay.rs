@@ -36,7 +36,7 @@ impl Relay {
     }
 
     async fn run(&self, ctx: &Context, call: Call) -> Result<Vec<u8>, Broken> {
-        let mut run = Run::new(&self.containers, &self.declared.commands, ctx, &call);
+        let mut run = Run::new(&self.containers, &self.declared, ctx, &call);
         let mut remote = self.link.open(ctx.place().clone());
         let mut turn = Turn::Start(start(ctx, call));
         loop {
@@ -66,6 +66,10 @@ impl Application for Relay {
             Ok(call) => self.run(ctx, call).await.unwrap_or_else(|broken| self.fail(broken.to_string())),
             Err(why) => format!("error: {why}").into_bytes(),
         }
+    }
+
+    fn atomic(&self) -> bool {
+        self.declared.is_atomic
     }
 
     fn only_reads(&self, command: &[u8]) -> bool {

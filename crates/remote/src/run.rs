@@ -13,7 +13,8 @@ use smr_proto::v1::{self, Entry, Scan, Spawn};
 use smr_wire::Timestamp;
 
 use crate::broken::Broken;
-use crate::commands::{Call, Commands};
+use crate::commands::Call;
+use crate::declaration::Declared;
 use crate::json;
 use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
 
@@ -73,7 +74,7 @@ impl Entries {
 /// One execution of a command. Dropping it releases its locks.
 pub(crate) struct Run<'a> {
     containers: &'a [Container],
-    commands: &'a Commands,
+    declared: &'a Declared,
     ctx: &'a Context,
     reads_only: bool,
     /// By the name of the container.
@@ -90,12 +91,12 @@ enum Held<'a> {
 impl<'a> Run<'a> {
     pub(crate) fn new(
         containers: &'a [Container],
-        commands: &'a Commands,
+        declared: &'a Declared,
         ctx: &'a Context,
         call: &Call,
     ) -> Run<'a> {
         let (reads_only, held) = (call.reads_only, BTreeMap::new());
-        Run { containers, commands, ctx, reads_only, held, operations: 0, read: ReadBytes(0) }
+        Run { containers, declared, ctx, reads_only, held, operations: 0, read: ReadBytes(0) }
     }
 
     pub(crate) async fn perform(&mut self, operation: v1::Operation) -> Result<v1::Result, Broken> {
@@ -177,9 +178,9 @@ impl<'a> Run<'a> {
         let limit = limit.map_or(usize::MAX, |limit| limit as usize);
         let entry = |(key, value)| (key, Some(value));
         match self.held.get_mut(of.name()) {
-            None => self.read.all(of.table.view().await.range(range).take(limit).map(entry)),
             Some(Held::All(locked)) => self.read.all(locked.range(range).take(limit).map(entry)),
-            Some(Held::Keys(_)) => Err(of.not_locked()),
+            Some(Held::Keys(_)) if !self.declared.is_atomic => Err(of.not_locked()),
+            _ => self.read.all(of.table.range(range).await.iter().take(limit).map(entry)),
         }
     }
 
@@ -199,7 +200,7 @@ impl<'a> Run<'a> {
         }
         command.pop();
         // Its reply is dropped, so a later refusal would go unnoticed.
-        self.commands.call(&command).map_err(Broken::Refused)?;
+        self.declared.commands.call(&command).map_err(Broken::Refused)?;
         Ok(match delay_ms {
             Some(delay_ms) => self.ctx.after(delay_ms, command).await,
             None => self.ctx.spawn(command).await,
@@ -207,11 +208,18 @@ impl<'a> Run<'a> {
     }
 
     /// The lock that covers `key`, or `None` if the run holds none of this container. Another key may share
-    /// the lock that the run holds. So it is always refused, not only for some keys.
+    /// the lock that the run holds. So it is always refused, not only for some keys. An atomic run has a lock
+    /// for each key.
     fn lock_of(&mut self, of: &Entries, key: &[u8]) -> Result<Option<&mut Held<'a>>, Broken> {
         of.check_key(key)?;
         match self.held.get_mut(of.name()) {
-            Some(Held::Keys(locked)) if !locked.has_locked(key) => Err(of.not_locked()),
+            Some(Held::Keys(locked)) if !locked.has_locked(key) => {
+                if self.declared.is_atomic {
+                    Ok(None)
+                } else {
+                    Err(of.not_locked())
+                }
+            }
             held => Ok(held),
         }
     }
