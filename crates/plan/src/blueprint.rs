@@ -208,7 +208,7 @@ impl Blueprint {
         within("checkpoint_slots", self.checkpoint_slots, 1, u64::MAX)?;
         within("primaries", self.scheduler.primaries.into(), 1, 4096)?;
         within("steps", self.scheduler.steps.into(), 1, u32::MAX.into())?;
-        if !smr_uds::preset::NAMES.contains(&self.scheduler.preset.as_str()) {
+        if !smr_replica::scheduling::preset_names().any(|name| name == self.scheduler.preset) {
             return Err(BadBlueprint::Scheduler { preset: self.scheduler.preset.clone() });
         }
         if let Application::Command(commands) = &self.application {

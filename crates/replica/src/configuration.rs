@@ -309,7 +309,7 @@ impl Configurations {
     /// it.
     pub fn reschedule(&mut self, order: &NewScheduling, place: LogPosition, genesis: &Genesis) -> bool {
         let NewScheduling { configuration, scheduling, .. } = order;
-        let counts = place.version >= Version::V0_2_0
+        let counts = place.version >= scheduling.since()
             && *configuration == self.current.number
             && scheduling != self.last_scheduling()
             && scheduling.config().is_ok()

@@ -6,6 +6,8 @@ use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
 use smr_uds::{BadConfig, Config, preset};
 use smr_wire::{ConfigurationNumber, ServiceId};
 
+use crate::version::Version;
+
 /// Most commands that may wait on conditions of the application at a time. Each costs memory for its bytes.
 /// Further ones end with a fault.
 pub const WAITING_MAX: u32 = 1024;
@@ -14,10 +16,18 @@ pub const WAITING_MAX: u32 = 1024;
 /// starts another one ends with a fault.
 pub const SPAWNED_MAX: u32 = 1 << 14;
 
+/// The preset under which each slot ends with a fill marker, so that the slot is the round.
+pub const AUTO: &str = "auto";
+
+/// The presets that a service can have.
+pub fn preset_names() -> impl Iterator<Item = &'static str> {
+    [AUTO].into_iter().chain(preset::NAMES)
+}
+
 /// A preset of the deterministic scheduler, and its parameters.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
 pub struct Scheduling {
-    /// Name of the preset; see [`preset::NAMES`].
+    /// Name of the preset; one of [`preset_names`].
     pub preset: String,
     /// Commands that take turns in a round (N), for presets that leave this open.
     pub primaries: u32,
@@ -31,9 +41,25 @@ impl Scheduling {
         Scheduling { preset: "sequential".into(), primaries: 1, steps: 1 }
     }
 
+    /// Gives a round as many primaries as its slot has commands.
+    pub fn auto() -> Scheduling {
+        Scheduling { preset: AUTO.into(), primaries: 1, steps: 1 }
+    }
+
+    /// Whether a fill marker follows the commands of each slot.
+    pub fn fills_each_slot(&self) -> bool {
+        self.preset == AUTO
+    }
+
+    /// The first version under which an order can name this scheduler.
+    pub fn since(&self) -> Version {
+        if self.preset == AUTO { Version::V0_3_0 } else { Version::V0_2_0 }
+    }
+
     /// The settings of the scheduler.
     pub fn config(&self) -> Result<Config, BadScheduling> {
         let chosen = match self.preset.as_str() {
+            AUTO => Some(preset::auto()),
             "rounds" => Some(preset::rounds(self.primaries, self.steps)),
             "blocks" => Some(preset::blocks(self.primaries, self.steps)),
             name => preset::by_name(name, self.primaries),
@@ -78,7 +104,7 @@ fn statement(service: ServiceId, configuration: ConfigurationNumber, scheduling:
 /// Reason why the scheduler settings are invalid.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BadScheduling {
-    #[error("there is no scheduler {name:?}; there are {}", preset::NAMES.join(", "))]
+    #[error("there is no scheduler {name:?}; there are {}", preset_names().collect::<Vec<_>>().join(", "))]
     Unknown { name: String },
     #[error("the scheduler's {0}")]
     Config(#[source] BadConfig),
@@ -93,7 +119,6 @@ mod tests {
     use crate::common::{ADMINISTRATOR, genesis, key};
     use crate::configuration::Configurations;
     use crate::sessions::LogPosition;
-    use crate::version::Version;
 
     #[test]
     fn the_next_configuration_has_the_scheduler_that_the_administrator_signed_for_it() {
@@ -109,6 +134,7 @@ mod tests {
             (order(ADMINISTRATOR, 1, "mat"), Version::LATEST),
             (order(ADMINISTRATOR, 0, "lsa"), Version::LATEST),
             (order(ADMINISTRATOR, 0, "mat"), Version::V0_1_0),
+            (order(ADMINISTRATOR, 0, AUTO), Version::V0_2_0),
         ] {
             assert!(!configurations.reschedule(&bad, at(version), &genesis), "{bad:?}");
         }
@@ -122,11 +148,13 @@ mod tests {
     #[test]
     fn every_preset_can_be_stated_and_others_cannot() {
         let state = |preset: &str, primaries| Scheduling { preset: preset.into(), primaries, steps: 2 };
-        for name in preset::NAMES {
+        for name in preset_names() {
             assert!(state(name, 4).config().is_ok(), "{name}");
         }
         assert_eq!(state("rounds", 4).config().map(|config| (config.primaries, config.steps)), Ok((4, 2)));
-        assert!(state("lsa", 4).config().unwrap_err().to_string().contains("there are sequential, sat"));
+        assert!(
+            state("lsa", 4).config().unwrap_err().to_string().contains("there are auto, sequential, sat")
+        );
         assert!(state("rounds", 0).config().unwrap_err().to_string().contains("primaries is 0"));
     }
 }

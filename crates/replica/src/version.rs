@@ -64,6 +64,7 @@ impl Version {
     /// - If the first n-f reports on a command differ, the log waits for the others
     ///   ([`crate::settling::waits`]).
     /// - Stored JSON numbers keep their value.
+    /// - The administrator can order the scheduler [`auto`](crate::scheduling::AUTO).
     /// - Replicas store digests of their results, and compare a replay with them ([`crate::witness`]). A
     ///   service that falls idle takes a checkpoint.
     pub const V0_3_0: Version = Version(10);

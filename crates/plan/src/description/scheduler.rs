@@ -1,7 +1,7 @@
 //! The section `[scheduler]`.
 
 use serde::{Deserialize, Serialize};
-use smr_uds::preset;
+use smr_replica::scheduling::preset_names;
 
 use super::reader::{Found, Reader, Section};
 use super::{one_of, quoted};
@@ -10,7 +10,7 @@ use super::{one_of, quoted};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scheduler {
-    /// One of [`smr_uds::preset::NAMES`].
+    /// One of [`preset_names`].
     pub preset: String,
     /// Commands that take turns in a round (N). 1 if the preset has no such parameter.
     pub primaries: u32,
@@ -25,7 +25,7 @@ impl Scheduler {
         let Scheduler { preset, primaries, steps } = self;
         match preset.as_str() {
             "rounds" | "blocks" => format!("{preset} {primaries} x {steps}"),
-            "sequential" | "sat" | "mat" => preset.clone(),
+            "auto" | "sequential" | "sat" | "mat" => preset.clone(),
             _ => format!("{preset} {primaries}"),
         }
     }
@@ -53,8 +53,7 @@ pub(super) fn scheduler(reader: &mut Reader<'_>) -> Option<Scheduler> {
         }
         (Some(_), None) => {
             let found = reader.text(Section::Scheduler, "preset")?;
-            let names: Vec<(&'static str, &'static str)> =
-                preset::NAMES.iter().map(|name| (*name, *name)).collect();
+            let names: Vec<(&'static str, &'static str)> = preset_names().map(|name| (name, name)).collect();
             one_of(reader, "preset", &found, &names)?
         }
         (None, Some(_)) => {
@@ -70,7 +69,7 @@ pub(super) fn scheduler(reader: &mut Reader<'_>) -> Option<Scheduler> {
             return None;
         }
     };
-    let takes_primaries = !["sequential", "sat", "mat"].contains(&chosen);
+    let takes_primaries = !["auto", "sequential", "sat", "mat"].contains(&chosen);
     let takes_steps = ["rounds", "blocks"].contains(&chosen);
     let primaries = number(reader, chosen, "primaries", takes_primaries, PRIMARIES_MAX)?;
     let steps = number(reader, chosen, "steps", takes_steps, STEPS_MAX)?;

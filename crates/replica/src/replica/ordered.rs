@@ -45,6 +45,7 @@ impl Replica {
         // Slots up to a barrier may be empty. So each acts as a fill marker: no scheduler round may wait for
         // more commands.
         let (mut fill, mut timers) = (self.system.configurations.barrier().is_some(), false);
+        fill |= self.system.configurations.current().scheduling.fills_each_slot();
         let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
         for (index, entry) in batch.entries().iter().enumerate() {
             let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
