@@ -16,6 +16,7 @@ mod image;
 mod init;
 mod key;
 mod logs;
+mod older_supervisor;
 mod plan;
 mod probe;
 mod refresh;

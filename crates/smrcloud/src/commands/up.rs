@@ -116,6 +116,7 @@ pub(super) async fn run(
 ) -> Result<ExitCode, Trouble> {
     let (home, provider) = (services::home()?, services::places()?);
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
+    super::older_supervisor::replace(&home, &home.service(&blueprint.name), &options.tpm, output)?;
     let mut log = Log::new(output);
     let tell = |progress: Progress| log.news(&deployment_words::of_progress(&progress));
     let stop = Stop::listen();
