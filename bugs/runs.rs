@@ -1,9 +1,9 @@
 //! Looks for a run that fails with the known bug in `KNOWN_BUG`, and passes without it.
 //!
 //! ```text
-//! runs pbft [--misdeed NAME] [--disk] [--bank | --pairings]     as `smrcloud simulate`
-//! runs twins                                                    one replica is two machines
-//! runs store                                                    the store on simulated disks
+//! runs pbft [--misdeed NAME] [--disk] [--atomic | --bank | --pairings]   as `smrcloud simulate`
+//! runs twins                                                             one replica is two machines
+//! runs store                                                             the store on simulated disks
 //! ```
 //!
 //! `cargo xtask hunt` builds and calls this program. The last two arguments are one of these:
@@ -77,7 +77,7 @@ fn read(words: &[String]) -> Ground {
         _ => {}
     }
     let protocol: ProtocolName = what.parse().unwrap_or_else(|error| panic!("{what}: {error}"));
-    let (mut misdeed, mut is_on_disk) = (None, false);
+    let (mut misdeed, mut is_on_disk, mut is_atomic) = (None, false, false);
     let mut is_wanted: fn(&Setting) -> bool = |_| true;
     let mut options = options.iter();
     while let Some(option) = options.next() {
@@ -88,6 +88,7 @@ fn read(words: &[String]) -> Ground {
                 misdeed = Some(*known.iter().find(|known| known.name() == name).expect("a misdeed"));
             }
             "--disk" => is_on_disk = true,
+            "--atomic" => is_atomic = true,
             "--bank" => is_wanted = |setting| setting.application == "bank",
             "--pairings" => is_wanted = |setting| setting.scheme == Scheme::Real,
             other => panic!("there is no option {other}"),
@@ -95,7 +96,7 @@ fn read(words: &[String]) -> Ground {
     }
     let campaign = Campaign::new(protocol, 1, misdeed);
     let campaign = if is_on_disk { campaign.on_disk() } else { campaign };
-    Ground::Services(campaign, is_wanted)
+    Ground::Services(if is_atomic { campaign.atomic() } else { campaign }, is_wanted)
 }
 
 impl Ground {

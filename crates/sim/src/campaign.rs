@@ -19,6 +19,7 @@ use crate::run::{Demand, Failure, Summary, check, summary};
 use crate::setting::hasty_client;
 use crate::threshold::Scheme;
 use crate::trace::Trace;
+use crate::transfers::TRANSFERS;
 use crate::world::rest::{Awakening, Rest};
 use crate::world::{Setting, World, cramped_config, hasty_config};
 
@@ -45,6 +46,9 @@ const OWN_KEY_EVERY: u64 = 16;
 
 const SERVICES: u64 = 24;
 
+/// Number of clients of an atomic application.
+const ATOMIC_CLIENTS: u32 = 32;
+
 /// The configuration of a campaign. The seed determines everything else. Each thread needs its own value.
 #[derive(Debug)]
 pub struct Campaign {
@@ -55,6 +59,8 @@ pub struct Campaign {
     /// Whether one replica runs on two machines, instead of a misdeed.
     cloned: bool,
     durable: bool,
+    /// Whether many clients call an atomic application.
+    is_atomic: bool,
     regions: Option<(String, Regions)>,
     rests: Rests,
 }
@@ -87,13 +93,28 @@ enum Beginning {
 
 impl Campaign {
     pub fn new(protocol: ProtocolName, faults: u16, misdeed: Option<Misdeed>) -> Campaign {
-        let (cloned, durable) = (false, false);
-        Campaign { protocol, faults, misdeed, cloned, durable, regions: None, rests: Rests::default() }
+        let (cloned, durable, is_atomic) = (false, false, false);
+        Campaign {
+            protocol,
+            faults,
+            misdeed,
+            cloned,
+            durable,
+            is_atomic,
+            regions: None,
+            rests: Rests::default(),
+        }
     }
 
     /// With disks: any number of machines may crash, and restart with their stored data.
     pub fn on_disk(self) -> Campaign {
         Campaign { durable: true, rests: Rests::default(), ..self }
+    }
+
+    /// With 32 clients of [`crate::transfers`], in large batches. About half of the services have the scheduler
+    /// `auto`.
+    pub fn atomic(self) -> Campaign {
+        Campaign { is_atomic: true, rests: Rests::default(), ..self }
     }
 
     /// With the latencies of `regions`, which the command line calls `table`. Limits and timeouts are those
@@ -149,6 +170,9 @@ impl Campaign {
             encode: rng.chance(100),
             ..self.calm(&service)
         };
+        if self.is_atomic {
+            (setting.clients, setting.commands) = (ATOMIC_CLIENTS as usize, 8);
+        }
         if let Some(deadline_ms) = hurry_ms(seed) {
             setting.patience.deadline_ms = deadline_ms;
         }
@@ -163,7 +187,7 @@ impl Campaign {
             (None, true) => (self.roomy(cramped_config()), hasty_client()),
             (None, false) => (self.roomy(hasty_config()), hasty_client()),
         };
-        Setting {
+        let setting = Setting {
             faults: self.faults,
             version: service.version,
             scheme: service.scheme,
@@ -180,7 +204,8 @@ impl Campaign {
             durable: self.durable,
             application: service.application.into(),
             ..Setting::calm(self.protocol)
-        }
+        };
+        if self.is_atomic { with_transfers(setting) } else { setting }
     }
 
     /// Colluding clients of each faulty replica open sessions without end, so the limit grows with the number
@@ -243,11 +268,23 @@ impl Campaign {
         let latency =
             self.regions.as_ref().map(|(table, _)| format!(" --latency {table}")).unwrap_or_default();
         let disk = if self.durable { " --durability disk" } else { "" };
+        let atomic = if self.is_atomic { " --atomic" } else { "" };
         format!(
-            "smrcloud simulate {} --faults {}{misdeed}{latency}{disk} --seed {:#x} --until {}",
+            "smrcloud simulate {} --faults {}{misdeed}{latency}{disk}{atomic} --seed {:#x} --until {}",
             self.protocol, self.faults, failure.seed, failure.step
         )
     }
+}
+
+/// The same service with [`crate::transfers`], and with room for its clients. Slots execute slowly, so that
+/// commands gather.
+fn with_transfers(mut setting: Setting) -> Setting {
+    setting.config.sessions_max += ATOMIC_CLIENTS * setting.config.client_sessions_max;
+    setting.config.consensus.batch_entries_max = ATOMIC_CLIENTS;
+    if setting.version == Version::LATEST && setting.scheduling.primaries > 2 {
+        setting.scheduling = Scheduling::auto();
+    }
+    Setting { application: TRANSFERS.into(), execution_us_max: 40_000, ..setting }
 }
 
 impl Service {

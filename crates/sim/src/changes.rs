@@ -19,6 +19,7 @@ use crate::panics::caught;
 use crate::rng::Rng;
 use crate::run::{Demand, Failure, Summary, check, summary};
 use crate::trace::Trace;
+use crate::transfers::TRANSFERS;
 use crate::world::faults::Fault;
 use crate::world::members::Seat;
 use crate::world::{Setting, World};
@@ -35,6 +36,9 @@ const ROUNDS_MAX: usize = 6;
 /// Commands of each client in a round.
 const COMMANDS: usize = 5;
 
+/// A run has dozens of rounds, so it has fewer clients than an atomic campaign.
+const CLIENTS_MAX: usize = 8;
+
 const NEW_PROGRAM: Digest = Digest([1; 32]);
 
 /// A campaign of such runs.
@@ -50,6 +54,11 @@ impl Changes {
         Changes(Campaign::new(Pbft, 1, None).on_disk())
     }
 
+    /// With the application of [`Campaign::atomic`].
+    pub fn atomic(self) -> Changes {
+        Changes(self.0.atomic())
+    }
+
     /// Executes the run with this seed until its end, or until the first violation.
     pub fn run(&self, seed: u64, trace: Trace) -> (Result<Summary, Box<Failure>>, Trace) {
         let mut rng = Rng::new(seed ^ 0xc4a2_6e55);
@@ -58,8 +67,9 @@ impl Changes {
         let misdeed = rng.chance(750).then(|| *rng.pick(Misdeed::within(FaultModel::Hybrid)));
         let drawn = self.0.setting(seed);
         let setting = Setting {
-            application: "kv".into(),
+            application: if drawn.application == TRANSFERS { TRANSFERS } else { "kv" }.into(),
             misdeeds: misdeed.map(|misdeed| (last, misdeed)).into_iter().collect(),
+            clients: drawn.clients.min(CLIENTS_MAX),
             commands: COMMANDS,
             pause_us_max: 2 * ROUND_US / COMMANDS as u64,
             patience: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..drawn.patience.clone() },

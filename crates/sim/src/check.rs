@@ -5,3 +5,4 @@ pub mod bank;
 pub mod kv;
 pub mod lanes;
 pub mod linear;
+pub mod transfers;

@@ -16,6 +16,7 @@ use crate::history::{Ask, BankOp, Op, Record};
 use crate::rng::Rng;
 use crate::setting::{START, Setting};
 use crate::threshold::Scheme;
+use crate::transfers::{self, TRANSFERS};
 
 /// What TLS would derive for a channel.
 pub(crate) const CHANNEL: Digest = Digest([7; 32]);
@@ -59,6 +60,8 @@ struct Client {
     teller: Option<Teller>,
     /// Whether some of its commands have mistakes.
     is_careless: bool,
+    /// Whether it calls [`crate::transfers`].
+    transfers: bool,
     asked: u64,
     next_ask_us: u64,
     armed_us: Option<u64>,
@@ -146,6 +149,7 @@ impl Clients {
                 limit_ms: setting.patience.deadline_ms,
                 teller: (setting.application == "bank").then(Teller::default),
                 is_careless: setting.application == CARELESS && index == 0,
+                transfers: setting.application == TRANSFERS,
                 asked: 0,
                 next_ask_us: rng.within(0, setting.pause_us_max * 5 / 2),
                 armed_us: None,
@@ -338,6 +342,7 @@ impl Client {
             None if self.is_careless && now_us > CARELESS_FROM_US && self.rng.chance(300) => {
                 Ask::Bank(BankOp::Neutral(careless::draw(&mut self.rng)))
             }
+            None if self.transfers => Ask::Bank(BankOp::Neutral(transfers::draw(&mut self.rng, self.asked))),
             None => self.draw_kv(),
         };
         self.call(ask, now_us, history);

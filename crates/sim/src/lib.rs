@@ -37,6 +37,7 @@ pub mod setting;
 pub mod threshold;
 pub mod times;
 pub mod trace;
+pub mod transfers;
 pub mod twins;
 pub mod words;
 pub mod world;

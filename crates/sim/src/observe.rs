@@ -438,10 +438,10 @@ impl Observer {
     }
 }
 
-/// Whether a client gives this command only once: simulated clients never repeat a written value or a
-/// deposited amount.
+/// Whether a client gives this command only once: simulated clients never repeat a written value, a
+/// deposited amount or an atomic transfer.
 pub(crate) fn is_unique(HostCommand { command, .. }: &HostCommand) -> bool {
-    let verbs: [&[u8]; 3] = [b"put ", b"cas ", b"deposit "];
+    let verbs: [&[u8]; 4] = [b"put ", b"cas ", b"deposit ", b"move "];
     verbs.iter().any(|verb| command.starts_with(verb))
 }
 

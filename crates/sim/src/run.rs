@@ -5,8 +5,10 @@ use smr_replica::status::Phase;
 
 use crate::check::bank::check_bank;
 use crate::check::linear;
+use crate::check::transfers::check_transfers;
 use crate::observe::Violation;
 use crate::times::Times;
+use crate::transfers::TRANSFERS;
 use crate::world::World;
 
 /// The deadlines of a run, in microseconds of simulated time.
@@ -77,7 +79,11 @@ pub(crate) fn check(world: &mut World, demand: Demand, steps: u64) -> Result<(),
     {
         return Err(Violation::Liveness(format!("asked after healing, outcome unknown: {late:?}")));
     }
-    linear::check_kv(history).map_err(|why| Violation::Linearizability(why.to_string()))?;
+    if world.setting().application == TRANSFERS {
+        check_transfers(history).map_err(Violation::Linearizability)?;
+    } else {
+        linear::check_kv(history).map_err(|why| Violation::Linearizability(why.to_string()))?;
+    }
     converge(world, demand, steps)
 }
 

@@ -35,6 +35,18 @@ fn every_protocol_keeps_its_promises_in_chaos() {
 }
 
 #[test]
+fn atomic_transfers_are_linearizable_and_never_deadlock_in_chaos() {
+    const SEEDS: u64 = 8;
+    for protocol in [ProtocolName::Paxos, ProtocolName::Pbft] {
+        let campaign = campaign(protocol, 1).on_disk().atomic();
+        let all = run(&campaign, 1..=SEEDS);
+        assert!(all.commands > SEEDS * 100, "{protocol}: only {} commands were executed", all.commands);
+        assert!((1..=SEEDS).any(|seed| campaign.setting(seed).scheduling.fills_each_slot()));
+        assert!((1..=SEEDS).any(|seed| !campaign.setting(seed).misdeeds.is_empty()));
+    }
+}
+
+#[test]
 fn two_faults_of_seven_are_survived() {
     run(&campaign(ProtocolName::Pbft, 2), 1..=6);
 }

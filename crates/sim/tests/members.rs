@@ -226,7 +226,9 @@ fn another_protocol_of_the_same_model_takes_over_under_load() {
 #[test]
 #[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
-    for (changes, seeds) in [(Changes::in_memory(), 1..=2), (Changes::on_disk(), 3..=5)] {
+    for (changes, seeds) in
+        [(Changes::in_memory(), 1..=2), (Changes::on_disk(), 3..=5), (Changes::on_disk().atomic(), 6..=6)]
+    {
         for seed in seeds {
             let summary = changes.run(seed, Trace::off()).0.unwrap_or_else(|failure| panic!("{failure}"));
             assert_eq!(summary.unknown, 0, "seed {seed}");

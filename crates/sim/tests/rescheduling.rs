@@ -27,7 +27,7 @@ fn reschedules(protocol: ProtocolName, application: &str, seed: u64) {
         assert!(world.now_us() < LONG_US, "{protocol}, {application}, seed {seed}: it takes too long");
     };
     let mut enough = 0;
-    for next in [Scheduling::sequential(), first] {
+    for next in [if seed == 1 { Scheduling::sequential() } else { Scheduling::auto() }, first] {
         enough += 50;
         while world.clients().history().iter().filter(|of| of.answer.is_some()).count() < enough {
             run(&mut world);

@@ -2,11 +2,13 @@
 //! restores go on calling, with the sessions that they have.
 
 use smr_consensus::ProtocolName;
-use smr_replica::Version;
+use smr_replica::{Scheduling, Version};
 use smr_sim::check::linear::check_kv;
+use smr_sim::check::transfers::check_transfers;
 use smr_sim::history::Record;
 use smr_sim::observe::Violation;
 use smr_sim::trace::Trace;
+use smr_sim::transfers::TRANSFERS;
 use smr_sim::world::restore::Backup;
 use smr_sim::world::{Setting, World};
 
@@ -44,6 +46,9 @@ fn check_answers(world: &World, saved: usize, restored_us: u64) -> Result<(), Vi
     if answered < world.setting().clients * AFTER / 2 {
         return Err(Violation::Liveness(format!("only {answered} commands were answered")));
     }
+    if world.setting().application == TRANSFERS {
+        return check_transfers(&kept).map_err(Violation::Linearizability);
+    }
     check_kv(&kept).map_err(|why| Violation::Linearizability(why.to_string()))
 }
 
@@ -76,6 +81,19 @@ fn no_restore_uses_a_slot_or_a_session_of_an_earlier_history() {
             let held = goes_back_thrice(Setting { version, ..Setting::calm(protocol) }, seed, World::restore);
             held.unwrap_or_else(|violation| panic!("{protocol}, {version:?}, seed {seed}: {violation}"));
         }
+    }
+}
+
+#[test]
+fn atomic_transfers_continue_those_of_their_backup() {
+    for protocol in [ProtocolName::Pbft, ProtocolName::Paxos] {
+        let (application, scheduling) = (TRANSFERS.into(), Scheduling::auto());
+        let held = goes_back_thrice(
+            Setting { application, scheduling, ..Setting::calm(protocol) },
+            1,
+            World::restore,
+        );
+        held.unwrap_or_else(|violation| panic!("{protocol}: {violation}"));
     }
 }
 

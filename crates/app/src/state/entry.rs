@@ -187,7 +187,7 @@ impl<'a, V: Value> Entry<'a, V> {
         let changed = std::mem::take(&mut self.wrote).then(|| self.value.get().and_then(Option::as_ref));
         match (&mut self.lock, changed) {
             (Some(Lock::Stripe(_, tree)), Some(value)) => {
-                write_back(&self.table.name, tree, &self.key, value)
+                write_back(&self.table.name, tree, &self.key, value);
             }
             (Some(Lock::Key(transaction, _)), changed) => {
                 transaction.unguard(self.table, &self.key);

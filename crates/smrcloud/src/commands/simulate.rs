@@ -51,6 +51,9 @@ pub(crate) struct Simulate {
     /// Where replicas store their votes and state. With `disk`, any number of them may crash and restart.
     #[arg(long, value_enum, default_value_t = Durability::Memory, conflicts_with = "twins")]
     durability: Durability,
+    /// Run 32 clients of an atomic application, which transfer between five accounts.
+    #[arg(long, conflicts_with = "twins")]
+    atomic: bool,
     #[command(flatten)]
     twins: twins::Arguments,
 }
@@ -93,6 +96,7 @@ impl Simulate {
             self.latency.as_deref().map(|table| regions(table).map(|read| (table, read))).transpose()?;
         let campaign = || {
             let in_memory = Campaign::new(self.protocol, self.faults, self.misdeed);
+            let in_memory = if self.atomic { in_memory.atomic() } else { in_memory };
             let of_one_building = match self.durability {
                 Durability::Memory => in_memory,
                 Durability::Disk => in_memory.on_disk(),
