@@ -16,7 +16,11 @@ import (
 // OK is the reply of a command that has no result.
 const OK = "ok"
 
-const protocolVersion = 1
+const (
+	protocolVersion = 1
+	// A host that would ignore that an application is atomic refuses this version.
+	atomicProtocolVersion = 2
+)
 
 // Application is a set of commands and containers. Declare all of them before [Application.Run], in the same
 // order at each start.
@@ -28,7 +32,15 @@ type Application struct {
 	started     bool
 }
 
-// New returns an application without commands and containers.
+// NewAtomic returns an application whose commands are transactions. Reads and writes lock their keys until
+// the command ends, and a command that returns an error or panics has no effect. A handler may be unwound and
+// started again, so it must change nothing but containers. The host refuses it with [Application.Memory].
+func NewAtomic(name string) *Application {
+	return &Application{declaration: &pb.Declaration{Version: atomicProtocolVersion, Name: name, Atomic: true}}
+}
+
+// New returns an application that is not atomic. Its commands take locks themselves, and each write takes
+// effect at once.
 func New(name string) *Application {
 	return &Application{declaration: &pb.Declaration{Version: protocolVersion, Name: name}}
 }
@@ -88,7 +100,8 @@ func (a *Application) Run() {
 // Handler executes a command, given the words after the verb. The reply may hold any bytes.
 //
 // An error that is or wraps a [Refusal] becomes the reply. Any other error, and any panic, goes to the log of
-// the replica, and the client gets a fault. Earlier writes stay in all cases.
+// the replica, and the client gets a fault. Earlier writes stay in all cases, unless the
+// application is atomic.
 type Handler func(ctx *Context, args []string) (reply string, err error)
 
 // Refusal is an error for the caller, which gets the reply "error: " and this text.

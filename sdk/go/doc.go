@@ -1,13 +1,11 @@
 // Package smrcloud builds replicated services. Each replica (the host) starts the application as a process,
 // gives it the same commands, and keeps its state.
 //
-//	app := smrcloud.New("stock")
+//	app := smrcloud.NewAtomic("stock")
 //	items := smrcloud.NewTable[int](app, "items")
 //	app.Command("add ITEM", func(ctx *smrcloud.Context, args []string) (string, error) {
-//		entry := items.Lock(ctx, args[0])
-//		defer entry.Unlock()
-//		count, _ := entry.Get()
-//		entry.Set(count + 1)
+//		count, _ := items.Get(ctx, args[0])
+//		items.Put(ctx, args[0], count+1)
 //		return smrcloud.OK, nil
 //	})
 //	app.Run()
@@ -17,8 +15,8 @@
 //
 // Operations on state return no errors, because a handler that reacted to a lost host would differ from other
 // replicas. A mistake, such as a value without a JSON form, panics and fails that command only. If a command
-// has to wait or breaks a rule of the host, its handler ends by [runtime.Goexit]: deferred calls run, without
-// the locks, and have no effect on the containers.
+// has to wait, is undone to resolve a deadlock, or breaks a rule of the host, its handler ends by
+// [runtime.Goexit]: deferred calls run, without the locks, and have no effect on the containers.
 package smrcloud
 
 //go:generate go run -C tools ./generate ../../../proto ..

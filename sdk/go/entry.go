@@ -29,7 +29,8 @@ func (e *Entry[V]) Delete() { e.write(nil) }
 func (e *Entry[V]) NotifyAll() { e.lock.notify(e.key) }
 
 // WaitWhile returns if the condition is false. Otherwise it ends the handler, and the command starts again
-// from the top after [Entry.NotifyAll]. The command must have changed nothing, and must hold no other lock.
+// from the top after [Entry.NotifyAll]. An atomic command is undone then. Any other must have changed
+// nothing, and must hold no other lock.
 func (e *Entry[V]) WaitWhile(condition func(value V, found bool) bool) {
 	e.lock.waitWhile(func() bool { return condition(e.Get()) }, nil)
 }

@@ -17,7 +17,8 @@ type Lock struct {
 	values map[string][]byte
 }
 
-// Unlock releases the lock. Further calls do nothing, so an early Unlock may precede a deferred one.
+// Unlock releases the lock. Further calls do nothing, so an early Unlock may precede a deferred one. In an
+// atomic application, other commands get the keys only when this one ends.
 func (l *Lock) Unlock() {
 	if l.released {
 		return

@@ -9,7 +9,8 @@ import (
 
 // Table holds values by key. Keys are UTF-8, and sorted by their bytes. Values are copied in and out.
 //
-// Each of Get, Put, Delete and Scan is atomic by itself. To decide on a value and then change it, lock it.
+// In an atomic application, Get, Put, Delete and Scan lock their keys until the command ends. In any other,
+// each call locks only while it runs: to decide on a value and then change it, lock it.
 type Table[V any] struct {
 	container container
 	codec     codec[V]
@@ -56,7 +57,8 @@ func (t *Table[V]) Scan(ctx *Context, options ...ScanOption) []Row[V] {
 	return rows
 }
 
-// Lock locks a key, which need not exist. Until Unlock, the command may use no other key of this table.
+// Lock locks a key, which need not exist. Until Unlock, the command may use no other key of this table,
+// unless the application is atomic.
 func (t *Table[V]) Lock(ctx *Context, key string) *Entry[V] {
 	encoded := encodeKey(key)
 	lock := t.container.lock(ctx, encoded)

@@ -366,6 +366,7 @@ type Declaration struct {
 	Containers    []*Container           `protobuf:"bytes,5,rep,name=containers,proto3" json:"containers,omitempty"`
 	HasFallback   bool                   `protobuf:"varint,6,opt,name=has_fallback,json=hasFallback,proto3" json:"has_fallback,omitempty"`
 	OwnMemory     bool                   `protobuf:"varint,7,opt,name=own_memory,json=ownMemory,proto3" json:"own_memory,omitempty"`
+	Atomic        bool                   `protobuf:"varint,8,opt,name=atomic,proto3" json:"atomic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,6 +446,13 @@ func (x *Declaration) GetHasFallback() bool {
 func (x *Declaration) GetOwnMemory() bool {
 	if x != nil {
 		return x.OwnMemory
+	}
+	return false
+}
+
+func (x *Declaration) GetAtomic() bool {
+	if x != nil {
+		return x.Atomic
 	}
 	return false
 }
@@ -1436,7 +1444,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\bsnapshot\x18\x01 \x01(\fH\x00R\bsnapshot\x122\n" +
 	"\brestored\x18\x02 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\brestored\x12\x1a\n" +
 	"\afailure\x18\x03 \x01(\tH\x00R\afailureB\t\n" +
-	"\aoutcome\"\xfd\x01\n" +
+	"\aoutcome\"\x95\x02\n" +
 	"\vDeclaration\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
@@ -1447,7 +1455,8 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"containers\x12!\n" +
 	"\fhas_fallback\x18\x06 \x01(\bR\vhasFallback\x12\x1d\n" +
 	"\n" +
-	"own_memory\x18\a \x01(\bR\townMemory\"_\n" +
+	"own_memory\x18\a \x01(\bR\townMemory\x12\x16\n" +
+	"\x06atomic\x18\b \x01(\bR\x06atomic\"_\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05usage\x18\x01 \x01(\tR\x05usage\x12\x1d\n" +
 	"\n" +

@@ -12,6 +12,8 @@ from ._handlers import Handlers, Memory, Reply
 from ._process import serve
 
 _PROTOCOL_VERSION = 1
+# A host that would ignore `atomic` refuses this version.
+_ATOMIC_PROTOCOL_VERSION = 2
 
 T = TypeVar("T")
 Handler = TypeVar("Handler", bound=Callable[..., Reply])
@@ -19,10 +21,16 @@ Fallback = TypeVar("Fallback", bound=Callable[[Context, bytes], Reply])
 
 
 class Application:
-    """A replicated service. Declare its containers and commands, alike at each start, and call `run`."""
+    """A replicated service. Declare its containers and commands, alike at each start, and call `run`.
 
-    def __init__(self, name: str) -> None:
-        self._declaration = pb.Declaration(version=_PROTOCOL_VERSION, name=name)
+    With `atomic`, each command is a transaction. Reads and writes lock their keys until the command ends, and
+    a refusal or an exception has no effect. A handler may be unwound and started again, so it must change
+    nothing but containers.
+    """
+
+    def __init__(self, name: str, *, atomic: bool = False) -> None:
+        version = _ATOMIC_PROTOCOL_VERSION if atomic else _PROTOCOL_VERSION
+        self._declaration = pb.Declaration(version=version, name=name, atomic=atomic)
         self._handlers = Handlers()
         self._has_started = False
 
@@ -84,7 +92,8 @@ class Application:
     def memory(self, snapshot: Callable[[], bytes], restore: Callable[[bytes], object]) -> None:
         """Declares that the process keeps the state itself, behind mutexes and without other containers.
 
-        Equal states must give equal snapshots. `restore` replaces the whole state.
+        Equal states must give equal snapshots. `restore` replaces the whole state. The host refuses an
+        atomic application with a memory.
         """
         self._check_not_started()
         _check_synchronous(snapshot)

@@ -20,7 +20,8 @@ _ONLY_KEY = b""
 class Table(Generic[T]):
     """Values by key, sorted by the UTF-8 bytes of the keys. Made by `Application.table`.
 
-    A command holds at most one lock of a table. While it does, it may use only the locked keys.
+    A command holds at most one explicit lock of a table. While it does, it may use only the locked keys,
+    unless the application is atomic.
     """
 
     def __init__(self, index: int, codec: Codec[T]) -> None:
@@ -28,7 +29,7 @@ class Table(Generic[T]):
         self._codec = codec
 
     def get(self, ctx: Context, key: str) -> T | None:
-        """A copy of the value, or None. To write a value that depends on it, use `lock` instead."""
+        """A copy of the value, or None. To update it in an application that is not atomic, use `lock`."""
         return self._decode(ctx._run.read(self._index, key.encode()))
 
     def put(self, ctx: Context, key: str, value: T) -> None:
@@ -96,7 +97,7 @@ class Cell(Generic[T]):
         self._first = self._codec.encode(first)
 
     def get(self, ctx: Context) -> T:
-        """A copy of the value. To write a value that depends on it, use `lock` instead."""
+        """A copy of the value. To update it in an application that is not atomic, use `lock`."""
         return self._decode(ctx._run.read(self._index, _ONLY_KEY))
 
     def set(self, ctx: Context, value: T) -> None:

@@ -4,9 +4,10 @@ REFUSAL_PREFIX = "error: "
 
 
 class Refusal(Exception):
-    """The application declines a command. The reply is `error: ` and the text; earlier writes stay.
+    """The application declines a command. The reply is `error: ` and the text.
 
-    A handler raises it, and `Client.call` raises it again at the caller.
+    A handler raises it, and `Client.call` raises it again at the caller. Earlier writes of the command stay,
+    unless the application is atomic.
     """
 
 

@@ -74,8 +74,8 @@ class Entry(_LockedKey, Generic[T, Missing]):
     ) -> bool:
         """Returns True once the condition is false for the value, or False at `ctx.decided + timeout`.
 
-        A command that has to wait is unwound, and starts from the top after `notify_all`. So it must have
-        changed nothing, and must hold no other lock.
+        A command that has to wait is unwound, and starts from the top after `notify_all`. An atomic command
+        is undone then. Any other must have changed nothing, and must hold no other lock.
         """
         return self._wait_while(lambda: condition(self.get()), timeout)
 

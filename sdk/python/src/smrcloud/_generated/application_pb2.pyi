@@ -42,7 +42,7 @@ class Memory(_message.Message):
     def __init__(self, snapshot: _Optional[bytes] = ..., restored: _Optional[_Union[Nothing, _Mapping]] = ..., failure: _Optional[str] = ...) -> None: ...
 
 class Declaration(_message.Message):
-    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory")
+    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory", "atomic")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -50,6 +50,7 @@ class Declaration(_message.Message):
     CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     HAS_FALLBACK_FIELD_NUMBER: _ClassVar[int]
     OWN_MEMORY_FIELD_NUMBER: _ClassVar[int]
+    ATOMIC_FIELD_NUMBER: _ClassVar[int]
     version: int
     token: str
     name: str
@@ -57,7 +58,8 @@ class Declaration(_message.Message):
     containers: _containers.RepeatedCompositeFieldContainer[Container]
     has_fallback: bool
     own_memory: bool
-    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ...) -> None: ...
+    atomic: bool
+    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ..., atomic: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("usage", "reads_only", "frees_space")
