@@ -87,6 +87,7 @@
 
 mod cell;
 mod chunk;
+mod contents;
 mod cut;
 mod differing;
 mod entry;
@@ -111,6 +112,7 @@ use stripes::Stripes;
 
 pub use cell::{Cell, CellGuard, Counter};
 pub use chunk::{Chunk, PIECE_BYTES, RestoreError};
+pub use contents::{Contents, contents};
 pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use entry::{Entries, Entry};
 pub use key::{Key, KeyBytes};
