@@ -115,9 +115,9 @@ const CHECKPOINT_SLOTS: u64 = 512;
 
 /// Enough for ordinary commands, while a full batch still crosses a slow link quickly.
 pub const LIMITS: Limits = Limits {
-    command_bytes_max: 256 << 10,
+    command_bytes_max: smr_replica::config::COMMAND_BYTES_MAX,
     request_bytes_max: 512 << 10,
-    reply_bytes_max: 512 << 10,
+    reply_bytes_max: smr_replica::config::REPLY_BYTES_MAX,
     sessions_max: 4096,
 };
 

@@ -5,6 +5,7 @@
 mod differences;
 mod replica;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_app::host::JsonNumbers;
@@ -24,7 +25,8 @@ const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
 /// Most slots of delayed commands in one [`Trial::pass`]. A command may delay itself without end.
 const TIMED_SLOTS_MAX: u32 = 100_000;
 
-/// An application on two replicas. Its agreed time starts at 0.
+/// An application on two replicas, with the scheduler `auto` and the limits of a new service. Its agreed time
+/// starts at 0.
 pub struct Trial {
     remotes: [Remote; 2],
     replicas: [Replica; 2],
@@ -51,6 +53,15 @@ pub struct Tried {
     pub woken: Vec<CommandOutcome>,
     /// A sentence for each difference.
     pub differences: Vec<String>,
+}
+
+impl Tried {
+    /// Adds the result of a later slot.
+    fn then(mut self, later: Tried) -> Tried {
+        self.woken.extend(later.woken);
+        self.differences.extend(later.differences);
+        Tried { outcomes: later.outcomes, ..self }
+    }
 }
 
 /// Why a trial cannot go on.
@@ -87,22 +98,38 @@ impl Trial {
         })
     }
 
-    /// Executes commands in one slot, side by side.
+    /// Executes commands in one slot, side by side. Delayed commands that are due run before them.
     ///
     /// # Errors
     /// [`TrialError`].
     pub fn execute(&mut self, commands: Vec<HostCommand>) -> Result<Tried, TrialError> {
+        let limited = if std::mem::take(&mut self.is_full) { commands.len() } else { 0 };
+        let is_due = self.replicas[0].host.due().is_some_and(|due| due <= self.now);
+        let timed = if is_due { self.execute_timed()? } else { Tried::default() };
+        Ok(timed.then(self.execute_slot(commands, (0..).take(limited).collect())?))
+    }
+
+    fn execute_timed(&mut self) -> Result<Tried, TrialError> {
+        self.execute_slot(Vec::new(), BTreeSet::new())
+    }
+
+    /// Only a slot without commands starts the delayed ones, so that no command overtakes them.
+    fn execute_slot(
+        &mut self,
+        commands: Vec<HostCommand>,
+        over_limit: BTreeSet<u32>,
+    ) -> Result<Tried, TrialError> {
         if self.slot.0.is_power_of_two() {
             self.replicas[1].host.link.kill_after(0);
         }
         self.slot = self.slot.next();
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
-        let limited = if std::mem::take(&mut self.is_full) { commands.len() } else { 0 };
+        let timers = commands.is_empty();
         let mut rules = SlotRules::new(JsonNumbers::Exact);
-        rules.over_limit = (0..).take(limited).collect();
+        rules.over_limit = over_limit;
         let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
-        let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
+        let work = SlotWork { slot, time, seed, commands, timers, fill: true, rulings };
         let [first, second] = self.decide(work, rules)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
         self.waiting = self.waiting.saturating_sub(first.woken.len());
@@ -127,9 +154,7 @@ impl Trial {
                 return Ok(all);
             };
             self.now = self.now.max(due);
-            let tried = self.execute(Vec::new())?;
-            all.woken.extend(tried.woken);
-            all.differences.extend(tried.differences);
+            all = all.then(self.execute_timed()?);
         }
         Err(TrialError::Failed(format!("commands are due more than {TIMED_SLOTS_MAX} times in {time_ms} ms")))
     }

@@ -1,8 +1,17 @@
 //! Limits and timeouts of a replica. [`crate::settings`] tells which of them may change.
 
+use smr_app::HostConfig;
 pub use smr_app::Strategy;
 use smr_consensus::config::BadConfig;
 use smr_wire::client::SESSION_KEPT_MS;
+
+use crate::scheduling::Scheduling;
+
+/// Most bytes of a command in a new service, and in the test kits.
+pub const COMMAND_BYTES_MAX: u32 = 256 << 10;
+
+/// Most bytes of a reply in a new service, and in the test kits.
+pub const REPLY_BYTES_MAX: u32 = 512 << 10;
 
 /// Time for which a command may compute between two operations on locks before its replica waits for the log
 /// to settle it, in ms.
@@ -98,8 +107,8 @@ impl Default for Config {
             image_pin_ms: 300_000,
             transfer_ms: 1000,
             state_bytes_max: 0,
-            command_bytes_max: 256 << 10,
-            reply_bytes_max: 512 << 10,
+            command_bytes_max: COMMAND_BYTES_MAX,
+            reply_bytes_max: REPLY_BYTES_MAX,
             request_bytes_max: 512 << 10,
             sessions_max: 4096,
             client_sessions_max: 16,
@@ -118,6 +127,16 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The settings of a host with these limits and this scheduler.
+    ///
+    /// # Panics
+    /// If the scheduler is not valid.
+    pub fn host_config(&self, scheduling: &Scheduling) -> HostConfig {
+        let scheduler = scheduling.config().expect("it was validated");
+        let Config { reply_bytes_max, slot_reply_bytes_max, .. } = *self;
+        HostConfig { reply_bytes_max, slot_reply_bytes_max, ..HostConfig::new(scheduler) }
+    }
+
     /// Most bytes of replies that one session stores.
     pub fn session_reply_bytes(&self) -> u64 {
         u64::from(self.session_reply_bytes_max).min(SESSIONS_BYTES_MAX / u64::from(self.sessions_max))

@@ -173,9 +173,7 @@ impl Genesis {
     /// # Panics
     /// If the scheduler is not valid. That of a configuration is.
     pub fn host_config_for(&self, scheduling: &Scheduling) -> HostConfig {
-        let scheduler = scheduling.config().expect("it was validated");
-        let Config { reply_bytes_max, slot_reply_bytes_max, .. } = self.config;
-        HostConfig { reply_bytes_max, slot_reply_bytes_max, ..HostConfig::new(scheduler) }
+        self.config.host_config(scheduling)
     }
 
     pub fn service(&self) -> ServiceId {

@@ -3,6 +3,9 @@
 //! fails if replicas of a real service would diverge: because of state outside of checkpoints, the order of a
 //! `HashMap`, the machine's clock or its random numbers.
 //!
+//! The replicas have the scheduler `auto`, and the limits of a new service: on the bytes of a command and of a
+//! reply, and on the number of waiting and spawned commands.
+//!
 //! ```
 //! use std::time::Duration;
 //! use smr::testing::{Reply, Service};
@@ -48,11 +51,14 @@ use std::time::Duration;
 
 use smr_app::state::{Chunk, Section};
 use smr_app::{
-    AnyHost as _, Application, CommandOutcome, Deadlines, Host, HostCommand, HostConfig, HostEvent, Rulings,
-    SlotWork, Strategy,
+    AnyHost as _, Application, CommandOutcome, Deadlines, Host, HostCommand, HostEvent, Rulings, SlotWork,
+    Strategy,
 };
 use smr_crypto::{Digest, PublicKey};
-use smr_uds::{Seeded, preset};
+use smr_replica::config::{COMMAND_BYTES_MAX, Config};
+use smr_replica::scheduling::Scheduling;
+use smr_uds::Seeded;
+use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 /// Executes `commands` one after the other on a new application, and returns the replies.
@@ -105,6 +111,12 @@ impl<A: Application> Service<A> {
     /// As [`Service::call`].
     pub fn call_as(&mut self, caller: ClientId, command: impl AsRef<[u8]>) -> Reply {
         let command = command.as_ref();
+        if command.len() > COMMAND_BYTES_MAX as usize {
+            return Reply::Fault(Refusal::TooLarge.to_string());
+        }
+        if self.replicas[0].host.due().is_some_and(|due| due <= self.now) {
+            self.execute(Vec::new(), "timed commands");
+        }
         let text = String::from_utf8_lossy(command).into_owned();
         let reply = self.execute(vec![HostCommand { caller, command: command.to_vec() }], &text);
         let reply = reply.expect("there was one command");
@@ -140,7 +152,9 @@ impl<A: Application> Service<A> {
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TESTING-V1", &[&slot.0.to_le_bytes()]);
         let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
-        let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
+        // Only a slot without commands starts the delayed ones, so that no command overtakes them.
+        let timers = commands.is_empty();
+        let work = SlotWork { slot, time, seed, commands, timers, fill: true, rulings };
         let [first, second] = self.replicas.each_mut().map(|replica| replica.execute(work.clone()));
         assert_eq!(first, second, "two replicas answer differently to: {what}");
         let [chunks, others] = self.replicas.each_mut().map(|replica| replica.checkpoint(slot));
@@ -182,7 +196,7 @@ impl<A: Application> Replica<A> {
         let events = Arc::new(Mutex::new(Vec::new()));
         let sink = Arc::clone(&events);
         let sink = Arc::new(move |event| sink.lock().unwrap_or_else(PoisonError::into_inner).push(event));
-        let config = HostConfig::new(preset::sequential());
+        let config = Config::default().host_config(&Scheduling::auto());
         let host = Host::new(application, config, sink).expect("the settings are in range");
         Replica { host, events, order: Seeded::new(seed) }
     }

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use smr_app::state::{Chunk, Section};
 use smr_app::{
-    AnyHost, CommandOutcome, CommandResult, HostConfig, HostEvent, Place, SlotRules, SlotWork, Strategy,
-    WhichCommand,
+    AnyHost, CommandOutcome, CommandResult, HostEvent, Place, SlotRules, SlotWork, Strategy, WhichCommand,
 };
-use smr_uds::{Workers, preset};
+use smr_replica::config::Config;
+use smr_replica::scheduling::Scheduling;
+use smr_uds::Workers;
 use smr_wire::Slot;
 
 use super::TrialError;
@@ -35,7 +36,8 @@ impl Replica {
     pub(super) fn new(remote: &Remote) -> Result<Replica, TrialError> {
         let (tell, events) = mpsc::channel();
         let sink = Arc::new(move |event| drop(tell.send(event)));
-        let host = RemoteHost::new(remote, HostConfig::new(preset::mat()), sink).expect("usual settings");
+        let config = Config::default().host_config(&Scheduling::auto());
+        let host = RemoteHost::new(remote, config, sink).expect("usual settings");
         let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN).map_err(failed)?;
         Ok(Replica { host, events, _workers: workers })
     }

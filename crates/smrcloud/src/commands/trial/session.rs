@@ -3,9 +3,10 @@
 use serde::Serialize;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
+use smr_plan::planner::LIMITS;
 use smr_remote::trial::{Trial, TrialError, Tried};
 use smr_wire::ClientId;
-use smr_wire::client::STATE_FULL;
+use smr_wire::client::{Refusal, STATE_FULL};
 
 use super::script::Action;
 
@@ -46,7 +47,7 @@ impl Session {
         match action {
             Action::Command(command) => {
                 self.add(command, 1)?;
-                tried = self.trial.execute(std::mem::take(&mut self.beside))?;
+                return self.execute();
             }
             Action::Full(command) => {
                 self.trial.exceed_limit();
@@ -61,9 +62,16 @@ impl Session {
                 tried.outcomes.push(Some(CommandOutcome::Answer(self.trial.digest().to_string().into())));
             }
         }
-        let mut beside: Vec<Reply> = tried.outcomes.into_iter().map(Reply::of).collect();
-        let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
-        Ok(Told { reply: beside.pop().unwrap_or_default(), beside, woken, differences: tried.differences })
+        Ok(Told::new(tried, &[]))
+    }
+
+    /// Executes the added commands in one slot. As in a service, the host never gets one that is too large.
+    fn execute(&mut self) -> Result<Told, TrialError> {
+        let mut commands = std::mem::take(&mut self.beside);
+        let fits = |command: &HostCommand| command.command.len() <= LIMITS.command_bytes_max as usize;
+        let too_large: Vec<usize> = (0..commands.len()).filter(|index| !fits(&commands[*index])).collect();
+        commands.retain(fits);
+        Ok(Told::new(self.trial.execute(commands)?, &too_large))
     }
 
     fn add(&mut self, command: Vec<u8>, times: usize) -> Result<(), TrialError> {
@@ -77,6 +85,17 @@ impl Session {
 }
 
 impl Told {
+    /// `too_large` has the ascending positions of the commands that were not executed.
+    fn new(tried: Tried, too_large: &[usize]) -> Told {
+        let mut beside: Vec<Reply> = tried.outcomes.into_iter().map(Reply::of).collect();
+        for position in too_large {
+            beside
+                .insert(*position, Reply { fault: Some(Refusal::TooLarge.to_string()), ..Reply::default() });
+        }
+        let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
+        Told { reply: beside.pop().unwrap_or_default(), beside, woken, differences: tried.differences }
+    }
+
     /// What people read, and what scripts expect.
     pub(super) fn lines(&self) -> Vec<String> {
         let replies = self.beside.iter().chain([&self.reply]).filter_map(Reply::text);
