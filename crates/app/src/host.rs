@@ -4,6 +4,7 @@
 mod activity;
 mod atomic;
 mod kept;
+mod meter;
 mod pending;
 mod queue;
 mod recent;
@@ -29,6 +30,7 @@ use atomic::Atomic;
 pub(crate) use atomic::Committed;
 use kept::Kept;
 pub use kept::without_waiting;
+pub use meter::{Measured, Meter};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, JsonNumbers, Rulings, SlotRules};
@@ -154,6 +156,16 @@ pub trait AnyHost: Send + Sync {
         None
     }
 
+    /// Reports each command of a client to `meter` from now on. By default, nothing is measured.
+    fn measure(&self, meter: Arc<dyn Meter>) {
+        let _ = meter;
+    }
+
+    /// The tables for whose locks commands wait at this moment, each with their number.
+    fn contention(&self) -> Vec<(Arc<str>, usize)> {
+        Vec::new()
+    }
+
     /// The scheduler of the commands. The owner of the host must poll it.
     fn scheduler(&self) -> &Scheduler;
 }
@@ -232,6 +244,15 @@ impl<A: Application> AnyHost for Host<A> {
     fn growth(&self) -> Option<i64> {
         let bytes = self.0.application.state()?.page_bytes();
         bytes.checked_signed_diff(self.0.snapshot_bytes.load(Ordering::Relaxed))
+    }
+
+    fn measure(&self, meter: Arc<dyn Meter>) {
+        self.0.queue().meter = Some(meter);
+    }
+
+    fn contention(&self) -> Vec<(Arc<str>, usize)> {
+        let state = self.0.application.state();
+        state.map(|state| state.contention(&self.0.scheduler.queued_keys())).unwrap_or_default()
     }
 
     fn scheduler(&self) -> &Scheduler {

@@ -196,6 +196,19 @@ impl State {
         self.tables.values().for_each(|table| table.make_atomic());
     }
 
+    /// The tables for whose locks commands wait, each with their number. `keys` are those for which atomic
+    /// commands wait.
+    pub(crate) fn contention(&self, keys: &[Vec<u8>]) -> Vec<(Arc<str>, usize)> {
+        let queued = |table: &Arc<Stripes>| {
+            let prefix = lock_key(&table.name, &[]);
+            (
+                Arc::clone(&table.name),
+                table.queued() + keys.iter().filter(|key| key.starts_with(&prefix)).count(),
+            )
+        };
+        self.tables.values().map(queued).filter(|(_, count)| *count > 0).collect()
+    }
+
     /// Bytes of all pages. It takes no lock, so it depends on timing while commands run.
     pub(crate) fn page_bytes(&self) -> u64 {
         self.tables.values().map(|table| table.page_bytes()).sum()

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use smr_crypto::Digest;
 use smr_node::clock;
+use smr_node::command_times::CommandTimes;
 use smr_node::local::Checkpoints;
 use smr_node::memory::Memory;
 use smr_node::trusted::CoreStatus;
@@ -78,6 +79,8 @@ pub struct ReplicaStatus {
     pub epoch: Option<Epoch>,
     pub old_shares: Option<OldShares>,
     pub memory: Option<Memory>,
+    /// The commands that it has executed since its process started.
+    pub commands: Option<CommandTimes>,
     pub disk_damages: Option<Damages>,
     pub trouble: Option<String>,
 }
@@ -174,6 +177,7 @@ fn replica(
         epoch: status.map(|status| status.epoch),
         old_shares: status.map(|status| status.old_shares),
         memory: status.and_then(|status| status.memory),
+        commands: status.map(|status| status.commands.clone()),
         disk_damages: seen.damages.clone(),
         trouble,
     }

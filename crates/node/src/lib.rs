@@ -20,7 +20,7 @@
 //!   that lost more replicas than it survives;
 //! - [`initial_state`]: the state with which a restored service begins under a new key;
 //! - [`log`]: a log file of bounded size;
-//! - [`monitoring`]: the HTTP endpoint with metrics and probes;
+//! - [`monitoring`]: the HTTP endpoint with metrics and probes; [`command_times`]: figures by verb;
 //! - [`running`]: whether a replica runs; [`exit_report`]: the exit report; `alarm`: ends a replica when one
 //!   of its threads fails;
 //! - [`limits`], [`metrics`], [`outbox`]: limits, counters, and a bounded queue whose sender never waits;
@@ -40,6 +40,7 @@ pub mod backup;
 pub mod budget;
 mod channel;
 mod clock;
+pub mod command_times;
 pub mod damages;
 mod dumps;
 pub mod entry;

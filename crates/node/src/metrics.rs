@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use smr_consensus::Refused;
 use smr_replica::genesis::MEMBERS_MAX;
 use smr_wire::ReplicaId;
+
+use crate::command_times::CommandMeter;
 
 /// A number that only grows.
 #[derive(Debug, Default)]
@@ -181,6 +183,7 @@ impl PeerMetrics {
 #[derive(Debug)]
 pub struct Metrics {
     pub counters: Counters,
+    pub(crate) commands: Arc<CommandMeter>,
     me: ReplicaId,
     /// With room for the largest group.
     peers: Vec<PeerMetrics>,
@@ -192,7 +195,13 @@ impl Metrics {
     #[must_use]
     pub fn new(me: ReplicaId, size: usize) -> Metrics {
         let peers = (0..MEMBERS_MAX).map(|_| PeerMetrics::default()).collect();
-        Metrics { counters: Counters::default(), me, peers, size: AtomicUsize::new(size) }
+        Metrics {
+            counters: Counters::default(),
+            commands: Arc::new(CommandMeter::new()),
+            me,
+            peers,
+            size: AtomicUsize::new(size),
+        }
     }
 
     /// Reports on this number of members from now on.

@@ -29,6 +29,7 @@ use tracing::warn;
 
 use crate::backup::{self, Serving};
 use crate::clock::clock;
+use crate::command_times::CommandTimes;
 use crate::local::{Checkpoints, Clients, Local};
 use crate::memory::Memory;
 use crate::metrics::PeerReport;
@@ -358,6 +359,8 @@ pub struct NodeStatus {
     /// Whether `digest` may differ from that of other replicas for now.
     #[serde(default)]
     pub compares: bool,
+    #[serde(default)]
+    pub commands: CommandTimes,
     pub counters: BTreeMap<String, u64>,
     /// Observations about the other replicas.
     pub peers: Vec<PeerReport>,
@@ -440,6 +443,7 @@ impl NodeStatus {
             program_faults: status.program_faults.iter().map(ProgramFault::of).collect(),
             endless,
             compares: status.compares,
+            commands: runtime.metrics.commands.report(),
             counters: runtime.metrics.counters.report(),
             peers: runtime.metrics.peers(),
         }

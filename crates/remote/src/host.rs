@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 
-use smr_app::host::BadHostConfig;
+use smr_app::host::{BadHostConfig, Meter};
 use smr_app::state::Chunk;
 use smr_app::{
     AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotRules, SlotWork, Strategy,
@@ -140,6 +140,14 @@ impl AnyHost for RemoteHost {
 
     fn growth(&self) -> Option<i64> {
         self.host.growth()
+    }
+
+    fn measure(&self, meter: Arc<dyn Meter>) {
+        self.host.measure(meter);
+    }
+
+    fn contention(&self) -> Vec<(Arc<str>, usize)> {
+        self.host.contention()
     }
 
     fn scheduler(&self) -> &Scheduler {

@@ -7,6 +7,7 @@ mod backup;
 mod bench;
 mod call;
 mod change_words;
+mod command_times;
 mod completion;
 mod deployment_words;
 mod descriptor;

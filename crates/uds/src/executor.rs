@@ -194,6 +194,13 @@ impl Scheduler {
         self.0.look(Core::due)
     }
 
+    /// The first key of each request that waits for [key locks](crate::lock_keys). The answer differs between
+    /// replicas.
+    #[must_use]
+    pub fn queued_keys(&self) -> Vec<Vec<u8>> {
+        self.0.look(|core| core.queued_keys().map(<[u8]>::to_vec).collect())
+    }
+
     /// Tasks that wait on a condition or at a barrier.
     #[must_use]
     pub fn waiting(&self) -> u32 {

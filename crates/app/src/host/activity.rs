@@ -4,12 +4,13 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::Poll;
 
 use borsh::BorshDeserialize;
 use smr_wire::Slot;
 
+use super::meter::{Measured, Meter};
 use super::pending::PendingCommand;
 use super::{CommandFault, CommandOutcome};
 use crate::application::Place;
@@ -65,6 +66,9 @@ pub(super) struct Activity {
     writes: Writes,
     /// Hash of its outcome.
     outcome: AtomicU64,
+    /// By the clock of a [`Meter`].
+    started_us: AtomicU64,
+    repeats: AtomicU32,
 }
 
 impl Activity {
@@ -81,6 +85,8 @@ impl Activity {
             },
             writes: Writes::default(),
             outcome: AtomicU64::new(0),
+            started_us: AtomicU64::new(0),
+            repeats: AtomicU32::new(0),
         })
     }
 
@@ -135,6 +141,25 @@ impl Activity {
             CommandOutcome::Fault(fault) => hashed(2, fault.to_string().as_bytes()),
         };
         self.outcome.store(hash, Ordering::Relaxed);
+    }
+
+    pub(super) fn note_start(&self, meter: &dyn Meter) {
+        self.started_us.store(meter.now_us(), Ordering::Relaxed);
+    }
+
+    /// The command was undone, and runs again.
+    pub(super) fn note_repeat(&self) {
+        self.repeats.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn report(&self, meter: &dyn Meter, outcome: &CommandOutcome) {
+        let took_us = meter.now_us().saturating_sub(self.started_us.load(Ordering::Relaxed));
+        meter.ended(Measured {
+            word: self.word(),
+            outcome,
+            repeats: self.repeats.load(Ordering::Relaxed),
+            took_us,
+        });
     }
 
     /// A hash of the outcome and the writes.

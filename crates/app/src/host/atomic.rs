@@ -79,7 +79,7 @@ impl Atomic {
                     Some((access, Ok((reply, effects)))) => {
                         return self.finish(context, activity, access, reply, effects).await;
                     }
-                    Some((_, Err(Interrupt::Undone))) => {}
+                    Some((_, Err(Interrupt::Undone))) => activity.note_repeat(),
                     Some((_, Err(Interrupt::Waits(key, until)))) => self.wait(key, until).await,
                 }
                 context.rewind();

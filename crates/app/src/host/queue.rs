@@ -24,6 +24,7 @@ use smr_uds::{Suspension, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::activity::{Activity, CommandResult, Computing, May};
+use super::meter::Meter;
 use super::pending::{Allowed, PendingCommand};
 use super::recent::Recent;
 use super::times::Times;
@@ -75,6 +76,7 @@ pub(super) struct ExecutionQueue {
     /// Whether the host executes an action. This keeps admissions and reports in order, without a locked
     /// mutex during them.
     acting: bool,
+    pub(super) meter: Option<Arc<dyn Meter>>,
 }
 
 impl ExecutionQueue {
@@ -99,6 +101,7 @@ impl ExecutionQueue {
             recent: Recent::default(),
             compares: false,
             acting: false,
+            meter: None,
         }
     }
 
@@ -145,7 +148,11 @@ impl ExecutionQueue {
         // A command that waited and was woken in the same block goes on counting.
         let known = running.activity.take().filter(|activity| activity.block() == block);
         let pending = &running.pending;
-        let new = || Activity::new(block, Arc::clone(pending), open.may(&pending.place));
+        let new = || {
+            let activity = Activity::new(block, Arc::clone(pending), open.may(&pending.place));
+            self.meter.iter().for_each(|meter| activity.note_start(&**meter));
+            activity
+        };
         let activity = Arc::clone(running.activity.insert(known.unwrap_or_else(new)));
         Some((activity, open.time, open.json_numbers))
     }
@@ -233,6 +240,7 @@ impl ExecutionQueue {
                     outcome = CommandOutcome::Fault(fault);
                 }
                 activity.note_outcome(&outcome);
+                self.meter.iter().for_each(|meter| activity.report(&**meter, &outcome));
                 self.open[index].activities.push(activity);
             }
             self.open[index].note(part, place, outcome);

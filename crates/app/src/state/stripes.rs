@@ -124,6 +124,11 @@ impl Stripes {
         self.stripes.iter().map(|stripe| stripe.gauge.load(Ordering::Relaxed)).sum()
     }
 
+    /// The number of commands that wait for the lock of a stripe.
+    pub(super) fn queued(&self) -> usize {
+        self.stripes.iter().map(|stripe| stripe.tree.queued()).sum()
+    }
+
     /// All entries at one moment.
     pub(super) async fn view(&self) -> Vec<Tree> {
         self.lock_all().await.iter().map(|tree| Tree::clone(tree)).collect()

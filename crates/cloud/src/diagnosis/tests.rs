@@ -72,6 +72,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         program_faults: Vec::new(),
         endless: 0,
         compares: false,
+        commands: Default::default(),
         counters: BTreeMap::new(),
         peers: Vec::new(),
     };

@@ -33,6 +33,11 @@ impl Exposition {
         self.metric(name, help, "counter")
     }
 
+    /// Begins a histogram. Its values are added by [`Metric::distribution`].
+    pub(super) fn histogram(&mut self, name: &'static str, help: &str) -> Metric<'_> {
+        self.metric(name, help, "histogram")
+    }
+
     /// Adds the metrics of another page, which may have other labels.
     #[must_use]
     pub fn with(mut self, other: &Exposition) -> Exposition {
@@ -66,10 +71,33 @@ impl Metric<'_> {
 
     /// Adds the value for these labels.
     pub fn value(&mut self, labels: &[(&str, &dyn Display)], value: impl Display) {
+        self.line("", labels, value);
+    }
+
+    /// Adds the histogram for one label: the count of each bucket, the bounds of all buckets but the last, and
+    /// the sum of the observations.
+    pub(super) fn distribution(
+        &mut self,
+        label: (&str, &dyn Display),
+        counts: &[u64],
+        bounds: &[f64],
+        sum: f64,
+    ) {
+        let mut below = 0;
+        for (index, count) in counts.iter().enumerate() {
+            below += count;
+            let bound = bounds.get(index).map_or("+Inf".to_owned(), f64::to_string);
+            self.line("_bucket", &[label, ("le", &bound)], below);
+        }
+        self.line("_sum", &[label], sum);
+        self.line("_count", &[label], below);
+    }
+
+    fn line(&mut self, suffix: &str, labels: &[(&str, &dyn Display)], value: impl Display) {
         let mut all = self.page.labels.clone();
         labels.iter().for_each(|(name, value)| push_label(&mut all, name, value));
         let labels = if all.is_empty() { all } else { format!("{{{all}}}") };
-        push(&mut self.page.text, format_args!("{}{labels} {value}\n", self.name));
+        push(&mut self.page.text, format_args!("{}{suffix}{labels} {value}\n", self.name));
     }
 
     /// Adds 1 for the state that holds, and 0 for each other one.

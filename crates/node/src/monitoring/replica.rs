@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Exposition, Monitored, process};
+use crate::command_times::{CommandTimes, LATENCY_BOUNDS_US, VerbTimes};
 use crate::metrics::{Metrics, PeerReport};
 use crate::operator::{self, NodePhase, NodeStatus};
 use crate::runtime::Runtime;
@@ -54,6 +55,7 @@ impl Monitored for ReplicaMonitor {
             of_status(&mut page, status);
         }
         of_metrics(&mut page, &runtime.metrics);
+        of_commands(&mut page, &runtime.metrics.commands.report());
         page.with(&process::metrics())
     }
 
@@ -142,6 +144,39 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
 }
 
 type Count = fn(&PeerReport) -> u64;
+
+fn of_commands(page: &mut Exposition, times: &CommandTimes) {
+    let seconds = |us: u64| us as f64 / 1e6;
+    let mut latency =
+        page.histogram("smrcloud_command_seconds", "Time from the start of a command to its end, by verb.");
+    for (name, verb) in &times.verbs {
+        latency.distribution(
+            ("verb", name),
+            &verb.buckets,
+            &LATENCY_BOUNDS_US.map(seconds),
+            seconds(verb.total_us),
+        );
+    }
+    let mut by_verb = |name, help, count: fn(&VerbTimes) -> u64| {
+        let mut metric = page.counter(name, help);
+        times.verbs.iter().for_each(|(name, verb)| metric.value(&[("verb", name)], count(verb)));
+    };
+    by_verb("smrcloud_command_refusals_total", "Commands that the application refused.", |verb| {
+        verb.refusals
+    });
+    by_verb("smrcloud_command_faults_total", "Commands that ended with a fault.", |verb| verb.faults);
+    by_verb("smrcloud_command_repeats_total", "Attempts that were undone to end a deadlock.", |verb| {
+        verb.repeats
+    });
+    page.counter("smrcloud_busy_samples_total", "Samples in which a command computed.").is(times.samples);
+    page.counter("smrcloud_sampled_computing_total", "Commands that computed, summed over the samples.")
+        .is(times.computing);
+    let mut waiting = page.counter(
+        "smrcloud_sampled_waiting_total",
+        "Commands that waited for a table, summed over the samples.",
+    );
+    times.waiting.iter().for_each(|(table, count)| waiting.value(&[("table", table)], count));
+}
 
 fn of_metrics(page: &mut Exposition, metrics: &Metrics) {
     for counter in metrics.counters.for_prometheus() {

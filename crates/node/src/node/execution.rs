@@ -66,6 +66,7 @@ impl Execution {
         workers: NonZeroUsize,
     ) -> Result<Execution, StartError> {
         let host = hosts.start()?;
+        host.measure(runtime.metrics.commands.clone());
         let workers = Workers::start(host.scheduler(), workers).map_err(StartError::Threads)?;
         let (held, care, overtime) = (VecDeque::new(), Care::default(), Overtime::default());
         Ok(Execution { runtime, hosts, host, workers, held, in_host: 0, care, overtime, endless: 0 })
@@ -95,13 +96,15 @@ impl Execution {
         Some(Event::Result { slot, which, result })
     }
 
-    /// Events for commands that compute for long.
+    /// Events for commands that compute for long. Each look is also a sample for the metrics.
     pub(super) fn overtime(&mut self) -> Vec<Event> {
         let now = Instant::now();
         if self.in_host == 0 || now < self.overtime.next(now) {
             return Vec::new();
         }
-        self.overtime.look(now, self.host.computing())
+        let computing = self.host.computing();
+        self.runtime.metrics.commands.sample(computing.len(), self.host.contention());
+        self.overtime.look(now, computing)
     }
 
     pub(super) fn give(&mut self, work: HostWork) {
@@ -139,6 +142,7 @@ impl Execution {
                 self.endless += 1;
             }
             let host = self.hosts.start()?;
+            host.measure(self.runtime.metrics.commands.clone());
             let workers = Workers::start(host.scheduler(), count).map_err(StartError::Threads)?;
             std::mem::replace(&mut self.host, host).disown();
             std::mem::replace(&mut self.workers, workers).abandon();

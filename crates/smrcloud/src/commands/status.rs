@@ -16,6 +16,7 @@ use smr_node::{Cause, ExitReport};
 use smr_transport::untrusted::one_line;
 use smr_wire::ReplicaId;
 
+use super::command_times;
 use crate::output::{Code, Output, Trouble, fitted};
 use crate::services;
 
@@ -180,6 +181,13 @@ fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &Ser
     }
     lines.extend(places(replicas));
     lines.extend(cores(replicas));
+    let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));
+    lines.extend(
+        measured
+            .map(|(id, times)| command_times::render(id, times))
+            .find(|lines| !lines.is_empty())
+            .unwrap_or_default(),
+    );
     lines.extend(group.advice.iter().map(|advice| format!("\n{advice}")));
     lines.join("\n")
 }

@@ -163,6 +163,15 @@ impl Core {
         self.tasks[task.index].keys.take_if(|keys| keys.is_undone).is_some()
     }
 
+    /// The first key of each queued request for keys.
+    pub fn queued_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let wanted =
+            self.keys.queue.iter().filter_map(|(index, _)| self.tasks[*index].keys.as_ref()?.wanted.as_ref());
+        wanted.filter_map(|request| request.spans.first()).map(|span| match span {
+            Span::Key(key) | Span::Range(Range { start: key, .. }) => key.as_slice(),
+        })
+    }
+
     /// A primary asks for keys in its turn.
     pub(super) fn acquire_keys(&mut self, index: usize, effects: &mut Vec<Effect>) {
         self.keys.turns += 1;

@@ -89,6 +89,12 @@ impl Lock {
 }
 
 impl Core {
+    /// The number of tasks that are queued for `lock`.
+    #[must_use]
+    pub fn queued(&self, lock: LockId) -> usize {
+        self.find_lock(lock).map_or(0, |record| record.queue.len())
+    }
+
     pub(super) fn check_acquire(&self, index: usize, lock: LockId, share: Share) -> Result<(), Misuse> {
         let record = self.find_lock(lock)?;
         if let Share::Part(permits) = share

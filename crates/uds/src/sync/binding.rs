@@ -25,6 +25,12 @@ impl<I: Id> Binding<I> {
         }
     }
 
+    /// Looks at the object in its core, if it was used.
+    pub(super) fn look<R>(&self, look: impl FnOnce(&Core, I) -> R) -> Option<R> {
+        let bound = self.0.get()?;
+        Some(bound.scheduler.upgrade()?.look(|core| look(core, bound.id)))
+    }
+
     /// The object's id in `shared`, if it was used there.
     pub(super) fn known(&self, shared: &Arc<Shared>) -> Option<I> {
         self.0

@@ -8,7 +8,7 @@ use super::binding::Binding;
 use super::lock::{acquire, give_back};
 use super::request::fail;
 use super::{NotAtRest, cell_at_rest};
-use crate::core::{LockId, Share, TaskId};
+use crate::core::{Core, LockId, Share, TaskId};
 use crate::executor::current;
 use crate::task::Fault;
 
@@ -55,6 +55,13 @@ impl<T> Mutex<T> {
     /// If a task has the value from [`Mutex::lock`]. Use a mutex in only one of the two ways.
     pub fn unordered<R>(&self, work: impl FnOnce(&mut T) -> R) -> R {
         work(self.cell().as_deref_mut().expect("no task locks a mutex that is used without order"))
+    }
+
+    /// The number of tasks that wait for the owner. The answer differs between replicas, so no task may
+    /// depend on it.
+    #[must_use]
+    pub fn queued(&self) -> usize {
+        self.binding.look(Core::queued).unwrap_or(0)
     }
 
     /// The guard of a task that holds the lock.

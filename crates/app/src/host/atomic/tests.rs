@@ -12,6 +12,7 @@ use smr_uds::{Config, Seeded, Workers, preset};
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::host::timers::TIMERS_MAX;
+use crate::host::{Measured, Meter};
 use crate::state::{Chunk, Counter, Section, State, Table, VALUE_BYTES_MAX};
 use crate::{
     AnyHost, Application, CommandFault, CommandOutcome, Context, Correction, Deadlines, Host, HostCommand,
@@ -306,6 +307,42 @@ fn the_youngest_command_of_a_deadlock_runs_again_with_the_same_random_numbers() 
     let mut bench = side_by_side();
     assert_eq!(bench.slot(&commands), Bench::new(preset::sequential(), 1).slot(&commands));
     assert_eq!(bench.attempts(), 3);
+}
+
+#[test]
+fn a_meter_gets_each_command_with_its_repeats() {
+    #[derive(Debug, Default)]
+    struct Notes(AtomicU64, std::sync::Mutex<Vec<(String, u32, u64)>>);
+    impl Meter for Notes {
+        fn now_us(&self) -> u64 {
+            self.0.fetch_add(1, Ordering::Relaxed)
+        }
+        fn ended(&self, command: Measured<'_>) {
+            self.1.lock().unwrap().push((command.word.to_owned(), command.repeats, command.took_us));
+        }
+    }
+    let (mut bench, notes) = (side_by_side(), Arc::new(Notes::default()));
+    bench.host.measure(notes.clone());
+    bench.slot(&["add 1 1; add 2 1", "put 2 1; add 1 1"]);
+    let notes = notes.1.lock().unwrap();
+    assert!(
+        matches!(&notes[..], [(add, 0, 1..=4), (put, 1, 1..=4)] if add == "add" && put == "put"),
+        "{notes:?}"
+    );
+}
+
+#[test]
+fn the_table_for_which_commands_wait_is_named() {
+    let mut bench = Bench::new(preset::rounds(4, 1), 1);
+    let caller = ClientId(PublicKey([0; 32]));
+    let commands =
+        ["text 1 1; get 1", "text 1 1", "text 1 1"].map(|text| HostCommand { caller, command: text.into() });
+    let (slot, time, seed, rulings) = (Slot(1), Timestamp(1), Digest::default(), Rulings::default());
+    // Without a fill marker, the round stays open after the first turns.
+    let work = SlotWork { slot, time, seed, commands: commands.into(), timers: false, fill: false, rulings };
+    bench.host.execute(work).unwrap();
+    bench.order.as_mut().unwrap().run(bench.host.scheduler());
+    assert_eq!(bench.host.contention(), [("texts".into(), 2)]);
 }
 
 /// The first command has more turns, so the second one commits first unless it has to wait.

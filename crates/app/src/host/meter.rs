@@ -1,0 +1,25 @@
+//! Measurements of commands. They differ between replicas, and no decision depends on them.
+
+/// Receives the measurements of a host. It is called under a mutex of the host, so it must be quick and must
+/// not call the host.
+pub trait Meter: Send + Sync + std::fmt::Debug {
+    /// A monotonic time, in microseconds. The host reads no clock itself.
+    fn now_us(&self) -> u64;
+
+    /// A command of a client has ended.
+    fn ended(&self, command: Measured<'_>);
+}
+
+/// A command that has ended.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Measured<'a> {
+    /// Its first word. Empty if the command is not text.
+    pub word: &'a str,
+    /// Its outcome.
+    pub outcome: &'a super::CommandOutcome,
+    /// How often it was undone to end a deadlock.
+    pub repeats: u32,
+    /// The time since it began in its block, with its waits for turns and locks.
+    pub took_us: u64,
+}
