@@ -1,6 +1,7 @@
 //! The sections of the page that need no other system. A new one takes a line here, and marks in the page.
 
 pub(super) mod load;
+mod shapes;
 mod state;
 
 use super::Options;
@@ -17,6 +18,7 @@ pub(super) const SECTIONS: &[Section] = &[
     Section { name: "payloads", measure: load::payloads },
     Section { name: "reads", measure: load::reads },
     Section { name: "scheduler", measure: load::scheduler },
+    Section { name: "shapes", measure: shapes::shapes },
     Section { name: "start-up", measure: state::start_up },
     Section { name: "checkpoints", measure: state::checkpoints },
     Section { name: "transfer", measure: state::transfer },

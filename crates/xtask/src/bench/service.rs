@@ -29,8 +29,13 @@ pub(super) struct Service {
 impl Service {
     /// Starts a service. `more` holds further lines of its description.
     pub(super) fn start(case: Case, more: &str, options: &Options) -> Result<Service, Trouble> {
+        Service::described(&format!("{}{more}\n", case.description()), options)
+    }
+
+    /// Starts a service with this description, which has no name.
+    pub(super) fn described(description: &str, options: &Options) -> Result<Service, Trouble> {
         let (program, folder) = (options.program(), Scratch::new("service")?);
-        write(&folder.0.join("service.toml"), &format!("name = '{NAME}'\n{}{more}\n", case.description()))?;
+        write(&folder.0.join("service.toml"), &format!("name = '{NAME}'\n{description}"))?;
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("read _; \"$0\" down {NAME} --erase")]).arg(&program);
         shell.env("SMRCLOUD_HOME", folder.0.join("home")).process_group(0);
@@ -78,6 +83,21 @@ impl Service {
 
     pub(super) fn median(&self, load: Load, options: &Options) -> Result<Figures, Trouble> {
         Ok(Figures::median(&self.rounds(load, options)?))
+    }
+
+    /// Commands a second of clients that each repeat `command`.
+    pub(super) fn rate(&self, command: &str, clients: u32, seconds: u32) -> Result<f64, Trouble> {
+        let file = self.folder.0.join("commands");
+        write(&file, command)?;
+        let mut bench = self.smrcloud(&["bench", NAME, "--json", "--clients", &clients.to_string()]);
+        bench.args(["--seconds", &seconds.to_string(), "--commands"]).arg(file);
+        match json(&mut bench)? {
+            Rate { commands_per_second, refusals: 0, faults: 0 } => Ok(commands_per_second),
+            _ => Err(Trouble::Lacks {
+                place: format!("`{command}`"),
+                expected: "a reply to each call".to_owned(),
+            }),
+        }
     }
 
     pub(super) fn write_once(&self) -> Result<(), Trouble> {
@@ -155,6 +175,14 @@ struct Report {
     latency_ms: Vec<Latency>,
     cost: Cost,
     generator_cpu_ms: Option<f64>,
+}
+
+/// The output of `smrcloud bench --commands FILE --json`.
+#[derive(Deserialize)]
+struct Rate {
+    commands_per_second: f64,
+    refusals: u64,
+    faults: u64,
 }
 
 #[derive(Deserialize)]

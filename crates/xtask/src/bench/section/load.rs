@@ -90,7 +90,7 @@ pub(super) fn scheduler(options: &Options) -> Result<Table, Trouble> {
         Service::start(Case::PAXOS_DISK, &more, options)?.filled(Records::USUAL)?.median(Load::FULL, options)
     };
     let usual = measure("mat", "")?;
-    for (preset, more) in [("sequential", ""), ("rounds", "scheduler.primaries = 8")] {
+    for (preset, more) in [("auto", ""), ("sequential", ""), ("rounds", "scheduler.primaries = 8")] {
         let ours = measure(preset, more)?;
         table.add_line(&ratios(&[format!("`{preset}`")], ours.ratio_to(usual)));
         table.add_json(json!({ "preset": preset, "ours": ours, "usual": usual }));
