@@ -154,6 +154,11 @@ pub trait AnyHost: Send + Sync {
         None
     }
 
+    /// Whether the application is [atomic](Application::atomic).
+    fn is_atomic(&self) -> bool {
+        false
+    }
+
     /// The scheduler of the commands. The owner of the host must poll it.
     fn scheduler(&self) -> &Scheduler;
 }
@@ -227,6 +232,10 @@ impl<A: Application> AnyHost for Host<A> {
             (reply.len() <= config.reply_bytes_max as usize).then_some(reply)
         };
         commands.iter().map_while(answer).collect()
+    }
+
+    fn is_atomic(&self) -> bool {
+        self.0.atomic.is_some()
     }
 
     fn growth(&self) -> Option<i64> {

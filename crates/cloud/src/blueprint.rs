@@ -93,6 +93,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     // Replicas are told while they run, and the log changes the scheduler.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
+    bare.is_scheduler_planned = false;
     bare.choices.clear();
     bare.warnings.clear();
     (bare.places, bare.spread) = (Vec::new(), Vec::new());

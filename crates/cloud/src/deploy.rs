@@ -24,6 +24,7 @@ use serde::Serialize;
 use smr_node::files::{self, Secrecy};
 use smr_node::log::LOG_FILE;
 use smr_plan::{Blueprint, ServiceName};
+use smr_replica::Version;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::time::Instant;
 
@@ -93,6 +94,14 @@ pub enum Pending {
     Rights,
     #[error("the command was interrupted before it changed the members. Repeat it")]
     Members,
+    #[error(
+        "the scheduler `auto` is not in force: the replicas run a program that is older than {}. Build it with \
+         this release, and type `smrcloud up` with the description",
+        Version::V0_3_0
+    )]
+    Auto,
+    #[error("the scheduler stays as it was, because `auto` was described together with the new program")]
+    Scheduler,
 }
 
 impl Deployed {
@@ -300,6 +309,7 @@ async fn stopped(
         let is_due = || waits() || matches!(standing(), Standing::Due(_)) || admits();
         // No supervisor restarts a replica whose replay differs.
         Ok(health.replicas.iter().any(ReplicaHealth::replay_differs)
+            || standing() == Standing::LacksAuto
             || (health.watch == Watch::Left && is_due()))
     };
     if is_same && (is_due || waits().await?) {

@@ -7,9 +7,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use smr_crypto::Digest;
+use smr_node::atomicity::{self, Declared};
 use smr_node::files::FileError;
 use smr_node::program::digest;
-use smr_plan::{Application, Blueprint};
+use smr_plan::{Application, Atomicity, Blueprint};
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -35,6 +36,12 @@ pub(crate) struct Described {
     packing: Option<Scratch>,
 }
 
+/// What the builds of a program tell about their application.
+pub(crate) struct Answer {
+    pub(crate) name: String,
+    pub(crate) atomicity: Atomicity,
+}
+
 impl Described {
     /// The caller holds the lock of the service.
     pub(crate) async fn of(
@@ -42,15 +49,25 @@ impl Described {
         blueprint: &Blueprint,
         options: &DeployOptions,
     ) -> Result<Described, PackError> {
+        Described::packed_in(&service.packing(), service.home(), blueprint, options).await
+    }
+
+    /// Writes packs into `dir`, which no other process may use. They contain no files of `home`.
+    pub(crate) async fn packed_in(
+        dir: &Path,
+        home: &Path,
+        blueprint: &Blueprint,
+        options: &DeployOptions,
+    ) -> Result<Described, PackError> {
         let application = blueprint.application.clone();
-        let packing = application.is_separate().then(|| Scratch::create(service.packing())).transpose()?;
+        let packing = application.is_separate().then(|| Scratch::create(dir.to_owned())).transpose()?;
         if !options.packs.is_empty() {
             return Ok(Described { files: options.packs.clone(), application, packing });
         }
-        let packer = Packer { binary: &options.binary, base: &options.base, home: service.home() };
+        let packer = Packer { binary: &options.binary, base: &options.base, home };
         let mut files = Vec::new();
         for build in 0..blueprint.builds().len().max(1) {
-            let pack = service.packing().join(build.to_string());
+            let pack = dir.join(build.to_string());
             files.push(match blueprint.program_of(build) {
                 Application::Builtin(_) => options.binary.clone(),
                 Application::Program(path) => options.base.join(path),
@@ -61,26 +78,42 @@ impl Described {
         Ok(Described { files, application, packing })
     }
 
-    /// The name of the application that all builds run.
-    pub(crate) async fn name(&self) -> Result<String, DeployError> {
-        let mut names = Vec::new();
+    /// Asks all builds for their application. They must agree.
+    pub(crate) async fn ask(&self) -> Result<Answer, DeployError> {
+        let mut answers: Vec<Answer> = Vec::new();
         for (build, file) in self.files.iter().enumerate() {
-            let name = match &self.packing {
-                Some(dir) => name_in_pack(file, dir).await.map_err(|why| self.not_started(build, why))?,
-                None => application_name(&self.application, file).await?,
-            };
-            let why = if names.first().is_some_and(|first| *first != name) {
-                format!("runs the application `{name}`, and {} runs `{}`", self.shown(0), names[0])
+            let answer = self.ask_build(build, file).await?;
+            let first = answers.first().unwrap_or(&answer);
+            let why = if first.name != answer.name {
+                format!("runs the application `{}`, and {} runs `{}`", answer.name, self.shown(0), first.name)
+            } else if first.atomicity != answer.atomicity {
+                format!("and {} must both be atomic, or neither: their results would differ", self.shown(0))
             } else if self.files.len() > 1 && is_script(file)? {
                 // Few replicas run each build, so a digest counts only if the administrator knows it.
                 "is a script, and replicas know each other's builds by the files that they run".to_owned()
             } else {
-                names.push(name);
+                answers.push(answer);
                 continue;
             };
             return Err(DeployError::NotABuild { program: self.shown(build).into(), why });
         }
-        Ok(names.swap_remove(0))
+        Ok(answers.swap_remove(0))
+    }
+
+    async fn ask_build(&self, build: usize, file: &Path) -> Result<Answer, DeployError> {
+        let (name, declared) = match (&self.packing, &self.application) {
+            (Some(dir), _) => ask_pack(file, dir).await.map_err(|why| self.not_started(build, why))?,
+            (None, Application::Builtin(name)) => (name.clone(), Declared::NotAtomic),
+            (None, application) => (application_name(application, file).await?, declared(file).await),
+        };
+        let atomicity = match declared {
+            Declared::AtomicWithOwnSnapshot => {
+                return Err(DeployError::AtomicWithOwnSnapshot { program: self.shown(build) });
+            }
+            Declared::Atomic => Atomicity::Atomic,
+            _ => Atomicity::NotAtomic,
+        };
+        Ok(Answer { name, atomicity })
     }
 
     /// A build as its user knows it.
@@ -142,11 +175,24 @@ pub(crate) async fn application_name(
     Err(DeployError::NotAnApplication { program: program.to_owned(), why })
 }
 
+/// Whether a program is atomic. It creates its application for the answer, which may work only on the machines
+/// of its replicas. So a failure is no error here.
+async fn declared(program: &Path) -> Declared {
+    match timeout(NAME_PATIENCE, asking(program).arg(atomicity::FLAG).output()).await {
+        Ok(Ok(output)) => Declared::split(&String::from_utf8_lossy(&output.stdout)).1,
+        _ => Declared::NotAtomic,
+    }
+}
+
 /// Starts the application of a pack in `dir`. The error has its last output.
-async fn name_in_pack(pack: &Path, dir: &Scratch) -> Result<String, String> {
-    match timeout(PACK_PATIENCE, asking(pack).arg(dir.path()).output()).await {
-        Ok(Ok(output)) if output.status.success() => printed_name(&output.stdout)
-            .ok_or_else(|| format!("its name must have 1 to {NAME_CHARS_MAX} printable characters")),
+async fn ask_pack(pack: &Path, dir: &Scratch) -> Result<(String, Declared), String> {
+    match timeout(PACK_PATIENCE, asking(pack).arg(dir.path()).arg(atomicity::FLAG).output()).await {
+        Ok(Ok(output)) if output.status.success() => {
+            let output = String::from_utf8_lossy(&output.stdout);
+            let (name, declared) = Declared::split(&output);
+            let answer = printed_name(name.as_bytes()).map(|name| (name, declared));
+            answer.ok_or_else(|| format!("its name must have 1 to {NAME_CHARS_MAX} printable characters"))
+        }
         Ok(Ok(output)) if output.stderr.is_empty() => Err(format!("it ended with {}", output.status)),
         Ok(Ok(output)) => Err(String::from_utf8_lossy(&output.stderr).trim_end().to_owned()),
         Ok(Err(error)) => Err(format!("cannot execute {}: {error}", pack.display())),

@@ -134,6 +134,14 @@ pub enum DeployError {
          `smr_node::main(name, make)`; build it first"
     )]
     NotAnApplication { program: PathBuf, why: String },
+    #[error("{program}: {}", smr_app::host::ATOMIC_NEEDS_STATE)]
+    AtomicWithOwnSnapshot { program: String },
+    #[error(
+        "the program is older than {}, and does not know the scheduler `auto`. Build it with this release, or \
+         name another scheduler",
+        smr_replica::Version::V0_3_0
+    )]
+    LacksAuto,
     #[error(transparent)]
     Pack(#[from] PackError),
     #[error("{application}: {why}\n{advice}")]

@@ -10,6 +10,7 @@
 //! - [`mod@apply`]: other members while a service runs;
 //! - [`mod@rekey`], [`key_shares`]: another key for the administrator, and one key for several;
 //! - [`diagnosis`]: how well a service serves, and which [problems](problem) it has;
+//! - [`scheduler`]: whether the scheduler suits the program and the load;
 //! - [`status`]: the state of a service as data;
 //! - [`supervisor`]: restarts and readmits replicas;
 //! - `monitor`, `targets`: metrics of a service, and where Prometheus finds them;
@@ -69,6 +70,7 @@ mod reports;
 pub mod rescue;
 pub mod restore;
 mod rights;
+pub mod scheduler;
 pub mod service;
 mod settings;
 mod shares;

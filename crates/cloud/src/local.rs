@@ -45,7 +45,7 @@ pub(crate) fn checkpoints(blueprint: &Blueprint) -> Checkpoints {
 pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
     !record.uninformed().is_empty()
         || is_other(&record.blueprint, asked)
-        || record.blueprint.scheduler != asked.scheduler
+        || has_other_scheduler(&record.blueprint, asked)
 }
 
 /// Takes the clients, settings, checkpoints and scheduler that are `asked` for into the record, and the
@@ -64,7 +64,10 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     }
     record.has_other_checkpoints |= record.blueprint.checkpoint != asked.checkpoint;
     record.blueprint.checkpoint = asked.checkpoint;
-    record.blueprint.scheduler.clone_from(&asked.scheduler);
+    if has_other_scheduler(&record.blueprint, asked) {
+        record.blueprint.scheduler = asked.for_existing_service(&record.blueprint).scheduler;
+        record.blueprint.is_scheduler_planned = asked.is_scheduler_planned;
+    }
     record.blueprint.places.clone_from(&asked.places);
     for (replica, kept) in record.replicas.iter_mut().enumerate() {
         if let (Handle::Agent(away), Some(place)) = (&mut kept.handle, record.blueprint.place_of(replica)) {
@@ -77,13 +80,17 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
 pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let clients = has_other_clients(here, asked).then_some("the clients and their rights");
     let settings = has_other_settings(here, asked).then_some("the settings");
-    let scheduler = (here.scheduler != asked.scheduler).then_some("the scheduler");
+    let scheduler = has_other_scheduler(here, asked).then_some("the scheduler");
     let checkpoints = (here.checkpoint != asked.checkpoint).then_some("the checkpoints");
     [clients, settings, scheduler, checkpoints].into_iter().flatten().collect()
 }
 
 fn is_other(here: &Blueprint, asked: &Blueprint) -> bool {
     has_other_clients(here, asked) || has_other_settings(here, asked) || here.checkpoint != asked.checkpoint
+}
+
+fn has_other_scheduler(here: &Blueprint, asked: &Blueprint) -> bool {
+    asked.for_existing_service(here).scheduler != here.scheduler
 }
 
 fn has_other_clients(here: &Blueprint, asked: &Blueprint) -> bool {
@@ -177,6 +184,7 @@ mod tests {
     use crate::record::ReplicaRecord;
     use crate::service::tests::blueprint;
     use smr_crypto::PublicKey;
+    use smr_plan::description::Scheduler;
 
     fn asked(clients: Option<Clients>) -> Blueprint {
         let mut asked = blueprint("kv", 1);
@@ -200,6 +208,20 @@ mod tests {
         assert!(is_news(&record, &all));
         change(&mut record, &all);
         assert_eq!((record.blueprint.rights(), record.untold.len()), (None, 1));
+    }
+
+    #[test]
+    fn a_description_without_a_scheduler_keeps_the_planned_one() {
+        let silent = asked(None);
+        let mut record = Record::new(silent.clone());
+        record.blueprint.scheduler = Scheduler::named("auto");
+        assert!(!is_news(&record, &silent) && news(&record.blueprint, &silent).is_empty());
+        let mut named = silent.clone();
+        (named.scheduler, named.is_scheduler_planned) = (Scheduler::named("sat"), false);
+        for (asked, preset) in [(&silent, "auto"), (&named, "sat"), (&silent, "mat")] {
+            change(&mut record, asked);
+            assert_eq!(record.blueprint.scheduler.preset, preset);
+        }
     }
 
     #[test]

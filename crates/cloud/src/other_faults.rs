@@ -116,7 +116,7 @@ impl Changing<'_> {
     /// Has clients need the signature of the service for each reply, and then all replicas replaced.
     async fn distrust(&mut self, replicas: &[ReplicaHealth]) -> Result<Advance, DeployError> {
         let standing = settings::standing(self.service, &self.record, replicas);
-        if standing == Standing::InForce {
+        if matches!(standing, Standing::InForce | Standing::LacksAuto) {
             let count = self.record.replicas.len();
             let change = self.record.change.as_mut().expect("it goes on");
             change.distrusts = true;

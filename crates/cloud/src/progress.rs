@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use smr_plan::ServiceName;
+use smr_plan::{Choice, ServiceName};
 use smr_replica::Settings;
 use smr_replica::witness::Difference;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
@@ -12,6 +12,8 @@ use crate::group::Stage;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Progress {
+    /// The planner has changed a choice, now that it knows the program.
+    Chosen(Choice),
     /// The directory of a new service exists.
     Prepared { dir: PathBuf },
     /// A stopped service continues.

@@ -36,6 +36,8 @@ pub(crate) enum Standing {
     InForce,
     /// Too few replicas answer, or their program knows no such settings.
     Unknown,
+    /// The settings are in force, but the program of the replicas is older than the scheduler `auto`.
+    LacksAuto,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -55,12 +57,17 @@ pub(crate) fn standing(service: &ServiceDir, record: &Record, replicas: &[Replic
 fn scheduler_standing(service: &ServiceDir, record: &Record, replicas: &[ReplicaHealth]) -> Standing {
     let Scheduler { preset, primaries, steps } = record.blueprint.scheduler.clone();
     let asked = Scheduling { preset, primaries, steps };
-    let reports = Reports::of(replicas, record.blueprint.faults)
-        .only(|status| status.version >= Version::V0_2_0 && status.scheduling.is_some());
+    let reports = Reports::of(replicas, record.blueprint.faults);
+    if record.blueprint.scheduler.is_auto() && reports.confirm(|status| status.follows < asked.since()) {
+        return Standing::LacksAuto;
+    }
+    let reports = reports.only(|status| status.version >= asked.since() && status.scheduling.is_some());
     let confirmed = reports.equal(|status| (status.configuration, status.scheduling.as_ref()));
     match confirmed.max_by_key(|(configuration, _)| *configuration) {
         Some((_, present)) if present == Some(&asked) => Standing::InForce,
         Some((configuration, _)) => Standing::Due(Due::Scheduler(configuration, asked)),
+        // No order for it counts before the service is upgraded.
+        None if record.blueprint.scheduler.is_auto() => Standing::Unknown,
         // Earlier versions keep the first one.
         None if service.genesis().is_some_and(|genesis| genesis.scheduling != asked) => Standing::Unknown,
         None => Standing::InForce,
@@ -135,7 +142,7 @@ pub(crate) async fn set(service: &ServiceDir, record: &Record, due: Due) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::diagnosis::tests::up;
+    use crate::diagnosis::tests::{four_with, up};
     use crate::replica_health::ReplicaState;
     use crate::service::Home;
     use crate::service::tests::blueprint;
@@ -170,6 +177,25 @@ mod tests {
         assert_eq!(back, Standing::Due(Due::Settings(agreed)));
         let earlier = compare(&Settings::new(), &super::reports(&[up(0), up(1)], 1));
         assert_eq!(earlier, Standing::InForce, "an earlier release");
+    }
+
+    #[test]
+    fn auto_is_ordered_only_under_a_version_that_knows_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut record = Record::new(blueprint("kv", 1));
+        record.blueprint.scheduler = Scheduler::named("auto");
+        let service = Home::at(dir.path().to_owned()).service(&record.blueprint.name);
+        let under = |version, follows| {
+            let replicas = four_with(|status| {
+                (status.version, status.follows) = (version, follows);
+                status.scheduling = Some(Scheduling::sequential());
+            });
+            standing(&service, &record, &replicas)
+        };
+        assert_eq!(under(Version::V0_2_0, Version::V0_2_0), Standing::LacksAuto);
+        assert_eq!(under(Version::V0_2_0, Version::V0_3_0), Standing::Unknown);
+        let due = Due::Scheduler(ConfigurationNumber(0), Scheduling::auto());
+        assert_eq!(under(Version::V0_3_0, Version::V0_3_0), Standing::Due(due));
     }
 
     #[test]

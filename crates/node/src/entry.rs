@@ -27,6 +27,7 @@ use smr_transport::untrusted::one_line;
 use tracing::{info, warn};
 
 use crate::applications::Applications;
+use crate::atomicity::{self, Declared};
 use crate::exit_report::{self, ExitReport};
 use crate::log::{self, LOG_FILE};
 use crate::monitoring::MonitoringAddress;
@@ -42,7 +43,7 @@ const USAGE: u8 = 2;
 /// application.
 ///
 /// A service description names the program. The supervisor starts it as `program replica --dir D --listen A`.
-/// As `program name`, it prints the name of the application.
+/// As `program name`, it prints the name of the application; see also [`atomicity`].
 pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'static) -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
     match arguments.next().as_ref().and_then(|verb| verb.to_str()) {
@@ -51,7 +52,8 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
         Some(rehearsal::VERB) => rehearsal::run(arguments, &Applications::of(name, make)),
         Some(replay::VERB) => replay::run(arguments, &Applications::of(name, make)),
         Some("name") => {
-            println!("{name}");
+            let is_asked = arguments.next().is_some_and(|flag| flag == atomicity::FLAG);
+            println!("{}", if is_asked { Declared::of(&make()).answer(name) } else { name.to_owned() });
             ExitCode::SUCCESS
         }
         _ => {

@@ -19,6 +19,8 @@
 //! - [`survivor`], [`replay`]: what is left of a replica, and the state after its last slot, for a service
 //!   that lost more replicas than it survives;
 //! - [`initial_state`]: the state with which a restored service begins under a new key;
+//! - [`atomicity`]: how a program tells whether it is atomic; [`slot_times`]: whether execution limits a
+//!   service;
 //! - [`log`]: a log file of bounded size;
 //! - [`monitoring`]: the HTTP endpoint with metrics and probes;
 //! - [`running`]: whether a replica runs; [`exit_report`]: the exit report; `alarm`: ends a replica when one
@@ -36,6 +38,7 @@ pub mod administrator;
 mod alarm;
 mod allocator;
 pub mod applications;
+pub mod atomicity;
 pub mod backup;
 pub mod budget;
 mod channel;
@@ -79,6 +82,7 @@ mod runtime;
 pub mod sealing;
 pub mod serve;
 mod sharing;
+pub mod slot_times;
 pub mod stall;
 pub mod statement;
 pub mod store;

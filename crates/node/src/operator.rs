@@ -34,6 +34,7 @@ use crate::memory::Memory;
 use crate::metrics::PeerReport;
 use crate::program_fault::ProgramFault;
 use crate::runtime::{Control, Runtime, Standing};
+use crate::slot_times::RecentSlots;
 use crate::stall::Stall;
 use crate::statement::{ServiceStatement, SignedServiceStatement};
 use crate::trusted::CoreStatus;
@@ -343,6 +344,11 @@ pub struct NodeStatus {
     /// The scheduler of the application. Earlier releases do not tell it, and never change it.
     #[serde(default)]
     pub scheduling: Option<Scheduling>,
+    /// Whether the application is atomic.
+    #[serde(default)]
+    pub atomic: bool,
+    #[serde(default)]
+    pub recent_slots: RecentSlots,
     /// Earlier releases do not tell it, and never change it.
     #[serde(default)]
     pub checkpoints: Option<Checkpoints>,
@@ -371,7 +377,7 @@ impl NodeStatus {
     }
 
     fn new(runtime: &Runtime, standing: Standing) -> NodeStatus {
-        let Standing { status, core_silent, forgot, endless } = standing;
+        let Standing { status, core_silent, forgot, endless, is_atomic, recent_slots } = standing;
         let voters = status.voters;
         NodeStatus {
             service: runtime.service,
@@ -435,6 +441,8 @@ impl NodeStatus {
                 .collect(),
             agreed: status.next_agreed,
             scheduling: Some(status.scheduling),
+            atomic: is_atomic,
+            recent_slots,
             checkpoints: runtime.local.checkpoints().or(Some(runtime.genesis.config.checkpoints.into())),
             rights: status.rights,
             program_faults: status.program_faults.iter().map(ProgramFault::of).collect(),

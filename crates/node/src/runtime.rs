@@ -28,6 +28,7 @@ use crate::local::Current;
 use crate::members;
 use crate::metrics::Metrics;
 use crate::serve::PublicFile;
+use crate::slot_times::RecentSlots;
 use crate::trusted::CoreStatus;
 
 /// Number of valid signatures to cache, so that repeated messages need no second check; about 8 MB.
@@ -107,6 +108,8 @@ pub(crate) struct Standing {
     pub(crate) forgot: bool,
     /// Number of endless commands in hosts that were replaced.
     pub(crate) endless: u32,
+    pub(crate) is_atomic: bool,
+    pub(crate) recent_slots: RecentSlots,
 }
 
 /// The receiving ends of the queues of a [`Runtime`].

@@ -3,6 +3,7 @@
 
 mod application;
 mod placement;
+mod scheduler;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,13 +12,15 @@ use smr_replica::{Config, Right, Settings};
 
 use crate::blueprint::{Blueprint, Choice, Limits, Provider};
 use crate::description::{
-    CheckpointStrategy, ClientName, Clients, Description, Durability, FaultModel, NamedClient, Scheduler,
+    CheckpointStrategy, ClientName, Clients, Description, Durability, FaultModel, NamedClient,
     TrustedHardware,
 };
 use crate::problem::Problem;
 use crate::words::{alternatives, nearest, quoted, values};
 
-/// The first blueprint of the service.
+pub use scheduler::Atomicity;
+
+/// The first blueprint of the service. The program counts as not atomic until [`Blueprint::for_new_service`].
 ///
 /// # Errors
 /// The reason why the description cannot be served, and what is possible instead.
@@ -38,7 +41,11 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         replicas,
         threshold: description.faults + 1,
         quorum: quorum(protocol.model, replicas, description.faults),
-        scheduler: description.scheduler.clone().unwrap_or_else(default_scheduler),
+        scheduler: description
+            .scheduler
+            .clone()
+            .unwrap_or_else(|| scheduler::first(&description.application, Atomicity::NotAtomic)),
+        is_scheduler_planned: description.scheduler.is_none(),
         checkpoint: description.checkpoints.unwrap_or(CheckpointStrategy::Rolling),
         checkpoint_slots: CHECKPOINT_SLOTS,
         durability: description.durability,
@@ -120,11 +127,6 @@ pub const LIMITS: Limits = Limits {
     reply_bytes_max: smr_replica::config::REPLY_BYTES_MAX,
     sessions_max: 4096,
 };
-
-/// For descriptions without a scheduler.
-fn default_scheduler() -> Scheduler {
-    Scheduler { preset: "mat".to_owned(), primaries: 1, steps: 1 }
-}
 
 /// The named protocol, or the fitting one with the fewest replicas. With `faults = 0`, every protocol fits.
 fn choose<'a>(description: &Description, protocols: &'a [ProtocolFact]) -> Result<&'a ProtocolFact, Refusal> {
@@ -267,7 +269,7 @@ fn choices(blueprint: &Blueprint, protocol: &ProtocolFact, description: &Descrip
     }
     choices.extend([
         signature(blueprint, protocol),
-        scheduler(blueprint, description),
+        scheduler::reason(blueprint),
         checkpoints(blueprint),
         durability(blueprint, protocol),
         placement::placement(blueprint),
@@ -366,20 +368,6 @@ fn signature(blueprint: &Blueprint, protocol: &ProtocolFact) -> Choice {
         )
     };
     choice("signature", shares, because)
-}
-
-fn scheduler(blueprint: &Blueprint, description: &Description) -> Choice {
-    let because = match (&description.scheduler, blueprint.scheduler.preset.as_str()) {
-        (Some(_), "sequential") => "you ask for it: commands run one after the other",
-        (Some(_), _) => {
-            "you ask for it; commands run side by side, and every lock is granted in the same order everywhere"
-        }
-        (None, _) => {
-            "commands compute side by side and take locks in the agreed order, the oldest first, so a lone command \
-             never waits for others"
-        }
-    };
-    choice("scheduler", blueprint.scheduler.title(), because)
 }
 
 fn checkpoints(blueprint: &Blueprint) -> Choice {

@@ -49,6 +49,12 @@ impl Remote {
         &self.recipe.declared.name
     }
 
+    /// Whether the application has declared itself atomic.
+    #[must_use]
+    pub fn is_atomic(&self) -> bool {
+        self.recipe.declared.is_atomic
+    }
+
     /// Why the first command failed that did.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
@@ -136,6 +142,10 @@ impl AnyHost for RemoteHost {
 
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
         self.host.result(slot, which)
+    }
+
+    fn is_atomic(&self) -> bool {
+        self.host.is_atomic()
     }
 
     fn growth(&self) -> Option<i64> {

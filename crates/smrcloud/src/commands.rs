@@ -3,6 +3,7 @@
 mod administrator;
 mod agent;
 mod apply;
+mod atomicity;
 mod backup;
 mod bench;
 mod call;

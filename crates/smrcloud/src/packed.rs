@@ -12,6 +12,7 @@ use std::process::{Command, ExitCode};
 use std::sync::Arc;
 
 use smr_cloud::pack::{Manifest, Pack, Scratch};
+use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, entry, rehearsal, replay};
 use smr_remote::{Launch, Remote, Transport};
@@ -63,7 +64,10 @@ impl Packed {
             }
             (Some("name"), Some(dir)) => {
                 let name: String = start(&dir).map_err(|error| error.to_string())?.names().collect();
-                Ok(output::print(&name).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
+                let is_atomic = self.started.get().is_some_and(|(remote, _)| remote.is_atomic());
+                let is_asked = arguments.any(|flag| flag == atomicity::FLAG);
+                let declared = if is_atomic && is_asked { Declared::Atomic } else { Declared::NotAtomic };
+                Ok(output::print(&declared.answer(&name)).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
             }
             (Some(LAUNCH), None) => self.launch(),
             (Some(container::GUARD), Some(image)) => {

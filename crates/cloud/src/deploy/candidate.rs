@@ -21,7 +21,7 @@ impl Deployment<'_> {
     /// Stores copies of the described builds, which must contain the same application.
     pub(super) async fn described(&mut self, asked: &Blueprint) -> Result<Builds, DeployError> {
         let builds = Described::of(self.service, asked, self.options).await?;
-        let name = builds.name().await?;
+        let name = builds.ask().await?.name;
         match self.service.genesis().map(|genesis| genesis.application.clone()) {
             Some(here) if here != name => Err(DeployError::Another {
                 name: self.service.name().clone(),

@@ -16,6 +16,7 @@ use smr_node::local::Local;
 use smr_plan::Blueprint;
 use smr_wire::{Descriptor, ReplicaId, Slot};
 
+use super::Pending;
 use super::deployment::Deployment;
 use crate::blueprint::is_on_disk;
 use crate::builds::{Before, Builds, Runs};
@@ -102,10 +103,26 @@ impl Deployment<'_> {
             }
             _ => self.go_on_as(asked).await?,
         };
+        if self.unchanged.is_some() {
+            self.hold_back_auto(&before.blueprint)?;
+        }
         self.not_told = self.tell_all().await?;
         self.agree().await?;
         self.admit().await?;
         Ok(descriptor)
+    }
+
+    /// Takes back a change to `auto` after a failed release. The program that stays may not be atomic.
+    fn hold_back_auto(&mut self, before: &Blueprint) -> Result<(), DeployError> {
+        let blueprint = &mut self.record.blueprint;
+        if blueprint.scheduler.is_auto() && blueprint.relies_on_atomicity() && !before.scheduler.has_rounds()
+        {
+            blueprint.scheduler.clone_from(&before.scheduler);
+            blueprint.is_scheduler_planned = before.is_scheduler_planned;
+            self.pending.push(Pending::Scheduler);
+            self.service.keep(&self.record)?;
+        }
+        Ok(())
     }
 
     /// Tells replicas that do not know the clients and settings, and finds those whose program cannot follow
@@ -134,6 +151,7 @@ impl Deployment<'_> {
                 | DeployError::Pack(_)
                 | DeployError::NotStarted { .. }
                 | DeployError::NotAnApplication { .. }
+                | DeployError::AtomicWithOwnSnapshot { .. }
                 | DeployError::NotABuild { .. }),
             ) if kept.is_some() => return self.stay(&error).await,
             Err(error) => return Err(error),

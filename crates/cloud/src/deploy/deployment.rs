@@ -118,6 +118,10 @@ impl Deployment<'_> {
             match settings::standing(self.service, &self.record, &self.look_at_quorum().await?) {
                 Standing::InForce => return Ok(()),
                 Standing::Due(agreed) => settings::set(self.service, &self.record, agreed).await?,
+                Standing::LacksAuto => {
+                    self.pending.push(Pending::Auto);
+                    return Ok(());
+                }
                 Standing::Coming | Standing::Unknown => {}
             }
             if began.elapsed() > AGREE_PATIENCE {

@@ -18,7 +18,7 @@ use super::deployment::{Deployment, phases, ready};
 use crate::blueprint::{counts_on_tpms, is_on_disk, proofs};
 use crate::builds::Runs;
 use crate::certificates::is_certified;
-use crate::described::Described;
+use crate::described::{Answer, Described};
 use crate::diagnosis::statuses;
 use crate::error::DeployError;
 use crate::given_up;
@@ -35,7 +35,14 @@ impl Deployment<'_> {
         let protocol =
             protocol.map_err(|_| DeployError::UnknownProtocol { protocol: blueprint.protocol.clone() })?;
         let builds = Described::of(self.service, &blueprint, self.options).await?;
-        let application = builds.name().await?;
+        let Answer { name: application, atomicity } = builds.ask().await?;
+        // A service that is restored or rescued keeps its scheduler.
+        let blueprint =
+            if self.options.initial.is_none() { blueprint.for_new_service(atomicity) } else { blueprint };
+        if blueprint.scheduler != self.record.blueprint.scheduler {
+            self.tell(Progress::Chosen(blueprint.scheduler_choice()));
+        }
+        self.record.blueprint.clone_from(&blueprint);
         if counts_on_tpms(&self.record.blueprint) {
             reach(&self.options.tpm).await?;
         }
@@ -51,6 +58,9 @@ impl Deployment<'_> {
         // Programs may have been sent over slow lines until now.
         self.begin_again();
         let (members, version) = self.members().await?;
+        if blueprint.scheduler.is_auto() && version < Scheduling::auto().since() {
+            return Err(DeployError::LacksAuto);
+        }
         let Scheduler { preset, primaries, steps } = blueprint.scheduler.clone();
         let first = FirstConfiguration {
             name: blueprint.name.as_str().to_owned(),

@@ -68,6 +68,8 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         settings: BTreeMap::new(),
         agreed: AgreedSettings::default(),
         scheduling: None,
+        atomic: false,
+        recent_slots: smr_node::slot_times::RecentSlots::default(),
         rights: Rights::default(),
         program_faults: Vec::new(),
         endless: 0,

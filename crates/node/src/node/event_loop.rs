@@ -198,7 +198,9 @@ impl EventLoop {
                     status.sealed = status.sealed.filter(|_| self.gate.is_open());
                     let forgot = self.unnamed.is_some();
                     let endless = self.execution.endless();
-                    let _ = reply.send(Standing { status, core_silent, forgot, endless });
+                    let is_atomic = self.execution.host().is_atomic();
+                    let recent_slots = self.execution.recent_slots();
+                    let _ = reply.send(Standing { status, core_silent, forgot, endless, is_atomic, recent_slots });
                 }
                 Control::Step(event) => self.step(event),
                 Control::Certified(slot, reply) => {
@@ -274,9 +276,10 @@ impl EventLoop {
             self.trusted.answered();
             self.silence.answered(Instant::now());
         }
-        if let Event::Executed { outcomes, .. } = &event {
+        if let Event::Executed { slot, outcomes, .. } = &event {
             counters.slots_executed.one();
             counters.commands_executed.add(outcomes.len() as u64);
+            self.execution.executed(*slot);
         }
         let mut effects = std::mem::take(&mut self.effects);
         self.replica.step(Input { clock: clock(), event }, &mut effects);

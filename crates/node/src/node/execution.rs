@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::fs;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::process::{Pid, setpriority_process};
 use smr_app::state::Chunk;
@@ -22,6 +23,7 @@ use super::hosts::{Hosted, Hosts};
 use super::overtime::Overtime;
 use crate::clock::clock;
 use crate::runtime::Runtime;
+use crate::slot_times::{Executing, RecentSlots, SlotTimes};
 
 /// Number of operations that the host gets at once, so that it always has work. The limit is low because the
 /// replies of each slot may take `slot_reply_bytes_max`. A replica that restarts or catches up has many slots
@@ -54,6 +56,7 @@ pub(super) struct Execution {
     in_host: u32,
     care: Care,
     overtime: Overtime,
+    times: SlotTimes,
     /// Number of hosts that were replaced, each with a command that does not end.
     endless: u32,
 }
@@ -68,11 +71,20 @@ impl Execution {
         let host = hosts.start()?;
         let workers = Workers::start(host.scheduler(), workers).map_err(StartError::Threads)?;
         let (held, care, overtime) = (VecDeque::new(), Care::default(), Overtime::default());
-        Ok(Execution { runtime, hosts, host, workers, held, in_host: 0, care, overtime, endless: 0 })
+        let times = SlotTimes::default();
+        Ok(Execution { runtime, hosts, host, workers, held, in_host: 0, care, overtime, times, endless: 0 })
     }
 
     pub(super) fn endless(&self) -> u32 {
         self.endless
+    }
+
+    pub(super) fn recent_slots(&self) -> RecentSlots {
+        self.times.recent()
+    }
+
+    pub(super) fn executed(&mut self, slot: Slot) {
+        self.times.end(slot, Instant::now);
     }
 
     /// Whether all threads work that execute commands.
@@ -127,6 +139,7 @@ impl Execution {
         host: &WhichHost,
     ) -> Result<(), StartError> {
         self.held.clear();
+        self.times = SlotTimes::default();
         // The restore itself.
         self.in_host = 1;
         if *host != WhichHost::Same {
@@ -180,6 +193,15 @@ impl Execution {
                     let counters = &self.runtime.metrics.counters;
                     counters.slots_given.one();
                     counters.slots_filled.add(slot.fill.into());
+                    if let commands @ 2.. = slot.commands.len() {
+                        let ordering = Duration::from_millis(clock().since(slot.time));
+                        self.times.begin(Executing {
+                            slot: slot.slot,
+                            commands,
+                            ordering,
+                            since: Instant::now(),
+                        });
+                    }
                     self.host.execute_under(slot, rules)
                 }
                 HostWork::Checkpoint(slot, strategy) => self.host.checkpoint(slot, strategy),

@@ -1,7 +1,7 @@
 //! The section `[scheduler]`.
 
 use serde::{Deserialize, Serialize};
-use smr_replica::scheduling::preset_names;
+use smr_replica::scheduling::{AUTO, preset_names};
 
 use super::reader::{Found, Reader, Section};
 use super::{one_of, quoted};
@@ -19,6 +19,23 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
+    /// A preset without parameters.
+    #[must_use]
+    pub fn named(preset: &str) -> Scheduler {
+        Scheduler { preset: preset.to_owned(), primaries: 1, steps: 1 }
+    }
+
+    #[must_use]
+    pub fn is_auto(&self) -> bool {
+        self.preset == AUTO
+    }
+
+    /// Whether commands take turns. Under the other presets, a command keeps the turn until it ends or blocks.
+    #[must_use]
+    pub fn has_rounds(&self) -> bool {
+        !["sequential", "sat", "mat"].contains(&self.preset.as_str())
+    }
+
     /// Name and parameters, for display.
     #[must_use]
     pub fn title(&self) -> String {

@@ -7,7 +7,7 @@ use clap::Args;
 use smr_cloud::DeployOptions;
 use smr_cloud::apply::change_plan;
 
-use super::{change_words, up};
+use super::{atomicity, change_words, up};
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -34,6 +34,14 @@ impl Apply {
         }
         let changes = change_plan(&record, &blueprint).map_err(Trouble::new)?;
         if self.dry_run {
+            let asked = blueprint.for_existing_service(&record.blueprint);
+            let warning = match known {
+                Some(_) => services::runtime()?.block_on(atomicity::running_warning(&asked.name)),
+                None if asked.relies_on_atomicity() => atomicity::described(&asked, &self.description)?
+                    .map_or_else(Some, |program| asked.scheduler_warning(program)),
+                None => None,
+            };
+            warning.iter().for_each(|warning| output.warning(warning));
             output.result(&changes, change_words::of_plan)?;
             return Ok(ExitCode::SUCCESS);
         }

@@ -1,6 +1,7 @@
 //! What `up` and `supervise` tell people about a deployment and its supervisor.
 
 use smr_cloud::{Departure, Event, Progress, Repair};
+use smr_plan::Choice;
 use smr_plan::words::values;
 use smr_wire::ReplicaId;
 
@@ -61,6 +62,7 @@ fn of_repair(repair: Repair) -> String {
 
 pub(super) fn of_progress(progress: &Progress) -> String {
     match progress {
+        Progress::Chosen(Choice { what, value, because }) => format!("the {what} is `{value}`; {because}"),
         Progress::Prepared { dir } => format!("its files are in {}", dir.display()),
         Progress::Found { dir } => format!("continuing with the data in {}", dir.display()),
         Progress::KeepsClients { listed } => format!(

@@ -9,9 +9,10 @@ use smr_plan::description::DESCRIPTION_BYTES_MAX;
 use smr_plan::{Application, Blueprint, Description, Facts, ProtocolFact};
 use smr_wire::client::FaultModel as Model;
 
+use super::atomicity;
 use crate::arguments::own_name;
-use crate::input;
 use crate::output::{Output, Trouble};
+use crate::{input, services};
 
 #[derive(Args)]
 pub(crate) struct Plan {
@@ -28,12 +29,33 @@ impl Plan {
         let missing: BTreeSet<String> = (0..blueprint.replicas.into())
             .filter_map(|replica| missing_program(&blueprint.program_of(replica), &self.description))
             .collect();
+        if missing.is_empty() {
+            blueprint = with_scheduler(&blueprint, &self.description)?;
+        }
         blueprint.warnings.extend(missing);
         output.result(&blueprint, |blueprint| {
             if self.why { blueprint.render() } else { short(blueprint, &self.description) }
         })?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// The plan with the scheduler that `up` would use, and a warning if it does not suit the program.
+fn with_scheduler(planned: &Blueprint, description: &Path) -> Result<Blueprint, Trouble> {
+    // A plan needs neither a home nor a readable record.
+    let here = services::home().ok().and_then(|home| home.service(&planned.name).record().ok()?);
+    let mut blueprint =
+        here.as_ref().map_or_else(|| planned.clone(), |here| planned.for_existing_service(&here.blueprint));
+    match atomicity::described(&blueprint, description)? {
+        Ok(program) => {
+            if here.is_none() {
+                blueprint = blueprint.for_new_service(program);
+            }
+            blueprint.warnings.extend(blueprint.scheduler_warning(program));
+        }
+        Err(unknown) => blueprint.warnings.push(unknown),
+    }
+    Ok(blueprint)
 }
 
 /// The plan in a few lines, and the command that shows more.

@@ -8,7 +8,7 @@ use clap::Args;
 use serde::Serialize;
 use smr_cloud::status::{DOWN, ReplicaStatus, ServiceStatus};
 use smr_cloud::words::span;
-use smr_cloud::{Diagnosis, Home, Places, ServiceDir, Verdict, health};
+use smr_cloud::{Diagnosis, Home, Places, ServiceDir, Verdict, health, scheduler};
 use smr_crypto::Digest;
 use smr_node::clock;
 use smr_node::trusted::CoreStatus;
@@ -39,7 +39,8 @@ impl Status {
         let (dir, record) = services::service(&service)?;
         let provider = services::places()?;
         let asked = health(&dir, &record, &provider, services::ASK_PATIENCE);
-        let health = services::runtime()?.block_on(asked).map_err(Trouble::new)?;
+        let mut health = services::runtime()?.block_on(asked).map_err(Trouble::new)?;
+        health.advice.extend(scheduler::advice(&record.blueprint, &health));
         let (code, health_code) = codes(health.verdict);
         output.result(&ServiceStatus::new(health, &record), |status| shaped(&render(status)))?;
         Ok(ExitCode::from(if self.check { health_code } else { code }))

@@ -19,7 +19,7 @@ use smr_node::trusted::tpm::Device;
 use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 
 use super::self_test::SelfTest;
-use super::{deployment_words, down, plan, supervise};
+use super::{atomicity, deployment_words, down, plan, supervise};
 use crate::arguments::own_name;
 use crate::output::{Log, Output, Trouble, Unwritten, fitted};
 use crate::services::{self, Stop};
@@ -130,6 +130,8 @@ pub(super) async fn run(
     if options.is_supervised && !supervise::runs(&home.service(&blueprint.name))? {
         supervise::start(&home.service(&blueprint.name), home.path(), &options.tpm)?;
     }
+    // Only now is it certain which program runs: a release can fail.
+    atomicity::running_warning(&blueprint.name).await.iter().for_each(|warning| output.warning(warning));
     let self_test = SelfTest::run(&home.service(&blueprint.name), &deployed.descriptor, &stop).await;
     let ready = Ready { deployed: &deployed, verified: self_test.is_verified() };
     // A service that ran before does not end with this command.

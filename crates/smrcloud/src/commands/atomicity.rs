@@ -1,0 +1,44 @@
+//! Finds out whether a program is atomic, for the warnings of `plan`, `up` and `apply`.
+
+use std::path::Path;
+
+use smr_cloud::scheduler::{described_atomicity, running_atomicity};
+use smr_cloud::{DeployError, DeployOptions, health};
+use smr_plan::{Application, Atomicity, Blueprint, ServiceName};
+use smr_transport::untrusted::one_line;
+
+use crate::output::Trouble;
+use crate::services;
+
+/// Asks the program that a description names. The inner error is a warning: the program may not be built yet.
+pub(super) fn described(
+    blueprint: &Blueprint,
+    description: &Path,
+) -> Result<Result<Atomicity, String>, Trouble> {
+    if let Application::Builtin(_) = blueprint.application {
+        return Ok(Ok(Atomicity::NotAtomic));
+    }
+    let unknown =
+        |why: String| Ok(Err(format!("It is unknown whether the program is atomic: {}", one_line(&why))));
+    let (Ok(home), Ok(scratch)) = (services::home(), tempfile::tempdir()) else {
+        return unknown("it needs a home directory and a temporary one to start.".to_owned());
+    };
+    let binary = std::env::current_exe().map_err(Trouble::new)?;
+    let base = description.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+    let options = DeployOptions::new(binary, base.to_owned());
+    match services::runtime()?.block_on(described_atomicity(&home, blueprint, &options, scratch.path())) {
+        Ok(program) => Ok(Ok(program)),
+        Err(error @ DeployError::AtomicWithOwnSnapshot { .. }) => Err(Trouble::new(error)),
+        Err(error) => unknown(error.to_string()),
+    }
+}
+
+/// A warning if the scheduler of a service does not suit the program that its replicas run.
+pub(super) async fn running_warning(name: &ServiceName) -> Option<String> {
+    let (dir, record) = services::service(name.as_str()).ok()?;
+    if !record.blueprint.relies_on_atomicity() {
+        return None;
+    }
+    let diagnosis = health(&dir, &record, &services::places().ok()?, services::ASK_PATIENCE).await.ok()?;
+    record.blueprint.scheduler_warning(running_atomicity(&diagnosis)?)
+}
