@@ -100,7 +100,10 @@ pub struct Launch {
     pub advertised: Option<String>,
     /// Where the replica offers its metrics, if not as this process does.
     pub metrics: Option<MonitoringAddress>,
+    /// Threads of the runtime, and also those that sign.
     pub workers: NonZeroUsize,
+    /// Threads that execute commands. Programs of earlier releases take `workers` instead.
+    pub command_threads: NonZeroUsize,
     pub lifetime: Lifetime,
     /// Where the trusted core runs.
     pub core: BackingName,

@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use smr_node::trusted::BackingName;
-use smr_plan::{Place, PlaceKind};
+use smr_plan::{Application, Blueprint, Place, PlaceKind};
 use smr_replica::programs::Right;
 use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
@@ -99,7 +99,7 @@ async fn start_at(
         None => None,
     };
     let program = programs.file_for(replica, &runs, needs(ended.as_ref()))?;
-    let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    let cores = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
     // Trusted cores run in processes of their own if the protocol relies on them.
     let kind = record.needed_core();
     let core = if kind == CoreKind::InProcess { BackingName::InProcess } else { BackingName::Process };
@@ -109,8 +109,8 @@ async fn start_at(
         listen,
         advertised,
         metrics: None,
-        // All replicas share this machine.
-        workers: NonZeroUsize::new(cores / usize::from(blueprint.replicas)).unwrap_or(NonZeroUsize::MIN),
+        workers: share(blueprint, cores),
+        command_threads: command_threads(blueprint, place, cores),
         lifetime: options.lifetime,
         core,
         tpm: (kind == CoreKind::Tpm).then(|| options.tpm.clone()),
@@ -142,6 +142,21 @@ pub(crate) fn spot(record: &Record, replica: usize, before: Option<&ReplicaRecor
         service: record.blueprint.name.clone(),
         replica: ReplicaId::at(replica),
         before: before.map(|before| before.handle.clone()),
+    })
+}
+
+/// The part of this machine's cores for each replica.
+fn share(blueprint: &Blueprint, cores: NonZeroUsize) -> NonZeroUsize {
+    NonZeroUsize::new(cores.get() / usize::from(blueprint.replicas)).unwrap_or(NonZeroUsize::MIN)
+}
+
+/// The threads that execute the commands of a replica on this machine. Only the commands of a Rust program
+/// compute in them for long. For other applications, each slot would wake further threads in vain.
+fn command_threads(blueprint: &Blueprint, place: Option<&Place>, cores: NonZeroUsize) -> NonZeroUsize {
+    let stated = place.and_then(|place| NonZeroUsize::new(place.cores?.into()));
+    stated.unwrap_or_else(|| match blueprint.application {
+        Application::Program(_) => cores,
+        Application::Builtin(_) | Application::Command(_) | Application::Image(_) => share(blueprint, cores),
     })
 }
 

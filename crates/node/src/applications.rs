@@ -1,12 +1,17 @@
 //! The applications that a program can run, by name.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use smr_app::host::BadHostConfig;
 use smr_app::{AnyHost, Application, EventSink, Host, HostConfig, builtin};
 
 #[derive(Clone, Default)]
-pub struct Applications(Vec<(String, Start)>);
+pub struct Applications {
+    known: Vec<(String, Start)>,
+    /// Threads that execute commands. `None`: as many as the replica has workers.
+    pub(crate) threads: Option<NonZeroUsize>,
+}
 
 type Start = Arc<dyn Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync>;
 
@@ -19,7 +24,7 @@ impl Applications {
             let start: Start = Arc::new(move |config, sink| builtin.start(config, sink));
             (builtin.name.to_owned(), start)
         };
-        Applications(builtin::registry().iter().map(entry).collect())
+        Applications { known: builtin::registry().iter().map(entry).collect(), threads: None }
     }
 
     /// An application of the program's own. `make` returns it in the state in which a service begins.
@@ -34,11 +39,11 @@ impl Applications {
     where
         F: Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync + 'static,
     {
-        Applications(vec![(name.to_owned(), Arc::new(start))])
+        Applications { known: vec![(name.to_owned(), Arc::new(start))], threads: None }
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|(name, _)| name.as_str())
+        self.known.iter().map(|(name, _)| name.as_str())
     }
 
     #[must_use]
@@ -53,7 +58,7 @@ impl Applications {
         config: HostConfig,
         sink: EventSink,
     ) -> Option<Result<Box<dyn AnyHost>, BadHostConfig>> {
-        let (_, start) = self.0.iter().find(|(known, _)| known == name)?;
+        let (_, start) = self.known.iter().find(|(known, _)| known == name)?;
         Some(start(config, sink))
     }
 }

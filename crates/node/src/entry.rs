@@ -39,6 +39,10 @@ use crate::{alarm, dumps, rehearsal, replay, running};
 /// Exit code for wrong arguments.
 const USAGE: u8 = 2;
 
+/// The environment variable with the number of threads that execute commands, if it differs from `--workers`.
+/// It is no argument, because programs of earlier releases refuse unknown ones.
+pub const COMMAND_THREADS: &str = "SMRCLOUD_COMMAND_THREADS";
+
 /// The whole `main` of a program that serves the application `name`. `make` creates a new instance of the
 /// application.
 ///
@@ -78,8 +82,9 @@ pub fn replica_with(
     arguments: impl IntoIterator<Item = OsString>,
     start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
 ) -> ExitCode {
-    let options = match parse(arguments) {
-        Ok(options) => options,
+    let threads = std::env::var_os(COMMAND_THREADS).map(|value| read_count(COMMAND_THREADS, &value));
+    let (options, threads) = match parse(arguments).and_then(|options| Ok((options, threads.transpose()?))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             eprintln!("error: {error}");
             return ExitCode::from(USAGE);
@@ -108,7 +113,11 @@ pub fn replica_with(
         Ok(lock) => {
             let _ = exit_report::make_room(&dir);
             info!(pid = std::process::id(), "{}", log::BEGINS);
-            (lock, start(&dir).and_then(|applications| run_in_runtime(options, &applications)))
+            let run = |mut applications: Applications| {
+                applications.threads = threads;
+                run_in_runtime(options, &applications)
+            };
+            (lock, start(&dir).and_then(run))
         }
         Err(error) => (None, Err(error.into())),
     };
@@ -154,11 +163,7 @@ pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<NodeOption
             "--dir" => dir = Some(PathBuf::from(value()?)),
             "--listen" => listen = Some(read(&name, &value()?, ADDRESS, parsed)?),
             "--advertise" => advertised = Some(value()?.to_string_lossy().parse()?),
-            "--workers" => {
-                let count =
-                    |text: &str| parsed(text).filter(|count: &NonZeroUsize| count.get() <= WORKERS_MAX);
-                workers = Some(read(&name, &value()?, "a number from 1 to 1024", count)?);
-            }
+            "--workers" => workers = Some(read_count(&name, &value()?)?),
             "--die-with-parent" => die_with_parent = true,
             "--core" => {
                 core.backing = read(&name, &value()?, "in-process or process", |text| match text {
@@ -205,6 +210,12 @@ fn read<T>(
         let (name, value) = (name.to_owned(), value.to_string_lossy().into_owned());
         BadArguments::Value { name, value, wanted }
     })
+}
+
+/// Reads a number of threads.
+fn read_count(name: &str, value: &OsStr) -> Result<NonZeroUsize, BadArguments> {
+    let count = |text: &str| parsed(text).filter(|count: &NonZeroUsize| count.get() <= WORKERS_MAX);
+    read(name, value, "a number from 1 to 1024", count)
 }
 
 const WORKERS_MAX: usize = 1024;

@@ -133,7 +133,7 @@ impl Node {
             config: Hosts::config(&genesis, &genesis.scheduling),
             results: results.clone(),
         };
-        let execution = Execution::start(runtime.clone(), hosts, workers)?;
+        let execution = Execution::start(runtime.clone(), hosts, applications.threads.unwrap_or(workers))?;
         let (alarm, raised) = Alarm::new();
         let jobs = Jobs::start(workers, &alarm).map_err(StartError::Threads)?;
         let place = CoreContext::of(&genesis.group(), genesis.config.consensus.window_slots, me);

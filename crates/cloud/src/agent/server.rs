@@ -297,6 +297,7 @@ impl Shared {
         if let Some(running) = last.as_ref().filter(|last| self.processes.is_alive(&last.handle)) {
             return Ok(running.handle.clone());
         }
+        let workers = start.workers.unwrap_or_else(cores);
         let launch = Launch {
             program: self.programs.path(start.program),
             dir: self.replica(),
@@ -307,7 +308,8 @@ impl Shared {
             } else {
                 MonitoringAddress::Off
             }),
-            workers: start.workers.unwrap_or_else(cores),
+            workers,
+            command_threads: workers,
             lifetime: Lifetime::WithParent,
             core: start.core,
             tpm: start.tpm.as_deref().map(Device::from_str).transpose()?,

@@ -100,6 +100,7 @@ impl Processes {
         let mut command = Command::new(&launch.program);
         command.arg("replica").arg("--dir").arg(&launch.dir);
         command.args(["--listen", &launch.listen.to_string(), "--workers", &launch.workers.to_string()]);
+        command.env(smr_node::entry::COMMAND_THREADS, launch.command_threads.to_string());
         command.args(["--core", launch.core.word()]);
         if let Some(tpm) = &launch.tpm {
             command.arg("--tpm").arg(tpm.to_string());
@@ -281,6 +282,7 @@ pub(crate) mod tests {
             advertised: None,
             metrics: None,
             workers: std::num::NonZeroUsize::MIN,
+            command_threads: std::num::NonZeroUsize::new(3).unwrap(),
             lifetime,
             core: BackingName::InProcess,
             tpm: None,
@@ -313,7 +315,11 @@ pub(crate) mod tests {
     async fn a_process_is_started_with_its_arguments_and_ends_when_asked() {
         let dir = tempfile::tempdir().unwrap();
         let processes = Processes::default();
-        let launch = launch(dir.path(), "echo started \"$@\"; exec sleep 600", Lifetime::Detached);
+        let launch = launch(
+            dir.path(),
+            "echo started \"$@\" threads $SMRCLOUD_COMMAND_THREADS; exec sleep 600",
+            Lifetime::Detached,
+        );
         let handle = start(&processes, &launch);
         let log = launch.dir.join(LOG_FILE);
         wait("the log", || fs::read_to_string(&log).unwrap().contains('\n'));
@@ -322,6 +328,7 @@ pub(crate) mod tests {
             said.starts_with("started replica --dir ") && said.contains("--workers 1 --core in-process"),
             "{said}"
         );
+        assert!(said.ends_with("threads 3\n"), "{said}");
         assert!(processes.is_alive(&handle));
         let handles = [handle];
         assert_eq!(stop_all(&processes, &handles, PATIENCE).await.unwrap(), [Ending::Asked]);
