@@ -222,4 +222,24 @@ mod tests {
             tokio::join!(biased; becomes_free(&address, PORT_PATIENCE), async { drop(predecessor) });
         assert!(is_free);
     }
+
+    #[test]
+    fn the_commands_of_a_rust_program_get_all_cores_unless_its_place_has_a_limit() {
+        let (mut four, cores) = (crate::service::tests::blueprint("kv", 1), NonZeroUsize::new(8).unwrap());
+        assert_eq!(command_threads(&four, None, cores).get(), 2);
+        four.application = Application::Program("bank".to_owned());
+        assert_eq!((command_threads(&four, None, cores).get(), share(&four, cores).get()), (8, 2));
+        let name = smr_plan::PlaceName::new("here").unwrap();
+        let place = Place {
+            zone: smr_plan::ZoneName::from(&name),
+            name,
+            kind: PlaceKind::Here,
+            address: "127.0.0.1".parse().unwrap(),
+            ports: None,
+            cores: Some(3),
+            memory_bytes: None,
+            replicas_max: None,
+        };
+        assert_eq!(command_threads(&four, Some(&place), cores).get(), 3);
+    }
 }

@@ -10,10 +10,15 @@ use crate::processes::until;
 
 /// The clinic with a virtual environment beside it, and a slot that is booked.
 async fn clinic() -> Service {
+    running(&clinic_with("app.run()", "print('doors open'); app.run()")).await
+}
+
+/// The same with this script.
+async fn running(script: &str) -> Service {
     let environment = PYTHON.built("venv");
     let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'clinic.py']");
     symlink(environment, service.path(".venv")).expect("a link");
-    service.write("clinic.py", &clinic_with("app.run()", "print('doors open'); app.run()"));
+    service.write("clinic.py", script);
     service.up_again();
     assert_eq!(service.call("create mon Lee").await, "ok");
     assert_eq!(service.call("book mon Ann").await, "ok");
@@ -86,7 +91,20 @@ async fn a_script_that_fails_at_a_waiting_command_is_not_released() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Python; .ci/run runs it"]
 async fn a_service_is_restored_from_its_script_and_rescued_without_it() {
-    let service = clinic().await;
+    let declared = |atomic| {
+        let script =
+            clinic_with("Application(\"clinic\"", &format!("Application(\"clinic\", atomic = {atomic}"));
+        script.replace(", atomic=True", "")
+    };
+    let service = running(&declared("True")).await;
+    let has_auto = || service.status()["replicas"][0]["scheduler"] == "auto";
+    assert!(has_auto());
+    // The service keeps its scheduler from here on, though a new one would get `mat`.
+    service.write("clinic.py", &declared("False"));
+    for line in ["apply kv.toml --dry-run --json", "apply kv.toml --json"] {
+        let said = service.succeeds(line);
+        assert!(said.contains(r#"{"warning":"The program is not atomic"#), "{line}: {said}");
+    }
     service.succeeds("backup kv kv.backup");
     service.succeeds("down kv --erase");
     service.succeeds("restore kv.backup");
@@ -103,6 +121,7 @@ async fn a_service_is_restored_from_its_script_and_rescued_without_it() {
     }
     service.succeeds("rescue kv --yes --new-key");
     assert_eq!(service.call("list").await, "mon Lee Ann\ntue Lee free\n");
+    assert!(has_auto());
 }
 
 #[tokio::test(flavor = "multi_thread")]
