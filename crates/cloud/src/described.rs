@@ -175,8 +175,8 @@ pub(crate) async fn application_name(
     Err(DeployError::NotAnApplication { program: program.to_owned(), why })
 }
 
-/// Whether a program is atomic. It creates its application for the answer, which may work only on the machines
-/// of its replicas. So a failure is no error here.
+/// Whether a program is atomic. It creates its application for the answer, which may work only on the
+/// machines of its replicas. So a failure is no error here.
 async fn declared(program: &Path) -> Declared {
     match timeout(NAME_PATIENCE, asking(program).arg(atomicity::FLAG).output()).await {
         Ok(Ok(output)) => Declared::split(&String::from_utf8_lossy(&output.stdout)).1,

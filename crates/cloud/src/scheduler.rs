@@ -38,7 +38,7 @@ pub fn running_atomicity(diagnosis: &Diagnosis) -> Option<Atomicity> {
     atomicity(&diagnosis.reports())
 }
 
-/// Advice to use `auto`, if it would pay. It follows the load, so it is no problem for a supervisor to report.
+/// Advice to use `auto`, if it would pay. It changes with the load, so a supervisor does not report it.
 pub fn advice(blueprint: &Blueprint, diagnosis: &Diagnosis) -> Option<String> {
     // The commands of the built-in applications take microseconds.
     if blueprint.scheduler.has_rounds() || matches!(blueprint.application, Application::Builtin(_)) {
@@ -80,7 +80,7 @@ mod tests {
     use crate::record::Record;
     use crate::service::tests::blueprint;
 
-    /// The advice if each replica has measured `measured` slots, and that many of them were bound by execution.
+    /// The advice if each replica has `measured` slots, of which `bound` were bound by execution.
     fn advised(preset: &str, atomic: bool, measured: u32, bound: [u32; 4]) -> Option<String> {
         let mut record = Record::new(blueprint("kv", 1));
         record.blueprint.application = Application::Program("bank".to_owned());

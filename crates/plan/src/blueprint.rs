@@ -38,8 +38,8 @@ pub struct Blueprint {
     /// Votes for a decision.
     pub quorum: u16,
     pub scheduler: Scheduler,
-    /// Whether the planner chose `scheduler`, because the description names none. Earlier releases do not note
-    /// it.
+    /// Whether the planner chose `scheduler`, because the description names none. Earlier releases do not
+    /// note it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_scheduler_planned: bool,
     pub checkpoint: CheckpointStrategy,

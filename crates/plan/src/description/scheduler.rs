@@ -30,7 +30,7 @@ impl Scheduler {
         self.preset == AUTO
     }
 
-    /// Whether commands take turns. Under the other presets, a command keeps the turn until it ends or blocks.
+    /// Whether commands take turns. Otherwise a command keeps the turn until it ends or blocks.
     #[must_use]
     pub fn has_rounds(&self) -> bool {
         !["sequential", "sat", "mat"].contains(&self.preset.as_str())

@@ -33,8 +33,8 @@ impl Blueprint {
         self.with_scheduler(first(&self.application, program))
     }
 
-    /// This plan for the service that exists as `here`. Without a scheduler in the description, the service keeps
-    /// the one that the planner chose for it. It returns to `mat` from one that a description named.
+    /// This plan for the service that exists as `here`. Without a scheduler in the description, the service
+    /// keeps the one that the planner chose for it. It returns to `mat` from one that a description named.
     #[must_use]
     pub fn for_existing_service(&self, here: &Blueprint) -> Blueprint {
         match (self.is_scheduler_planned, here.is_scheduler_planned) {
