@@ -27,6 +27,7 @@ use smr_transport::untrusted::one_line;
 use tracing::{info, warn};
 
 use crate::applications::Applications;
+use crate::atomicity::{self, Declared};
 use crate::exit_report::{self, ExitReport};
 use crate::log::{self, LOG_FILE};
 use crate::monitoring::MonitoringAddress;
@@ -38,11 +39,15 @@ use crate::{alarm, dumps, rehearsal, replay, running};
 /// Exit code for wrong arguments.
 const USAGE: u8 = 2;
 
+/// The environment variable with the number of threads that execute commands, if it differs from `--workers`.
+/// It is no argument, because programs of earlier releases refuse unknown ones.
+pub const COMMAND_THREADS: &str = "SMRCLOUD_COMMAND_THREADS";
+
 /// The whole `main` of a program that serves the application `name`. `make` creates a new instance of the
 /// application.
 ///
 /// A service description names the program. The supervisor starts it as `program replica --dir D --listen A`.
-/// As `program name`, it prints the name of the application.
+/// As `program name`, it prints the name of the application; see also [`atomicity`].
 pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'static) -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
     match arguments.next().as_ref().and_then(|verb| verb.to_str()) {
@@ -51,7 +56,8 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
         Some(rehearsal::VERB) => rehearsal::run(arguments, &Applications::of(name, make)),
         Some(replay::VERB) => replay::run(arguments, &Applications::of(name, make)),
         Some("name") => {
-            println!("{name}");
+            let is_asked = arguments.next().is_some_and(|flag| flag == atomicity::FLAG);
+            println!("{}", if is_asked { Declared::of(&make()).answer(name) } else { name.to_owned() });
             ExitCode::SUCCESS
         }
         _ => {
@@ -76,8 +82,9 @@ pub fn replica_with(
     arguments: impl IntoIterator<Item = OsString>,
     start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
 ) -> ExitCode {
-    let options = match parse(arguments) {
-        Ok(options) => options,
+    let threads = std::env::var_os(COMMAND_THREADS).map(|value| read_count(COMMAND_THREADS, &value));
+    let (options, threads) = match parse(arguments).and_then(|options| Ok((options, threads.transpose()?))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             eprintln!("error: {error}");
             return ExitCode::from(USAGE);
@@ -106,7 +113,11 @@ pub fn replica_with(
         Ok(lock) => {
             let _ = exit_report::make_room(&dir);
             info!(pid = std::process::id(), "{}", log::BEGINS);
-            (lock, start(&dir).and_then(|applications| run_in_runtime(options, &applications)))
+            let run = |mut applications: Applications| {
+                applications.threads = threads;
+                run_in_runtime(options, &applications)
+            };
+            (lock, start(&dir).and_then(run))
         }
         Err(error) => (None, Err(error.into())),
     };
@@ -152,11 +163,7 @@ pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<NodeOption
             "--dir" => dir = Some(PathBuf::from(value()?)),
             "--listen" => listen = Some(read(&name, &value()?, ADDRESS, parsed)?),
             "--advertise" => advertised = Some(value()?.to_string_lossy().parse()?),
-            "--workers" => {
-                let count =
-                    |text: &str| parsed(text).filter(|count: &NonZeroUsize| count.get() <= WORKERS_MAX);
-                workers = Some(read(&name, &value()?, "a number from 1 to 1024", count)?);
-            }
+            "--workers" => workers = Some(read_count(&name, &value()?)?),
             "--die-with-parent" => die_with_parent = true,
             "--core" => {
                 core.backing = read(&name, &value()?, "in-process or process", |text| match text {
@@ -203,6 +210,12 @@ fn read<T>(
         let (name, value) = (name.to_owned(), value.to_string_lossy().into_owned());
         BadArguments::Value { name, value, wanted }
     })
+}
+
+/// Reads a number of threads.
+fn read_count(name: &str, value: &OsStr) -> Result<NonZeroUsize, BadArguments> {
+    let count = |text: &str| parsed(text).filter(|count: &NonZeroUsize| count.get() <= WORKERS_MAX);
+    read(name, value, "a number from 1 to 1024", count)
 }
 
 const WORKERS_MAX: usize = 1024;

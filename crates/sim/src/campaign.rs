@@ -111,8 +111,8 @@ impl Campaign {
         Campaign { durable: true, rests: Rests::default(), ..self }
     }
 
-    /// With 32 clients of [`crate::transfers`], in large batches. About half of the services have the scheduler
-    /// `auto`.
+    /// With 32 clients of [`crate::transfers`], in large batches. About half of the services have the
+    /// scheduler `auto`.
     pub fn atomic(self) -> Campaign {
         Campaign { is_atomic: true, rests: Rests::default(), ..self }
     }
