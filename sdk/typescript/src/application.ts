@@ -16,6 +16,8 @@ import { attach } from "./stream.js";
 import { Table } from "./table.js";
 
 const PROTOCOL_VERSION = 1;
+/** A host that would ignore `atomic` refuses this version. */
+const ATOMIC_PROTOCOL_VERSION = 2;
 
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
 To deploy it, name its command in a description: smrcloud up DESCRIPTION`;
@@ -23,13 +25,15 @@ To deploy it, name its command in a description: smrcloud up DESCRIPTION`;
 /** The containers and commands of a service. Declare the same ones at each start, then call `run`. */
 export class Application {
   readonly #name: string;
+  readonly #isAtomic: boolean;
   readonly #commands: Command[] = [];
   readonly #containers: Container[] = [];
   readonly #handlers: Handlers = { commands: [] };
   #hasStarted = false;
 
-  constructor(name: string) {
+  constructor(name: string, { atomic = false }: ApplicationOptions = {}) {
     this.#name = checkText(name);
+    this.#isAtomic = atomic;
   }
 
   /** A table of JSON values other than null. Stored values are not checked against `Value`. */
@@ -78,7 +82,7 @@ export class Application {
     this.#handlers.fallback = handler;
   }
 
-  /** Keeps the state in this process. The application may have no containers but mutexes then. */
+  /** Keeps the state in this process. The application must not be atomic, and may have only mutexes. */
   memory(memory: Memory): void {
     this.#checkNotStarted();
     if (this.#handlers.memory) throw new MisuseError(`${this.#name} has a memory already`);
@@ -98,13 +102,14 @@ export class Application {
       process.exit(2);
     }
     const declaration = {
-      version: PROTOCOL_VERSION,
+      version: this.#isAtomic ? ATOMIC_PROTOCOL_VERSION : PROTOCOL_VERSION,
       token,
       name: this.#name,
       commands: this.#commands,
       containers: this.#containers,
       hasFallback: this.#handlers.fallback !== undefined,
       ownMemory: this.#handlers.memory !== undefined,
+      atomic: this.#isAtomic,
     };
     await liveFor((stop) => attach(address, declaration, this.#handlers, stop));
   }
@@ -118,6 +123,15 @@ export class Application {
   #checkNotStarted(): void {
     if (this.#hasStarted) throw new MisuseError(`${this.#name} runs already: call run() once, and last`);
   }
+}
+
+export interface ApplicationOptions {
+  /**
+   * Each command is a transaction. Reads and writes lock their keys until the command ends, and a refusal or
+   * an exception has no effect. A handler may be unwound and started again, so it must change nothing but
+   * containers.
+   */
+  atomic?: boolean;
 }
 
 export interface CommandOptions {

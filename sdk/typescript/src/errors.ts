@@ -1,9 +1,9 @@
-/** Thrown by a handler to reply `error: ` and the message. Earlier writes of the command stay. */
+/** Thrown to reply `error: ` and the message. Earlier writes stay, unless the application is atomic. */
 export class Refusal extends Error {
   override readonly name = "Refusal";
 }
 
-/** Unwinds a handler whose run the host has ended, as at a wait. Catching it does not resume the run. */
+/** Unwinds a handler at a wait, a deadlock or a broken rule. Catching it does not resume the run. */
 export class Aborted extends Error {
   override readonly name = "Aborted";
 

@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-export { Application, type CommandOptions } from "./application.js";
+export { Application, type ApplicationOptions, type CommandOptions } from "./application.js";
 export type { Cell, Counter, Mutex } from "./containers.js";
 export type { Context } from "./context.js";
 export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";

@@ -6,8 +6,10 @@ import type { Entry, Lock } from "./lock.js";
 const MAX_SCAN_LIMIT = 2 ** 32 - 1;
 
 /**
- * Values by key, sorted by the UTF-8 bytes of the keys. A command holds at most one lock of a table, and
- * meanwhile uses only the locked keys. Without a lock, each call takes and releases one by itself.
+ * Values by key, sorted by the UTF-8 bytes of the keys. A command holds at most one explicit lock of a table.
+ *
+ * In an atomic application, each call locks its keys until the command ends. In any other, a call without a
+ * lock takes and releases one by itself, and a command with a lock uses only the locked keys.
  */
 export class Table<Value> {
   readonly #access: Access<Value, undefined>;

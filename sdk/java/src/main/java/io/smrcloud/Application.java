@@ -19,6 +19,8 @@ import tools.jackson.core.type.TypeReference;
  */
 public final class Application {
   private static final int PROTOCOL_VERSION = 1;
+  // A host that would ignore that an application is atomic refuses this version.
+  private static final int ATOMIC_PROTOCOL_VERSION = 2;
   private static final int EXIT_WITHOUT_HOST = 2;
 
   private final Declaration.Builder declaration = Declaration.newBuilder();
@@ -27,9 +29,20 @@ public final class Application {
   private OwnMemory memory;
   private boolean isRunning;
 
-  /** An application without containers and commands. */
+  /** An application that is not {@link #atomic}. Each write takes effect at once. */
   public Application(String name) {
     declaration.setVersion(PROTOCOL_VERSION).setName(name);
+  }
+
+  /**
+   * An application whose commands are transactions. Reads and writes lock their keys until the
+   * command ends, and a refusal or an exception has no effect. A handler may be unwound and started
+   * again, so it must change nothing but containers. The host refuses it with a {@link #memory}.
+   */
+  public static Application atomic(String name) {
+    var app = new Application(name);
+    app.declaration.setVersion(ATOMIC_PROTOCOL_VERSION).setAtomic(true);
+    return app;
   }
 
   /** Declares a table whose values, usually records, are stored as JSON. */

@@ -1,6 +1,9 @@
 package io.smrcloud;
 
-/** Ends a command with the reply {@code error: REASON}. Earlier writes of the command stay. */
+/**
+ * Ends a command with the reply {@code error: REASON}. Earlier writes of the command stay, unless
+ * the application is atomic.
+ */
 public class Refusal extends RuntimeException {
   private static final long serialVersionUID = 1;
 

@@ -14,8 +14,9 @@ import java.util.function.Predicate;
 /**
  * Values by key, sorted by the UTF-8 bytes of the keys.
  *
- * <p>A command holds at most one lock of a table, and may then use only the locked keys. Without a
- * lock, each call is atomic by itself.
+ * <p>A command holds at most one explicit lock of a table. In an atomic application, each call
+ * locks its keys until the command ends. In any other, a call without a lock takes and releases one
+ * by itself, and a command with a lock may use only the locked keys.
  */
 public final class Table<V> {
   private final int container;
@@ -86,7 +87,8 @@ public final class Table<V> {
 
     /**
      * Returns if the condition is false. Otherwise the handler unwinds, and starts from the top
-     * after {@link #signalAll}. The command must have changed nothing, and must hold no other lock.
+     * after {@link #signalAll}. An atomic command is undone then. Any other must have changed
+     * nothing, and must hold no other lock.
      */
     public void waitWhile(Predicate<Optional<V>> condition) {
       lock.waitWhile(() -> condition.test(get()));
