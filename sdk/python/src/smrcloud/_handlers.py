@@ -10,7 +10,8 @@ from ._codec import BYTES
 from ._context import Context
 from ._errors import REFUSAL_PREFIX, Aborted, Refusal
 from ._generated import application_pb2 as pb
-from ._relay import Job, Relay
+from ._overlap import AnyRelay
+from ._relay import Job
 from ._run import NOTHING, Run, encode
 
 Reply: TypeAlias = str | bytes | None
@@ -28,7 +29,7 @@ class Handlers:
     fallback: Callable[[Context, bytes], Reply] | None = None
     memory: Memory | None = None
 
-    def perform(self, relay: Relay, job: Job) -> None:
+    def perform(self, relay: AnyRelay, job: Job) -> None:
         # Replicas reuse threads in different orders. So context variables, such as the precision of
         # `decimal`, must not reach the next job of the thread.
         variables = contextvars.Context()

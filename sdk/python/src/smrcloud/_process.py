@@ -12,6 +12,7 @@ from queue import SimpleQueue
 
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers
+from ._overlap import OverlappingRelay
 from ._relay import Relay
 from ._stream import Stream
 
@@ -32,7 +33,8 @@ def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
     stop = partial(ends.put, None)
     with _on_signals(stop), closing(Stream(address, on_end=stop)) as stream:
         stream.send(pb.FromApplication(declaration=declaration).SerializeToString())
-        Relay(stream, handlers.perform, on_crash=ends.put).start()
+        relay = OverlappingRelay if declaration.atomic else Relay
+        relay(stream, handlers.perform, on_crash=ends.put).start()
         crash = ends.get()
     if crash is not None:
         raise crash

@@ -1,4 +1,4 @@
-"""Gives each open run a thread, and lets one of these threads run at a time.
+"""Gives each open run a thread, and lets one of them run at a time, unless the application is atomic.
 
 The interpreter runs one thread at a time anyway, and changes between threads are expensive. So there is no
 dispatcher. The running thread holds the *baton*. When its handler waits or ends, it takes the next job

@@ -7,7 +7,8 @@ from google.protobuf.message import EncodeError
 
 from ._errors import Aborted
 from ._generated import application_pb2 as pb
-from ._relay import BATCH_BYTES_MAX, Relay
+from ._overlap import AnyRelay
+from ._relay import BATCH_BYTES_MAX
 from ._stream import MESSAGE_BYTES_MAX
 
 # For a step or a snapshot. It leaves room for the rest of its batch.
@@ -20,7 +21,7 @@ Values = dict[bytes, bytes | None]
 
 
 class Run:
-    def __init__(self, relay: Relay, turn: pb.Turn) -> None:
+    def __init__(self, relay: AnyRelay, turn: pb.Turn) -> None:
         self.start = turn.start
         # By container.
         self.locked: dict[int, Values] = {}

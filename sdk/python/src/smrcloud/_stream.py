@@ -32,12 +32,12 @@ class Stream:
 
     def __init__(self, address: str, on_end: Callable[[], None]) -> None:
         self._on_end = on_end
-        self._outbox: SimpleQueue[bytes | None] = SimpleQueue()
+        self._outbox: SimpleQueue[Callable[[], bytes] | None] = SimpleQueue()
         self._channel = grpc.insecure_channel(address, _OPTIONS)
         attach: grpc.StreamStreamMultiCallable[bytes, pb.FromHost] = self._channel.stream_stream(
             "/smrcloud.v1.Host/Attach", response_deserializer=pb.FromHost.FromString
         )
-        self._call = attach(iter(self._outbox.get, None))
+        self._call = attach(message for make in iter(self._outbox.get, None) if (message := make()))
         self._ended = threading.Event()
         # Guards the three fields below it.
         self._changed = threading.Condition()
@@ -52,7 +52,11 @@ class Stream:
 
     def send(self, message: bytes) -> None:
         """Queues an encoded `FromApplication`."""
-        self._outbox.put(message)
+        self.send_lazily(lambda: message)
+
+    def send_lazily(self, make: Callable[[], bytes]) -> None:
+        """Calls `make` when the earlier messages are sent, and sends its result unless that is empty."""
+        self._outbox.put(make)
 
     def receive(self) -> pb.FromHost | None:
         """The next message, or None at the end. For one thread at a time."""
