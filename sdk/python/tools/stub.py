@@ -6,6 +6,8 @@ import sys
 from datetime import timedelta
 from decimal import Decimal
 
+import atomic_stub
+
 from smrcloud import Application, Cell, Context, OutOfRange, Refusal
 
 app = Application("stub")
@@ -289,5 +291,5 @@ def with_numbers() -> Application:
 
 
 if __name__ == "__main__":
-    variants = {"memory": with_own_memory, "numbers": with_numbers}
-    (variants[sys.argv[1]]() if sys.argv[1:] else app).run()
+    variants = {"memory": with_own_memory(), "numbers": with_numbers(), "atomic": atomic_stub.app}
+    (variants[sys.argv[1]] if sys.argv[1:] else app).run()

@@ -2,6 +2,8 @@
 
 import { Application, type Entry, ExactNumber, OutOfRange, Refusal } from "smrcloud";
 
+import { atomicApp } from "./atomic-stub.js";
+
 const NONE = "(none)";
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString();
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
@@ -17,7 +19,7 @@ if (process.argv[2] === "memory") {
   declareOtherContainers();
   declareStateless();
 }
-await app.run();
+await (process.argv[2] === "atomic" ? atomicApp : app).run();
 
 function declareItems(): void {
   const items = app.bytesTable("items");

@@ -12,7 +12,9 @@ import (
 
 func main() {
 	app := smrcloud.New("stub")
-	if slices.Contains(os.Args[1:], "memory") {
+	if slices.Contains(os.Args[1:], "atomic") {
+		app = newAtomic()
+	} else if slices.Contains(os.Args[1:], "memory") {
 		declareMemory(app)
 	} else if slices.Contains(os.Args[1:], "numbers") {
 		declareNumbers(app)

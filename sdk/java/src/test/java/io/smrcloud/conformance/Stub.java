@@ -39,6 +39,7 @@ public final class Stub {
 
   public static void main(String[] args) {
     switch (String.join(" ", args)) {
+      case "atomic" -> new AtomicStub().run();
       case "memory" -> new MemoryStub().run();
       case "numbers" -> new NumbersStub().run();
       default -> new Stub().run();

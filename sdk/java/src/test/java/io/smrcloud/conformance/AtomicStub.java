@@ -1,0 +1,78 @@
+package io.smrcloud.conformance;
+
+import io.smrcloud.Application;
+import io.smrcloud.Context;
+import io.smrcloud.Counter;
+import io.smrcloud.Refusal;
+import io.smrcloud.Table;
+import java.time.Duration;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Optional;
+import java.util.StringJoiner;
+
+/** The stub of sdk/conformance/README.md, with the argument {@code atomic}. */
+final class AtomicStub {
+  private final Application app = Application.atomic("stub");
+  private final Table<Long> accounts = app.table("accounts", Long.class);
+  private final Counter visits = app.counter("visits");
+
+  void run() {
+    app.listCommand("do STEP...", this::reply);
+    app.listCommand("look STEP...", this::reply).readsOnly();
+    app.run();
+  }
+
+  private String reply(Context ctx, List<String> steps) {
+    var seen = new StringJoiner(",").setEmptyValue("ok");
+    performRest(ctx, steps.iterator(), seen);
+    return seen.toString();
+  }
+
+  private void performRest(Context ctx, Iterator<String> steps, StringJoiner seen) {
+    while (steps.hasNext()) {
+      String[] words = steps.next().split(" ");
+      String key = words.length > 1 ? words[1] : "";
+      long number = words.length > 2 ? Long.parseLong(words[2]) : 0;
+      switch (words[0]) {
+        case "get" -> seen.add(accounts.get(ctx, key).orElse(0L).toString());
+        case "put" -> accounts.put(ctx, key, number);
+        case "add" -> accounts.put(ctx, key, accounts.get(ctx, key).orElse(0L) + number);
+        case "sum" ->
+            seen.add(accounts.scan(ctx).values().stream().reduce(0L, Long::sum).toString());
+        case "count" -> seen.add(Long.toString(visits.add(ctx, Long.parseLong(key)).orElseThrow()));
+        case "lock" -> {
+          try (var entry = accounts.lock(ctx, key)) {
+            performRest(ctx, steps, seen);
+            seen.add(entry.get().orElse(0L).toString());
+          }
+        }
+        case "wait" -> {
+          try (var entry = accounts.lock(ctx, key)) {
+            entry.waitWhile(Optional::isEmpty);
+          }
+        }
+        case "notify" -> {
+          try (var entry = accounts.lock(ctx, key)) {
+            entry.signalAll();
+          }
+        }
+        case "spawn" -> ctx.spawn("do", "add " + key + " 1");
+        case "after" -> {
+          for (long left = number; left > 0; left--) {
+            ctx.after(Duration.ofSeconds(1), "do", "add " + key + " 1");
+          }
+        }
+        case "catch" -> {
+          try {
+            performRest(ctx, steps, seen);
+          } catch (Throwable anything) {
+            seen.add("caught");
+          }
+        }
+        case "refuse" -> throw new Refusal("refused");
+        default -> throw new IllegalStateException("the stub fails on purpose");
+      }
+    }
+  }
+}
