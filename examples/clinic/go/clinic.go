@@ -14,7 +14,7 @@ type Slot struct {
 }
 
 var (
-	app   = smrcloud.New("clinic")
+	app   = smrcloud.NewAtomic("clinic")
 	slots = smrcloud.NewTable[Slot](app, "slots")
 )
 
@@ -28,26 +28,22 @@ func main() {
 }
 
 func create(ctx *smrcloud.Context, args []string) (string, error) {
-	entry := slots.Lock(ctx, args[0])
-	defer entry.Unlock()
-	if _, found := entry.Get(); found {
+	if _, found := slots.Get(ctx, args[0]); found {
 		return "", smrcloud.Refusal("there is such a slot already")
 	}
-	entry.Set(Slot{Doctor: args[1]})
+	slots.Put(ctx, args[0], Slot{Doctor: args[1]})
 	return smrcloud.OK, nil
 }
 
 func book(ctx *smrcloud.Context, args []string) (string, error) {
-	entry := slots.Lock(ctx, args[0])
-	defer entry.Unlock()
-	slot, found := entry.Get()
+	slot, found := slots.Get(ctx, args[0])
 	if !found {
 		return "", smrcloud.Refusal("no such slot")
 	}
 	if slot.Patient != nil {
 		return "taken", nil
 	}
-	entry.Set(Slot{Doctor: slot.Doctor, Patient: &args[1]})
+	slots.Put(ctx, args[0], Slot{Doctor: slot.Doctor, Patient: &args[1]})
 	return smrcloud.OK, nil
 }
 

@@ -10,28 +10,26 @@ class Slot(TypedDict):
     patient: str | None
 
 
-app = Application("clinic")
+app = Application("clinic", atomic=True)
 slots: Table[Slot] = app.table("slots")
 
 
 @app.command("create SLOT DOCTOR")
 def create(ctx: Context, slot: str, doctor: str) -> None:
-    with slots.lock(ctx, slot) as entry:
-        if entry.get() is not None:
-            raise Refusal("there is such a slot already")
-        entry.set({"doctor": doctor, "patient": None})
+    if slots.get(ctx, slot) is not None:
+        raise Refusal("there is such a slot already")
+    slots.put(ctx, slot, {"doctor": doctor, "patient": None})
 
 
 @app.command("book SLOT PATIENT")
 def book(ctx: Context, slot: str, patient: str) -> str:
-    with slots.lock(ctx, slot) as entry:
-        found = entry.get()
-        if found is None:
-            raise Refusal("no such slot")
-        if found["patient"] is not None:
-            return "taken"
-        entry.set({**found, "patient": patient})
-        return "ok"
+    found = slots.get(ctx, slot)
+    if found is None:
+        raise Refusal("no such slot")
+    if found["patient"] is not None:
+        return "taken"
+    slots.put(ctx, slot, {**found, "patient": patient})
+    return "ok"
 
 
 @app.command("queue SLOT PATIENT")

@@ -2,21 +2,19 @@
 
 import { Application, Refusal } from "smrcloud";
 
-const app = new Application("clinic");
+const app = new Application("clinic", { atomic: true });
 const slots = app.table<{ doctor: string; patient: string | null }>("slots");
 
 app.command("create SLOT DOCTOR", async (ctx, slot, doctor) => {
-  using entry = await slots.lock(ctx, slot);
-  if (entry.get()) throw new Refusal("there is such a slot already");
-  entry.set({ doctor, patient: null });
+  if (await slots.get(ctx, slot)) throw new Refusal("there is such a slot already");
+  slots.put(ctx, slot, { doctor, patient: null });
 });
 
 app.command("book SLOT PATIENT", async (ctx, slot, patient) => {
-  using entry = await slots.lock(ctx, slot);
-  const found = entry.get();
+  const found = await slots.get(ctx, slot);
   if (!found) throw new Refusal("no such slot");
   if (found.patient !== null) return "taken";
-  entry.set({ ...found, patient });
+  slots.put(ctx, slot, { ...found, patient });
   return "ok";
 });
 

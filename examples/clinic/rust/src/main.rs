@@ -45,21 +45,19 @@ impl Clinic {
     }
 
     async fn create(&self, slot: &str, doctor: &str) -> Reply {
-        let mut entry = self.slots.lock(slot).await;
-        if entry.is_some() {
+        if self.slots.get(slot).await.is_some() {
             return Err("there is such a slot already".into());
         }
-        entry.set(Slot { doctor: doctor.into(), patient: None });
+        self.slots.insert(slot, &Slot { doctor: doctor.into(), patient: None }).await;
         Ok("ok".into())
     }
 
     async fn book(&self, slot: &str, patient: &str) -> Reply {
-        let mut entry = self.slots.lock(slot).await;
-        let found = entry.as_mut().ok_or("no such slot")?;
+        let found = self.slots.get(slot).await.ok_or("no such slot")?;
         if found.patient.is_some() {
             return Ok("taken".into());
         }
-        found.patient = Some(patient.into());
+        self.slots.insert(slot, &Slot { patient: Some(patient.into()), ..found }).await;
         Ok("ok".into())
     }
 
@@ -90,6 +88,10 @@ impl Clinic {
 impl Application for Clinic {
     async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
         self.run(command).await.unwrap_or_else(|why| format!("error: {why}")).into_bytes()
+    }
+
+    fn atomic(&self) -> bool {
+        true
     }
 
     fn only_reads(&self, command: &[u8]) -> bool {

@@ -15,7 +15,7 @@ final class Clinic {
     }
   }
 
-  static final Application APP = new Application("clinic");
+  static final Application APP = Application.atomic("clinic");
   static final Table<Slot> SLOTS = APP.table("slots", Slot.class);
 
   public static void main(String[] args) {
@@ -28,24 +28,20 @@ final class Clinic {
   }
 
   static String create(Context ctx, String slot, String doctor) {
-    try (var entry = SLOTS.lock(ctx, slot)) {
-      if (entry.get().isPresent()) {
-        throw new Refusal("there is such a slot already");
-      }
-      entry.set(new Slot(doctor, null));
-      return "ok";
+    if (SLOTS.get(ctx, slot).isPresent()) {
+      throw new Refusal("there is such a slot already");
     }
+    SLOTS.put(ctx, slot, new Slot(doctor, null));
+    return "ok";
   }
 
   static String book(Context ctx, String slot, String patient) {
-    try (var entry = SLOTS.lock(ctx, slot)) {
-      Slot found = entry.get().orElseThrow(() -> new Refusal("no such slot"));
-      if (found.taken()) {
-        return "taken";
-      }
-      entry.set(new Slot(found.doctor(), patient));
-      return "ok";
+    Slot found = SLOTS.get(ctx, slot).orElseThrow(() -> new Refusal("no such slot"));
+    if (found.taken()) {
+      return "taken";
     }
+    SLOTS.put(ctx, slot, new Slot(found.doctor(), patient));
+    return "ok";
   }
 
   static String queue(Context ctx, String slot, String patient) {
