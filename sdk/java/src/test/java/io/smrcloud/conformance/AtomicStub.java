@@ -32,35 +32,21 @@ final class AtomicStub {
   private void performRest(Context ctx, Iterator<String> steps, StringJoiner seen) {
     while (steps.hasNext()) {
       String[] words = steps.next().split(" ");
-      String key = words.length > 1 ? words[1] : "";
-      long number = words.length > 2 ? Long.parseLong(words[2]) : 0;
       switch (words[0]) {
-        case "get" -> seen.add(accounts.get(ctx, key).orElse(0L).toString());
-        case "put" -> accounts.put(ctx, key, number);
-        case "add" -> accounts.put(ctx, key, accounts.get(ctx, key).orElse(0L) + number);
-        case "sum" ->
-            seen.add(accounts.scan(ctx).values().stream().reduce(0L, Long::sum).toString());
-        case "count" -> seen.add(Long.toString(visits.add(ctx, Long.parseLong(key)).orElseThrow()));
         case "lock" -> {
-          try (var entry = accounts.lock(ctx, key)) {
+          try (var entry = accounts.lock(ctx, words[1])) {
             performRest(ctx, steps, seen);
             seen.add(entry.get().orElse(0L).toString());
           }
         }
         case "wait" -> {
-          try (var entry = accounts.lock(ctx, key)) {
+          try (var entry = accounts.lock(ctx, words[1])) {
             entry.waitWhile(Optional::isEmpty);
           }
         }
         case "notify" -> {
-          try (var entry = accounts.lock(ctx, key)) {
+          try (var entry = accounts.lock(ctx, words[1])) {
             entry.signalAll();
-          }
-        }
-        case "spawn" -> ctx.spawn("do", "add " + key + " 1");
-        case "after" -> {
-          for (long left = number; left > 0; left--) {
-            ctx.after(Duration.ofSeconds(1), "do", "add " + key + " 1");
           }
         }
         case "catch" -> {
@@ -71,8 +57,31 @@ final class AtomicStub {
           }
         }
         case "refuse" -> throw new Refusal("refused");
-        default -> throw new IllegalStateException("the stub fails on purpose");
+        case "fail" -> throw new IllegalStateException("the stub fails on purpose");
+        default -> performWithoutLock(ctx, words, seen);
       }
     }
+  }
+
+  private void performWithoutLock(Context ctx, String[] words, StringJoiner seen) {
+    switch (words[0]) {
+      case "get" -> seen.add(Long.toString(balance(ctx, words[1])));
+      case "put" -> accounts.put(ctx, words[1], Long.parseLong(words[2]));
+      case "add" -> accounts.put(ctx, words[1], balance(ctx, words[1]) + Long.parseLong(words[2]));
+      case "sum" -> seen.add(accounts.scan(ctx).values().stream().reduce(0L, Long::sum).toString());
+      case "count" ->
+          seen.add(Long.toString(visits.add(ctx, Long.parseLong(words[1])).orElseThrow()));
+      case "spawn" -> ctx.spawn("do", "add " + words[1] + " 1");
+      case "after" -> {
+        for (long left = Long.parseLong(words[2]); left > 0; left--) {
+          ctx.after(Duration.ofSeconds(1), "do", "add " + words[1] + " 1");
+        }
+      }
+      default -> throw new IllegalArgumentException("unknown step " + words[0]);
+    }
+  }
+
+  private long balance(Context ctx, String key) {
+    return accounts.get(ctx, key).orElse(0L);
   }
 }

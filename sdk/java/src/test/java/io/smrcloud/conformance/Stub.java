@@ -12,7 +12,6 @@ import io.smrcloud.Refusal;
 import io.smrcloud.Table;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -26,7 +25,6 @@ import tools.jackson.databind.json.JsonMapper;
 public final class Stub {
   private static final String OK = "ok";
   private static final String NONE = "(none)";
-  private static final HexFormat HEX = HexFormat.of();
 
   private final Application app = new Application("stub");
   private final Table<byte[]> items = app.bytesTable("items");
@@ -70,9 +68,9 @@ public final class Stub {
     app.command("count NUMBER", this::count);
     app.listCommand("after MS WORD...", Stub::after);
     app.listCommand("spawn WORD...", Stub::spawn);
-    app.command("context", Stub::context);
-    app.command("random", Stub::random);
-    app.command("below BOUND TIMES", Stub::below);
+    app.command("context", ContextCommands::context);
+    app.command("random", ContextCommands::random);
+    app.command("below BOUND TIMES", ContextCommands::below);
     app.command("refuse TEXT", Stub::refuse);
     app.command("fail KEY", this::fail);
     app.command("cheat KEY", (ctx, key) -> put(ctx, key, "x")).readsOnly();
@@ -239,29 +237,6 @@ public final class Stub {
   private static String spawn(Context ctx, List<String> words) {
     ctx.spawn(words.toArray(String[]::new));
     return OK;
-  }
-
-  private static String context(Context ctx) {
-    return "%s %s %s"
-        .formatted(
-            ctx.now().toEpochMilli(), ctx.decided().toEpochMilli(), HEX.formatHex(ctx.caller()));
-  }
-
-  private static String random(Context ctx) {
-    return "%s %s %s %s"
-        .formatted(
-            HEX.formatHex(ctx.randomBytes(5)),
-            ctx.randomBelow(1000),
-            (long) (ctx.randomFraction() * 1e6),
-            ctx.newId());
-  }
-
-  private static String below(Context ctx, String bound, String times) {
-    long last = 0;
-    for (long left = Long.parseLong(times); left > 0; left--) {
-      last = ctx.randomBelow(Long.parseLong(bound));
-    }
-    return Long.toString(last);
   }
 
   private static String refuse(Context ctx, String text) {
