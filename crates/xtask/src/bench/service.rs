@@ -92,7 +92,7 @@ impl Service {
         let mut bench = self.smrcloud(&["bench", NAME, "--json", "--clients", &clients.to_string()]);
         bench.args(["--seconds", &seconds.to_string(), "--commands"]).arg(file);
         match json(&mut bench)? {
-            Rate { operations_per_second, refusals: 0, faults: 0 } => Ok(commands_per_second),
+            Rate { operations_per_second, refusals: 0, faults: 0 } => Ok(operations_per_second),
             _ => Err(Trouble::Lacks {
                 place: format!("`{command}`"),
                 expected: "a reply to each call".to_owned(),
