@@ -1,9 +1,12 @@
 //! Tries an application without a network. Two processes execute each command, and their replies, writes and
 //! states are compared. The second process is replaced from time to time. So a trial shows what would make
 //! replicas diverge: clocks, random numbers, the order of a hash table, and state in global variables.
+//!
+//! Further processes check the commands of a program that is not atomic for lost updates and deadlocks.
 
 mod differences;
 mod replica;
+mod scratch;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,12 +15,15 @@ use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
 use smr_crypto::Digest;
+use smr_replica::scheduling::Scheduling;
+use smr_serial::{Checker, Findings, Schedule};
 use smr_wire::{Slot, Timestamp};
 
 use crate::host::Remote;
 use crate::note::Note;
 use crate::process::{GRACE, Launch, StartError};
 use replica::{Executed, Replica};
+use scratch::{Spares, SparesOf};
 
 /// Time for a process to notice that its host is gone, on a busy machine.
 const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
@@ -42,6 +48,10 @@ pub struct Trial {
     has_diverged: bool,
     /// Whether the next commands run as if the state exceeded its limit.
     is_full: bool,
+    checker: Checker,
+    spares: Spares,
+    /// The last state that a check has replayed from `log`.
+    replayed: (Slot, Vec<Chunk>),
 }
 
 /// What the first replica did, and where the second did something else.
@@ -53,6 +63,8 @@ pub struct Tried {
     pub woken: Vec<CommandOutcome>,
     /// A sentence for each difference.
     pub differences: Vec<String>,
+    /// The lost updates and deadlocks of the given commands.
+    pub findings: Findings,
 }
 
 impl Tried {
@@ -60,7 +72,7 @@ impl Tried {
     fn then(mut self, later: Tried) -> Tried {
         self.woken.extend(later.woken);
         self.differences.extend(later.differences);
-        Tried { outcomes: later.outcomes, ..self }
+        Tried { outcomes: later.outcomes, findings: later.findings, ..self }
     }
 }
 
@@ -82,7 +94,7 @@ impl Trial {
     /// [`TrialError`].
     pub fn start(launch: Launch, tell: fn(Note<'_>)) -> Result<Trial, TrialError> {
         let remotes = [Remote::telling(launch.clone(), tell)?, Remote::telling(launch, |_| ())?];
-        let replicas = [Replica::new(&remotes[0])?, Replica::new(&remotes[1])?];
+        let replicas = replicas_of(&remotes)?;
         let (slot, now) = (Slot(0), Timestamp(0));
         let checkpoint = (slot, replicas[0].checkpoint(slot)?);
         Ok(Trial {
@@ -90,11 +102,14 @@ impl Trial {
             replicas,
             slot,
             now,
+            replayed: checkpoint.clone(),
             checkpoint,
             log: Vec::new(),
             waiting: 0,
             has_diverged: false,
             is_full: false,
+            checker: Checker::default(),
+            spares: Spares::default(),
         })
     }
 
@@ -132,14 +147,16 @@ impl Trial {
         let work = SlotWork { slot, time, seed, commands, timers, fill: true, rulings };
         let [first, second] = self.decide(work, rules)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
-        self.waiting = self.waiting.saturating_sub(first.woken.len());
+        self.waiting = self.waiting.saturating_sub(first.late.len());
         let mut differences = differences::between(&first, &second);
         self.has_diverged |= !differences.is_empty();
+        let findings = self.check();
         // A checkpoint starts waiting commands again, which would hide a missing notification.
         if self.waiting == 0 {
             differences.extend(self.compare_states()?);
         }
-        Ok(Tried { outcomes: first.outcomes, woken: first.woken, differences })
+        let woken = first.late.into_iter().map(|late| late.outcome).collect();
+        Ok(Tried { outcomes: first.outcomes, woken, differences, findings })
     }
 
     /// Lets agreed time pass, with the delayed commands and the ends of waits in it.
@@ -157,6 +174,11 @@ impl Trial {
             all = all.then(self.execute_timed()?);
         }
         Err(TrialError::Failed(format!("commands are due more than {TIMED_SLOTS_MAX} times in {time_ms} ms")))
+    }
+
+    /// Checks each later command side by side with itself and with the last commands, on a copy of the state.
+    pub fn interleave(&mut self) {
+        self.checker.interleave();
     }
 
     /// Has the commands of the next slot run as if the state exceeded `state_bytes_max`.
@@ -188,6 +210,32 @@ impl Trial {
         digest(&self.checkpoint.1)
     }
 
+    /// Checks the last slot of the log, unless its result has another cause than the order of its commands.
+    fn check(&mut self) -> Findings {
+        let ((work, rules), earlier) = self.log.split_last().expect("a slot was executed");
+        let is_plain = work.rulings.stops.is_empty() && rules.over_limit.is_empty() && !self.has_diverged;
+        if !is_plain || self.remotes[0].is_atomic() || !self.checker.wants(work) {
+            return Findings::default();
+        }
+        let mut scratch = SparesOf(&mut self.spares, &self.remotes[1]);
+        // The trial takes no checkpoint while commands wait.
+        if self.replayed.0 < self.checkpoint.0 {
+            self.replayed = self.checkpoint.clone();
+        }
+        for (work, rules) in earlier {
+            if work.slot > self.replayed.0 {
+                match scratch.run_under(Schedule::Auto, &self.replayed.1, work, rules) {
+                    Ok(ran) => self.replayed = (work.slot, ran.state),
+                    Err(why) => {
+                        let why = format!("undecided whether commands lose an update: {why}.");
+                        return Findings { undecided: vec![why], ..Findings::default() };
+                    }
+                }
+            }
+        }
+        self.checker.check(&mut scratch, &self.replayed.1, work)
+    }
+
     /// Executes a slot on both replicas. As in a service, they begin again without a command that never ends.
     fn decide(&mut self, mut work: SlotWork, rules: SlotRules) -> Result<[Executed; 2], TrialError> {
         loop {
@@ -204,7 +252,7 @@ impl Trial {
     }
 
     fn begin_again(&mut self) -> Result<(), TrialError> {
-        self.replicas = [Replica::new(&self.remotes[0])?, Replica::new(&self.remotes[1])?];
+        self.replicas = replicas_of(&self.remotes)?;
         self.has_diverged = false;
         let endless = |_| TrialError::Failed("a command that has ended before does not end now".to_owned());
         for replica in &self.replicas {
@@ -236,6 +284,7 @@ impl Trial {
 impl Drop for Trial {
     fn drop(&mut self) {
         self.close(GRACE);
+        self.spares.close();
     }
 }
 
@@ -243,6 +292,10 @@ impl std::fmt::Debug for Trial {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Trial").field("slot", &self.slot).field("now", &self.now).finish_non_exhaustive()
     }
+}
+
+fn replicas_of([first, second]: &[Remote; 2]) -> Result<[Replica; 2], TrialError> {
+    Ok([Replica::new(first, &Scheduling::auto())?, Replica::new(second, &Scheduling::auto())?])
 }
 
 fn digest(chunks: &[Chunk]) -> Digest {

@@ -43,23 +43,57 @@
 //! service.pass(Duration::from_secs(240));
 //! assert_eq!(service.woken(), [("eat".to_owned(), Reply::Answer(b"ready".to_vec()))]);
 //! ```
+//!
+//! # Lost updates and deadlocks
+//!
+//! Commands of a program that is not [atomic](Application::atomic) can interfere when they run side by side.
+//! [`run_interleaved`] and [`Service::interleaved`] add a check for that to an ordinary test, and
+//! [`Service::call_together`] runs chosen commands side by side. They panic if a command ends with a deadlock,
+//! or if replies and state equal those of no serial order.
+//!
+//! ```should_panic
+//! # use smr::{Application, Context, State, Table};
+//! # struct Visits { state: State, pages: Table<String, u64> }
+//! # impl Visits {
+//! #     fn new() -> Visits {
+//! #         let mut state = State::new();
+//! #         Visits { pages: state.table("pages"), state }
+//! #     }
+//! # }
+//! impl Application for Visits {
+//!     async fn execute(&self, _: &Context, _: &[u8]) -> Vec<u8> {
+//!         let count = self.pages.get("home").await.unwrap_or(0);
+//!         // Another command can write here.
+//!         *self.pages.lock("home").await = Some(count + 1);
+//!         b"ok".to_vec()
+//!     }
+//! #   fn state(&self) -> Option<&State> { Some(&self.state) }
+//! }
+//!
+//! // Panics: "lost update: `visit` and `visit` ran side by side, ... Entry: pages[home]. ..."
+//! smr::testing::run_interleaved(Visits::new, &["visit"]);
+//! ```
+//!
+//! The search is bounded. It tries all orders of up to 4 commands. Of more, it tries the given order, and then
+//! all pairs of the first 8. It does not reorder commands that others start or wake. Where that leaves a doubt,
+//! the test passes and prints a line that begins with `undecided`.
+
+mod replica;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use smr_app::state::{Chunk, Section};
-use smr_app::{
-    AnyHost as _, Application, CommandOutcome, Deadlines, Host, HostCommand, HostEvent, Rulings, SlotWork,
-    Strategy,
-};
+use smr_app::state::Chunk;
+use smr_app::{AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotWork};
 use smr_crypto::{Digest, PublicKey};
-use smr_replica::config::{COMMAND_BYTES_MAX, Config};
+use smr_replica::config::COMMAND_BYTES_MAX;
 use smr_replica::scheduling::Scheduling;
-use smr_uds::Seeded;
+use smr_serial::Checker;
 use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
+
+use replica::{Fresh, Replica};
 
 /// Executes `commands` one after the other on a new application, and returns the replies.
 ///
@@ -67,6 +101,16 @@ use smr_wire::{ClientId, Slot, Timestamp};
 /// As [`Service::call`].
 pub fn run<A: Application>(make: impl Fn() -> A + 'static, commands: &[&str]) -> Vec<Reply> {
     let mut service = Service::new(make);
+    commands.iter().map(|command| service.call(command)).collect()
+}
+
+/// As [`run`], on a [`Service::interleaved`]: it also checks the commands for
+/// [lost updates and deadlocks](self#lost-updates-and-deadlocks).
+///
+/// # Panics
+/// As [`Service::call_together`].
+pub fn run_interleaved<A: Application>(make: impl Fn() -> A + 'static, commands: &[&str]) -> Vec<Reply> {
+    let mut service = Service::interleaved(make);
     commands.iter().map(|command| service.call(command)).collect()
 }
 
@@ -79,22 +123,36 @@ pub struct Service<A> {
     replicas: [Replica<A>; 2],
     slot: Slot,
     now: Timestamp,
-    /// Commands that wait on a condition, by their slot.
-    waiting: BTreeMap<Slot, String>,
+    /// Commands that wait on a condition, by their slot and position.
+    waiting: BTreeMap<(Slot, u32), String>,
     woken: Vec<(String, Reply)>,
+    /// The state after the last slot.
+    checkpoint: Option<Vec<Chunk>>,
+    checker: Checker,
 }
 
 impl<A: Application> Service<A> {
     /// A service that has executed no command. `make` creates a new application, as for [`crate::main`].
     pub fn new(make: impl Fn() -> A + 'static) -> Service<A> {
         Service {
-            replicas: [1, 2].map(|seed| Replica::new(make(), seed)),
+            replicas: [1, 2].map(|seed| Replica::new(make(), &Scheduling::auto(), seed)),
             make: Box::new(make),
             slot: Slot(0),
             now: Timestamp(0),
             waiting: BTreeMap::new(),
             woken: Vec::new(),
+            checkpoint: None,
+            checker: Checker::default(),
         }
+    }
+
+    /// As [`Service::new`], but each call also runs its command side by side with itself, and with each of
+    /// the last 8 distinct commands. That happens on copies of the state, so the replies stay the same. The
+    /// call panics at a [lost update or a deadlock](self#lost-updates-and-deadlocks).
+    pub fn interleaved(make: impl Fn() -> A + 'static) -> Service<A> {
+        let mut service = Service::new(make);
+        service.checker.interleave();
+        service
     }
 
     /// Executes a command.
@@ -110,20 +168,39 @@ impl<A: Application> Service<A> {
     /// # Panics
     /// As [`Service::call`].
     pub fn call_as(&mut self, caller: ClientId, command: impl AsRef<[u8]>) -> Reply {
-        let command = command.as_ref();
-        if command.len() > COMMAND_BYTES_MAX as usize {
-            return Reply::Fault(Refusal::TooLarge.to_string());
-        }
+        self.call_together_as([(caller, command)]).remove(0)
+    }
+
+    /// Executes commands side by side in one slot, as if several clients had sent them at once. Returns their
+    /// replies in the same order.
+    ///
+    /// # Panics
+    /// As [`Service::call`], and at a [lost update or a deadlock](self#lost-updates-and-deadlocks).
+    pub fn call_together(&mut self, commands: impl IntoIterator<Item: AsRef<[u8]>>) -> Vec<Reply> {
+        self.call_together_as(commands.into_iter().map(|command| (SOMEONE, command)))
+    }
+
+    /// As [`Service::call_together`], with a client for each command.
+    ///
+    /// # Panics
+    /// As [`Service::call_together`].
+    pub fn call_together_as<C: AsRef<[u8]>>(
+        &mut self,
+        calls: impl IntoIterator<Item = (ClientId, C)>,
+    ) -> Vec<Reply> {
+        let command =
+            |(caller, command): (ClientId, C)| HostCommand { caller, command: command.as_ref().into() };
+        let commands: Vec<HostCommand> = calls.into_iter().map(command).collect();
         if self.replicas[0].host.due().is_some_and(|due| due <= self.now) {
-            self.execute(Vec::new(), "timed commands");
+            self.execute(Vec::new());
         }
-        let text = String::from_utf8_lossy(command).into_owned();
-        let reply = self.execute(vec![HostCommand { caller, command: command.to_vec() }], &text);
-        let reply = reply.expect("there was one command");
-        if reply == Reply::Waits {
-            self.waiting.insert(self.slot, text);
-        }
-        reply
+        let fits = |command: &&HostCommand| command.command.len() <= COMMAND_BYTES_MAX as usize;
+        let mut replies = self.execute(commands.iter().filter(fits).cloned().collect()).into_iter();
+        let reply = |command| match fits(&command) {
+            true => replies.next().expect("each command has a reply"),
+            false => Reply::Fault(Refusal::TooLarge.to_string()),
+        };
+        commands.iter().map(reply).collect()
     }
 
     /// Lets this agreed time pass. Executes the commands that [`smr_app::Context::after`] delayed until then,
@@ -136,7 +213,7 @@ impl<A: Application> Service<A> {
         let end = self.now.plus_ms(time_ms);
         while let Some(due) = self.replicas[0].host.due().filter(|due| *due <= end) {
             self.now = self.now.max(due);
-            self.execute(Vec::new(), "timed commands");
+            self.execute(Vec::new());
         }
         self.now = end;
     }
@@ -146,30 +223,63 @@ impl<A: Application> Service<A> {
         std::mem::take(&mut self.woken)
     }
 
-    /// Executes a slot on both replicas and compares them. Returns the reply to its first command.
-    fn execute(&mut self, commands: Vec<HostCommand>, what: &str) -> Option<Reply> {
+    /// Executes a slot on both replicas and compares them. Returns the replies to its commands.
+    fn execute(&mut self, commands: Vec<HostCommand>) -> Vec<Reply> {
+        let texts: Vec<String> =
+            commands.iter().map(|one| String::from_utf8_lossy(&one.command).into_owned()).collect();
+        let what = if texts.is_empty() { "timed commands".to_owned() } else { texts.join("; ") };
+        let work = self.next_slot(commands);
+        let slot = work.slot;
+        let [first, second] = self.replicas.each_mut().map(|replica| or_panic(replica.execute(work.clone())));
+        assert_eq!(first, second, "two replicas answer differently to: {what}");
+        let [chunks, others] = self.replicas.each_mut().map(|replica| or_panic(replica.checkpoint(slot)));
+        assert!(digests(&chunks) == digests(&others), "two replicas come to different states after: {what}");
+        if slot.0.is_power_of_two() {
+            self.replicas[1] = Replica::new((self.make)(), &Scheduling::auto(), slot.0 + 2);
+            if let Err(why) = self.replicas[1].restore(slot, chunks.clone()) {
+                panic!("the checkpoint after `{what}` cannot be restored: {why}");
+            }
+        }
+        let before = self.checkpoint.replace(chunks);
+        self.check(before, &work);
+        let (outcomes, late) = first;
+        for ((position, outcome), text) in (0..).zip(&outcomes).zip(texts) {
+            if outcome.is_none() {
+                self.waiting.insert((slot, position), text);
+            }
+        }
+        for late in late {
+            let command = self.waiting.remove(&(late.slot, late.position)).expect("it waited");
+            self.woken.push((command, Reply::of(Some(late.outcome))));
+        }
+        outcomes.into_iter().map(Reply::of).collect()
+    }
+
+    fn next_slot(&mut self, commands: Vec<HostCommand>) -> SlotWork {
         self.slot = self.slot.next();
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TESTING-V1", &[&slot.0.to_le_bytes()]);
         let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
         // Only a slot without commands starts the delayed ones, so that no command overtakes them.
         let timers = commands.is_empty();
-        let work = SlotWork { slot, time, seed, commands, timers, fill: true, rulings };
-        let [first, second] = self.replicas.each_mut().map(|replica| replica.execute(work.clone()));
-        assert_eq!(first, second, "two replicas answer differently to: {what}");
-        let [chunks, others] = self.replicas.each_mut().map(|replica| replica.checkpoint(slot));
-        assert!(digests(&chunks) == digests(&others), "two replicas come to different states after: {what}");
-        if slot.0.is_power_of_two() {
-            self.replicas[1] = Replica::new((self.make)(), slot.0 + 2);
-            self.replicas[1].restore(slot, chunks, what);
-        }
-        let (outcomes, late) = first;
-        for (slot, outcome) in late {
-            let command = self.waiting.remove(&slot).expect("it waited");
-            self.woken.push((command, Reply::of(Some(outcome))));
-        }
-        outcomes.into_iter().next().map(Reply::of)
+        SlotWork { slot, time, seed, commands, timers, fill: true, rulings }
     }
+
+    /// Panics at a lost update or a deadlock. `before` is the previous checkpoint, if there is one.
+    fn check(&mut self, before: Option<Vec<Chunk>>, work: &SlotWork) {
+        if self.replicas[0].is_atomic || !self.checker.wants(work) {
+            return;
+        }
+        let initial = || or_panic(Replica::new((self.make)(), &Scheduling::auto(), 1).checkpoint(Slot(0)));
+        let findings = self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work);
+        findings.undecided.iter().for_each(|why| eprintln!("{why}"));
+        let messages: Vec<String> = findings.anomalies.into_iter().map(|anomaly| anomaly.message).collect();
+        assert!(messages.is_empty(), "{}", messages.join("\n"));
+    }
+}
+
+fn or_panic<T>(result: Result<T, String>) -> T {
+    result.unwrap_or_else(|why| panic!("{why}"))
 }
 
 impl<A> fmt::Debug for Service<A> {
@@ -180,62 +290,6 @@ impl<A> fmt::Debug for Service<A> {
 
 fn digests(chunks: &[Chunk]) -> Vec<Digest> {
     chunks.iter().map(Chunk::digest).collect()
-}
-
-/// Outcomes of a slot's commands, and of earlier waiting commands by their slots.
-type Outcomes = (Vec<Option<CommandOutcome>>, Vec<(Slot, CommandOutcome)>);
-
-struct Replica<A> {
-    host: Host<A>,
-    events: Arc<Mutex<Vec<HostEvent>>>,
-    order: Seeded,
-}
-
-impl<A: Application> Replica<A> {
-    fn new(application: A, seed: u64) -> Replica<A> {
-        let events = Arc::new(Mutex::new(Vec::new()));
-        let sink = Arc::clone(&events);
-        let sink = Arc::new(move |event| sink.lock().unwrap_or_else(PoisonError::into_inner).push(event));
-        let config = Config::default().host_config(&Scheduling::auto());
-        let host = Host::new(application, config, sink).expect("the settings are in range");
-        Replica { host, events, order: Seeded::new(seed) }
-    }
-
-    /// The only event of the previous operation.
-    fn event(&mut self) -> Option<HostEvent> {
-        self.order.run(self.host.scheduler());
-        self.events.lock().unwrap_or_else(PoisonError::into_inner).pop()
-    }
-
-    fn execute(&mut self, work: SlotWork) -> Outcomes {
-        self.host.execute(work).expect("slots come in order");
-        match self.event() {
-            Some(HostEvent::Executed { outcomes, late, .. }) => {
-                (outcomes, late.into_iter().map(|late| (late.slot, late.outcome)).collect())
-            }
-            other => {
-                panic!("the command never ends: it waits for something that no command gives ({other:?})")
-            }
-        }
-    }
-
-    fn checkpoint(&mut self, slot: Slot) -> Vec<Chunk> {
-        self.host.checkpoint(slot, Strategy::Quiescent).expect("the slot is the last one");
-        match self.event() {
-            Some(HostEvent::Checkpointed { state, .. }) => {
-                Section::flat(&state.sections().expect("memory is sound"))
-            }
-            other => panic!("the application gives no checkpoint: {other:?}"),
-        }
-    }
-
-    fn restore(&mut self, slot: Slot, chunks: Vec<Chunk>, what: &str) {
-        self.host.restore(slot, chunks);
-        match self.event() {
-            Some(HostEvent::Restored { result: Ok(()), .. }) => {}
-            other => panic!("the checkpoint after `{what}` cannot be restored: {other:?}"),
-        }
-    }
 }
 
 /// The result of a command.

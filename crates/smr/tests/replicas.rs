@@ -1,10 +1,10 @@
-//! The test kit finds causes for differences between replicas.
+//! The test kit finds causes for differences between replicas, lost updates and deadlocks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use smr::testing::{Reply, Service, run};
+use smr::testing::{Reply, Service, run, run_interleaved};
 use smr::{Application, Context, RestoreError, State, Table};
 
 /// Replies with the number of its commands, and forgets it in each snapshot.
@@ -113,4 +113,148 @@ fn a_wait_ends_at_its_limit_or_when_its_condition_is_met() {
     assert_eq!(cinema.woken(), [("bob".to_owned(), late)]);
     assert_eq!(cinema.call("leave"), "ok");
     assert_eq!(cinema.woken(), [("carl".to_owned(), Reply::Answer(b"ok".to_vec()))]);
+}
+
+#[test]
+fn commands_that_wait_in_one_slot_are_woken_each_with_its_own_reply() {
+    let mut cinema = Service::interleaved(Cinema::new);
+    assert_eq!(cinema.call_together(["ann", "bob", "carl"])[1..], [Reply::Waits, Reply::Waits]);
+    assert_eq!(cinema.call("leave"), "ok");
+    assert_eq!(cinema.woken(), [("bob".to_owned(), Reply::Answer(b"ok".to_vec()))]);
+}
+
+/// Counts in two tables, with and without the right locks.
+struct Counts<const ATOMIC: bool> {
+    state: State,
+    a: Table<String, u64>,
+    b: Table<String, u64>,
+}
+
+impl<const ATOMIC: bool> Counts<ATOMIC> {
+    fn new() -> Self {
+        let mut state = State::new();
+        Counts { a: state.table("a"), b: state.table("b"), state }
+    }
+}
+
+const PLAIN: fn() -> Counts<false> = Counts::new;
+const ATOMIC: fn() -> Counts<true> = Counts::new;
+
+async fn add(table: &Table<String, u64>, key: &str, more: u64) -> u64 {
+    let mut entry = table.lock(key).await;
+    let count = entry.unwrap_or(0) + more;
+    *entry = Some(count);
+    count
+}
+
+impl<const IS_ATOMIC: bool> Application for Counts<IS_ATOMIC> {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        let (a, b) = (&self.a, &self.b);
+        let text = String::from_utf8_lossy(command);
+        let (verb, word) = text.split_once(' ').unwrap_or((&text, ""));
+        match verb {
+            "unlocked" => {
+                let count = a.get("n").await.unwrap_or(0);
+                *a.lock("n").await = Some(count + 1);
+            }
+            "locked" => drop(add(a, "n", 1).await),
+            "get" => return a.get("n").await.unwrap_or(0).to_string().into_bytes(),
+            "ab" | "ba" => {
+                let (first, second) = if verb == "ab" { (a, b) } else { (b, a) };
+                let mut first = first.lock("n").await;
+                add(second, "n", 1).await;
+                *first = Some(first.unwrap_or(0) + 1);
+            }
+            // A later command overtakes this one.
+            "slow" => {
+                for _ in 0..3 {
+                    b.get("other").await;
+                }
+                return add(a, "n", ctx.rng().below(1000) + 1).await.to_string().into_bytes();
+            }
+            "later" => ctx.after(0, word.into()).await.expect("a host"),
+            "spawn" => {
+                ctx.spawn(b"unlocked".to_vec()).await.expect("a host");
+            }
+            "reply" => return vec![b'x'; word.parse().expect("a number")],
+            _ => {}
+        }
+        b"ok".to_vec()
+    }
+
+    fn atomic(&self) -> bool {
+        IS_ATOMIC
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.state)
+    }
+}
+
+#[test]
+fn increments_without_a_lock_are_a_lost_update() {
+    let together = panics_with(|| drop(Service::new(PLAIN).call_together(["unlocked"; 48])));
+    assert_eq!(
+        together,
+        "lost update: `unlocked` and `unlocked` ran side by side, and no serial order has the same replies \
+         and state. Entry: a[n]. Declare the program atomic, or hold a lock from the first read of an entry \
+         to the last write."
+    );
+    assert_eq!(panics_with(|| drop(run_interleaved(PLAIN, &["unlocked"]))), together);
+    assert_eq!(run(PLAIN, &["unlocked", "unlocked", "get"]), ["ok", "ok", "2"]);
+}
+
+#[test]
+fn two_lock_orders_are_a_deadlock() {
+    let together = panics_with(|| drop(Service::new(PLAIN).call_together(["ab", "ba"].repeat(24))));
+    let interleaved = panics_with(|| drop(run_interleaved(PLAIN, &["ab", "get", "ba"])));
+    for said in [together, interleaved] {
+        assert!(
+            said.starts_with("deadlock: `ba` ended with a fault when it ran side by side with `ab`:"),
+            "{said}"
+        );
+        assert!(
+            said.contains("Entries: a[n], b[n]. Declare the program atomic, or take the locks"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn atomic_and_correctly_locked_commands_are_clean() {
+    fn counts<A: Application>(make: fn() -> A, commands: [&str; 3]) {
+        let mut service = Service::interleaved(make);
+        assert_eq!(service.call_together(commands.repeat(16)), ["ok"; 48]);
+        assert_eq!(commands.map(|command| service.call(command)), ["ok"; 3]);
+        assert_eq!(service.call("get"), "51");
+    }
+    counts(ATOMIC, ["unlocked", "ab", "ba"]);
+    counts(PLAIN, ["locked", "ab", "ab"]);
+}
+
+#[test]
+fn another_serial_order_than_the_given_one_is_clean_also_with_random_numbers() {
+    let replies = Service::new(PLAIN).call_together(["slow", "get", "locked"]);
+    assert_eq!(replies[1], "0", "`get` has overtaken `slow`");
+}
+
+#[test]
+fn a_result_that_spawned_commands_may_explain_is_not_blamed_on_their_parents() {
+    let mut service = Service::new(PLAIN);
+    assert_eq!(service.call_together(["spawn", "spawn"]), ["ok", "ok"]);
+}
+
+#[test]
+fn a_delayed_command_that_is_due_runs_before_the_next_call() {
+    assert_eq!(run(PLAIN, &["later unlocked", "get"]), ["ok", "1"]);
+}
+
+#[test]
+fn commands_and_replies_have_the_limits_of_a_new_service() {
+    let (mut service, command_max, reply_max) = (Service::new(PLAIN), 256 << 10, 512 << 10);
+    let replies = service.call_together(["x".repeat(command_max + 1), "x".repeat(command_max)]);
+    assert_eq!(replies[0], Reply::Fault("the command is larger than the service accepts".to_owned()));
+    assert_eq!(replies[1], "ok");
+    assert!(matches!(service.call(format!("reply {reply_max}")), Reply::Answer(_)));
+    assert!(matches!(service.call(format!("reply {}", reply_max + 1)), Reply::Fault(_)));
 }

@@ -96,7 +96,8 @@ verbs! {
         ///
         /// Runs each command in two processes, and reports what differs. Commands come from standard input,
         /// one a line. `!pass TIME` lets agreed time pass, `!as N` changes the client, and `!restore`
-        /// continues from a checkpoint in new processes.
+        /// continues from a checkpoint in new processes. `& COMMAND` runs side by side with the next command.
+        /// With --interleave, any commands are checked for lost updates and deadlocks.
         Try: trial;
         /// Load a service with a YCSB workload and check every answer.
         Bench: bench;

@@ -20,6 +20,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("app", 3),
     ("client", 3),
     ("replica", 4),
+    ("serial", 4),
     ("node", 5),
     ("sim", 5),
     ("plan", 5),

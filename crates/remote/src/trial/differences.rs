@@ -25,7 +25,7 @@ pub(super) fn between(one: &Executed, other: &Executed) -> Vec<String> {
 }
 
 fn replies(executed: &Executed) -> impl Iterator<Item = Option<&CommandOutcome>> {
-    executed.outcomes.iter().map(Option::as_ref).chain(executed.woken.iter().map(Some))
+    executed.outcomes.iter().map(Option::as_ref).chain(executed.late.iter().map(|late| Some(&late.outcome)))
 }
 
 fn writes(executed: &Executed) -> impl Iterator<Item = &Write> {

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use smr_app::state::{Chunk, Section};
 use smr_app::{
-    AnyHost, CommandOutcome, CommandResult, HostEvent, Place, SlotRules, SlotWork, Strategy, WhichCommand,
+    AnyHost, CommandOutcome, CommandResult, HostEvent, LateOutcome, Place, SlotRules, SlotWork, Strategy,
+    WhichCommand,
 };
 use smr_replica::config::Config;
 use smr_replica::scheduling::Scheduling;
@@ -28,15 +29,15 @@ pub(super) struct Replica {
 /// What the commands of a slot did.
 pub(super) struct Executed {
     pub(super) outcomes: Vec<Option<CommandOutcome>>,
-    pub(super) woken: Vec<CommandOutcome>,
+    pub(super) late: Vec<LateOutcome>,
     pub(super) results: Vec<CommandResult>,
 }
 
 impl Replica {
-    pub(super) fn new(remote: &Remote) -> Result<Replica, TrialError> {
+    pub(super) fn new(remote: &Remote, scheduling: &Scheduling) -> Result<Replica, TrialError> {
         let (tell, events) = mpsc::channel();
         let sink = Arc::new(move |event| drop(tell.send(event)));
-        let config = Config::default().host_config(&Scheduling::auto());
+        let config = Config::default().host_config(scheduling);
         let host = RemoteHost::new(remote, config, sink).expect("usual settings");
         let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN).map_err(failed)?;
         Ok(Replica { host, events, _workers: workers })
@@ -52,7 +53,7 @@ impl Replica {
             let HostEvent::Executed { slot, outcomes, late, .. } = event else { unreachable!("{event:?}") };
             let results =
                 (0..).map_while(|index| self.host.result(slot, &WhichCommand::Nth(index))).collect();
-            Executed { outcomes, woken: late.into_iter().map(|late| late.outcome).collect(), results }
+            Executed { outcomes, late, results }
         }))
     }
 

@@ -10,13 +10,15 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
+use smr_plan::words::{WIDTH, wrap};
 use smr_remote::trial::{Trial, TrialError};
 use smr_remote::{Launch, Note, StartError, Transport};
+use smr_serial::Anomaly;
 
 use crate::input;
 use crate::output::{self, Output, Trouble};
 use script::{Action, Line};
-use session::Session;
+use session::{Session, Told};
 
 /// Longest script, and longest line on standard input.
 const TEXT_BYTES_MAX: usize = 16 << 20;
@@ -26,6 +28,10 @@ pub(crate) struct Try {
     /// Run this file, or all `.txt` files of this folder, and check the lines that begin with `=`.
     #[arg(long, value_name = "PATH")]
     script: Vec<PathBuf>,
+    /// Also run each command side by side with itself and with the last ones, on a copy of the state. Fail at
+    /// a lost update or a deadlock.
+    #[arg(long)]
+    interleave: bool,
     /// Connect the application by TCP instead of a Unix socket.
     #[arg(long)]
     tcp: bool,
@@ -42,22 +48,35 @@ impl Try {
         }
         let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
         let launch = Launch { command: self.command, dir: ".".into(), transport };
-        let mut session = Session::new(Trial::start(launch, tell).map_err(trouble)?);
-        let is_good = match cases.is_empty() {
+        let mut trial = Trial::start(launch, tell).map_err(trouble)?;
+        if self.interleave {
+            trial.interleave();
+        }
+        let mut session = Session::new(trial);
+        let found = match cases.is_empty() {
             true => converse(&mut session, output)?,
             false => check(&mut session, cases, output)?,
         };
+        let is_good = !(found.failure || self.interleave && found.anomaly);
         Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }
 
-/// Answers the lines of standard input. Returns whether the replicas have always agreed.
-fn converse(session: &mut Session, output: Output) -> Result<bool, Trouble> {
+/// The kinds of mistakes that a trial has shown.
+struct Found {
+    /// The replicas differed, or a script expected something else.
+    failure: bool,
+    /// A lost update or a deadlock.
+    anomaly: bool,
+}
+
+/// Answers the lines of standard input.
+fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
     let is_typed = stdin().is_terminal();
     if is_typed {
         output.note("Type commands of the application; Ctrl-D ends.");
     }
-    let mut have_agreed = true;
+    let (mut have_agreed, mut anomaly) = (true, false);
     while let Some(line) = next_line()? {
         match line.parse() {
             Ok(Line::Act(action)) => {
@@ -67,6 +86,8 @@ fn converse(session: &mut Session, output: Output) -> Result<bool, Trouble> {
                 if output.json || !lines.is_empty() {
                     output.event(&told, |_| lines.join("\n"))?;
                 }
+                anomaly |= !told.anomalies.is_empty();
+                note_findings(&told, "", output);
             }
             Ok(Line::Nothing | Line::Expect(_)) => {}
             Err(why) if is_typed => output.warning(&why),
@@ -76,7 +97,15 @@ fn converse(session: &mut Session, output: Output) -> Result<bool, Trouble> {
     if !have_agreed {
         output.note("Look for a global variable, a clock, random numbers, or the order of a map.");
     }
-    Ok(have_agreed)
+    Ok(Found { failure: !have_agreed, anomaly })
+}
+
+/// Reports to people on standard error, so that the lines which scripts expect stay the same.
+fn note_findings(told: &Told, prefix: &str, output: Output) {
+    let messages = told.anomalies.iter().map(|anomaly| &anomaly.message);
+    for text in messages.chain(&told.undecided) {
+        output.note(&format!("{prefix}{}", wrap(text, WIDTH).join("\n")));
+    }
 }
 
 fn next_line() -> Result<Option<String>, Trouble> {
@@ -101,6 +130,21 @@ struct Case {
 struct Verdict {
     passed: usize,
     failed: Vec<Failed>,
+    anomalies: Vec<Located<Anomaly>>,
+    undecided: Vec<Located<Undecided>>,
+}
+
+/// A finding, with the file and line of its command.
+#[derive(Serialize)]
+struct Located<T> {
+    at: String,
+    #[serde(flatten)]
+    finding: T,
+}
+
+#[derive(Serialize)]
+struct Undecided {
+    message: String,
 }
 
 #[derive(Serialize)]
@@ -110,13 +154,19 @@ struct Failed {
     printed: Vec<String>,
 }
 
-fn check(session: &mut Session, cases: Vec<Case>, output: Output) -> Result<bool, Trouble> {
+fn check(session: &mut Session, cases: Vec<Case>, output: Output) -> Result<Found, Trouble> {
     let mut verdict = Verdict::default();
     for Case { at, action, expected } in cases {
         let told = session.act(action).map_err(|error| Trouble::new(format!("{at}: {error}")))?;
         let printed = told.lines();
         let may_differ = expected.iter().any(|line| line.starts_with("differs"));
         let fits = expected.is_empty() || script::fits(&expected, &printed);
+        note_findings(&told, &format!("{at}\n"), output);
+        verdict
+            .anomalies
+            .extend(told.anomalies.into_iter().map(|finding| Located { at: at.clone(), finding }));
+        let undecided = told.undecided.into_iter().map(|message| Undecided { message });
+        verdict.undecided.extend(undecided.map(|finding| Located { at: at.clone(), finding }));
         if fits && (may_differ || told.differences.is_empty()) {
             verdict.passed += usize::from(!expected.is_empty());
             continue;
@@ -129,8 +179,14 @@ fn check(session: &mut Session, cases: Vec<Case>, output: Output) -> Result<bool
         ))?;
         verdict.failed.push(Failed { at, expected, printed });
     }
-    output.result(&verdict, |it| format!("{} passed, {} failed", it.passed, it.failed.len()))?;
-    Ok(verdict.failed.is_empty())
+    output.result(&verdict, |it| {
+        let counts = format!("{} passed, {} failed", it.passed, it.failed.len());
+        match it.anomalies.len() {
+            0 => counts,
+            found => format!("{counts}; lost updates and deadlocks: {found}"),
+        }
+    })?;
+    Ok(Found { failure: !verdict.failed.is_empty(), anomaly: !verdict.anomalies.is_empty() })
 }
 
 /// The cases of a file, or of the files of a folder in the order of their names.

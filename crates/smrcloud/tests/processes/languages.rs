@@ -4,6 +4,7 @@ mod containers;
 mod releases;
 mod sdk;
 mod service;
+mod trial;
 
 use rustix::process::Signal;
 use smr_client::{Client, Failure};

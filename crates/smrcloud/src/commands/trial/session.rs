@@ -5,6 +5,7 @@ use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
 use smr_plan::planner::LIMITS;
 use smr_remote::trial::{Trial, TrialError, Tried};
+use smr_serial::{Anomaly, Findings};
 use smr_wire::ClientId;
 use smr_wire::client::{Refusal, STATE_FULL};
 
@@ -28,6 +29,8 @@ pub(super) struct Told {
     reply: Reply,
     woken: Vec<Reply>,
     pub(super) differences: Vec<String>,
+    pub(super) anomalies: Vec<Anomaly>,
+    pub(super) undecided: Vec<String>,
 }
 
 #[derive(Serialize, Default)]
@@ -93,7 +96,8 @@ impl Told {
                 .insert(*position, Reply { fault: Some(Refusal::TooLarge.to_string()), ..Reply::default() });
         }
         let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
-        Told { reply: beside.pop().unwrap_or_default(), beside, woken, differences: tried.differences }
+        let (reply, Findings { anomalies, undecided }) = (beside.pop().unwrap_or_default(), tried.findings);
+        Told { reply, beside, woken, differences: tried.differences, anomalies, undecided }
     }
 
     /// What people read, and what scripts expect.
