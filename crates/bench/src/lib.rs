@@ -1,4 +1,4 @@
-//! Load for a service: a YCSB workload in, latencies out.
+//! Load for a service: a YCSB workload or a user's own commands in, latencies out.
 //!
 //! The crate `smrcloud` is compiled without optimisation. So no public function here is generic or `async`:
 //! its code would be instantiated there, and the generator would take processor time from the replicas.
@@ -11,9 +11,13 @@
 //! - `inserts`: the records that all clients have added;
 //! - `histogram`: the latencies;
 //! - `report`: the result of all clients together;
+//! - `commands`: a file of commands in place of a workload, with its own clients and report;
+//! - `answers`: the time for which clients wait;
 //! - `cost`: the resources that the replicas used.
 
+mod answers;
 mod chance;
+mod commands;
 mod cost;
 mod generator;
 mod histogram;
@@ -25,6 +29,7 @@ mod report;
 mod run;
 mod workload;
 
+pub use commands::{COMMANDS_BYTES_MAX, CommandFile, CommandReport, CommandRun, Fit};
 pub use cost::{Counted, Counts};
 pub use report::{Errors, Report};
 pub use run::{Clients, Length, Run};

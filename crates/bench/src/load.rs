@@ -1,14 +1,13 @@
 //! One closed-loop client: it sends an operation, checks the answer, and sends the next one.
 
-use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use smr_client::{Client, Failure, Trouble};
 use smr_transport::untrusted::one_line;
-use tokio::time::timeout_at;
 
+use super::answers::{Answers, LAST_ANSWERS};
 use super::generator::{Generator, Operation};
 use super::inserts::Inserts;
 use super::record::Record;
@@ -24,8 +23,7 @@ pub(crate) struct Load {
     inserts: Mutex<Inserts>,
     /// Number of records that were accessed in sequence.
     turn: AtomicU64,
-    /// Time of the last answer to any client.
-    answered: Mutex<Instant>,
+    pub(crate) answers: Answers,
 }
 
 impl Load {
@@ -35,22 +33,12 @@ impl Load {
             writes_all_fields: workload.writes_all_fields,
             inserts: Mutex::new(Inserts::after(workload.records)),
             turn: AtomicU64::new(0),
-            answered: Mutex::new(Instant::now()),
+            answers: Answers::new(),
         }
     }
 
     fn inserts(&self) -> MutexGuard<'_, Inserts> {
         self.inserts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Notes an answer, or the start of a run.
-    pub(crate) fn answered(&self) {
-        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
-    }
-
-    /// Time limit for an answer, unless another client gets one before.
-    fn patience(&self) -> Instant {
-        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) + SILENCE
     }
 }
 
@@ -62,14 +50,6 @@ pub(crate) enum Until {
     /// Ends after `operations` operations of all clients together, or at `end`.
     Measured { operations: u64, end: Option<Instant> },
 }
-
-/// Time after the end of a measurement for outstanding answers. A working service needs a small part of it. A
-/// broken one would otherwise delay the end until the calls time out.
-const LAST_ANSWERS: Duration = Duration::from_secs(5);
-
-/// Time without an answer to any client, after which all clients stop. A service that loses a replica, or
-/// loses all and restarts them, is silent for a part of it.
-const SILENCE: Duration = Duration::from_secs(15);
 
 pub(crate) struct Worker {
     client: Client,
@@ -117,7 +97,10 @@ impl Worker {
         if let Until::Measured { end: Some(end), .. } = until {
             self.waits_until = Some(end + LAST_ANSWERS);
         }
-        while self.goes_on(until) && !self.tally.is_hopeless() && Instant::now() < self.load.patience() {
+        while self.goes_on(until)
+            && !self.tally.is_hopeless()
+            && Instant::now() < self.load.answers.deadline()
+        {
             match until {
                 Until::Loaded => {
                     let record = self.begun.fetch_add(1, Ordering::Relaxed);
@@ -226,28 +209,9 @@ impl Worker {
 
     /// The certified answer to a command. A missing answer is counted.
     async fn ask(&mut self, command: Vec<u8>) -> Option<Vec<u8>> {
-        let client = self.client.clone();
-        let mut call = pin!(client.call(command));
-        let called = loop {
-            let patience = self.load.patience();
-            let until = self.waits_until.map_or(patience, |until| until.min(patience));
-            if let Ok(called) = timeout_at(until.into(), &mut call).await {
-                break called;
-            }
-            if self.waits_until.is_some_and(|until| until <= Instant::now()) {
-                self.tally.unanswered("no answer before the measurement ended".to_owned());
-                return None;
-            }
-            if self.load.patience() <= Instant::now() {
-                self.tally.unanswered(format!("no client was answered for {} s", SILENCE.as_secs()));
-                return None;
-            }
-        };
-        match called {
-            Ok(certified) => {
-                self.load.answered();
-                Some(certified.outcome)
-            }
+        let called = self.load.answers.call(&self.client, command, self.waits_until).await;
+        match called.map_err(|why| self.tally.unanswered(why)).ok()? {
+            Ok(answer) => Some(answer),
             Err(failure @ (Failure::Fault(_) | Failure::Refused(_))) => {
                 self.tally.wrong(failure.to_string());
                 None
@@ -269,7 +233,7 @@ fn beginning(answer: &[u8]) -> String {
 
 /// The reason for a missing answer, without details of the command, so that equal reasons are counted
 /// together.
-fn reason(failure: &Failure) -> String {
+pub(crate) fn reason(failure: &Failure) -> String {
     match failure {
         Failure::Unknown(unknown) => match unknown.last.as_ref().and_then(Trouble::obstacle) {
             Some(last) => format!("no answer in time; last, {last}"),

@@ -20,7 +20,7 @@ pub(crate) enum Kind {
 }
 
 /// Consecutive errors after which a client stops.
-const HOPELESS: u32 = 3;
+pub(crate) const HOPELESS: u32 = 3;
 
 /// Most distinct errors that are kept. Further ones are only counted.
 const REMEMBERED_MAX: usize = 5;

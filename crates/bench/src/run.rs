@@ -20,10 +20,10 @@ use crate::report::{Errors, Report, Tally};
 use crate::workload::Workload;
 
 /// Time limit for the first answer to the first client. A working service needs a small part of it.
-const FIRST_ANSWER: Duration = Duration::from_secs(5);
+pub(crate) const FIRST_ANSWER: Duration = Duration::from_secs(5);
 
 /// Time between two reports of progress.
-const PROGRESS: Duration = Duration::from_millis(100);
+pub(crate) const PROGRESS: Duration = Duration::from_millis(100);
 
 /// One workload against one service. Its methods block, and must be called outside a runtime.
 pub struct Run {
@@ -65,18 +65,7 @@ impl Run {
         workload: Workload,
         seed: u64,
     ) -> Result<Run, String> {
-        let Clients { count, keys, config } = clients;
-        assert!(count > 0 && !keys.is_empty(), "{count} clients with {} keys", keys.len());
-        // Threads beyond the number of clients would only wake each other.
-        let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(count as usize);
-        let runtime = Builder::new_multi_thread().worker_threads(threads).enable_all().build();
-        let runtime = runtime.map_err(|error| error.to_string())?;
-        let connect = |key| {
-            let _entered = runtime.enter();
-            Client::connect(descriptor.clone(), key, config.clone()).map_err(|error| error.to_string())
-        };
-        let sessions = keys.into_iter().map(connect).collect::<Result<Vec<Client>, String>>()?;
-        let clients = sessions.into_iter().cycle().take(count as usize).collect();
+        let Sessions { clients, runtime } = Sessions::connect(descriptor, clients)?;
         Ok(Run { clients, load: Arc::new(Load::new(&workload)), workload, seed, runtime })
     }
 
@@ -87,11 +76,7 @@ impl Run {
     pub fn greet(&self) -> Result<(), String> {
         self.runtime.block_on(async {
             let first = &self.clients[0];
-            timeout(FIRST_ANSWER, Worker::greet(first.clone())).await.map_err(|_| {
-                let last = first.stats().last_lost.map(|why| format!("; last, {}", one_line(&why)));
-                let (seconds, last) = (FIRST_ANSWER.as_secs(), last.unwrap_or_default());
-                format!("the service gave no answer within {seconds} s{last}")
-            })??;
+            timeout(FIRST_ANSWER, Worker::greet(first.clone())).await.map_err(|_| silent(first))??;
             let greetings: Vec<_> =
                 self.clients.iter().map(|client| tokio::spawn(Worker::greet(client.clone()))).collect();
             for greeting in greetings {
@@ -132,7 +117,7 @@ impl Run {
     }
 
     fn everyone(&self, until: Until, progress: &dyn Fn(u64)) -> Tally {
-        self.load.answered();
+        self.load.answers.note();
         let begun = Arc::new(AtomicU64::new(0));
         let start = |(index, client): (u64, &Client)| {
             let seed = self.seed.wrapping_mul(0x9e37_79b9).wrapping_add(index);
@@ -154,4 +139,34 @@ impl Run {
             tally
         })
     }
+}
+
+/// The clients of a run, and the runtime of their sessions.
+pub(crate) struct Sessions {
+    pub(crate) clients: Vec<Client>,
+    pub(crate) runtime: Runtime,
+}
+
+impl Sessions {
+    pub(crate) fn connect(descriptor: &Descriptor, clients: Clients) -> Result<Sessions, String> {
+        let Clients { count, keys, config } = clients;
+        assert!(count > 0 && !keys.is_empty(), "{count} clients with {} keys", keys.len());
+        // Threads beyond the number of clients would only wake each other.
+        let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(count as usize);
+        let runtime = Builder::new_multi_thread().worker_threads(threads).enable_all().build();
+        let runtime = runtime.map_err(|error| error.to_string())?;
+        let connect = |key| {
+            let _entered = runtime.enter();
+            Client::connect(descriptor.clone(), key, config.clone()).map_err(|error| error.to_string())
+        };
+        let sessions = keys.into_iter().map(connect).collect::<Result<Vec<Client>, String>>()?;
+        let clients = sessions.into_iter().cycle().take(count as usize).collect();
+        Ok(Sessions { clients, runtime })
+    }
+}
+
+/// The error of a client that got no answer within [`FIRST_ANSWER`].
+pub(crate) fn silent(client: &Client) -> String {
+    let last = client.stats().last_lost.map(|why| format!("; last, {}", one_line(&why)));
+    format!("the service gave no answer within {} s{}", FIRST_ANSWER.as_secs(), last.unwrap_or_default())
 }

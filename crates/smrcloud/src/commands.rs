@@ -99,7 +99,7 @@ verbs! {
         /// continues from a checkpoint in new processes. `& COMMAND` runs side by side with the next command.
         /// With --interleave, any commands are checked for lost updates and deadlocks.
         Try: trial;
-        /// Load a service with a YCSB workload and check every answer.
+        /// Load a service with your commands or a YCSB workload.
         Bench: bench;
         /// Run replicas in the simulator, with faults and adversaries.
         Simulate: simulate;

@@ -26,10 +26,18 @@ pub(crate) fn open(path: &Path) -> Result<File, BadFile> {
 
 /// The content of the file that was opened at `path`, without a UTF-8 byte-order mark.
 pub(crate) fn bytes_in(file: File, path: &Path, bytes_max: usize) -> Result<Vec<u8>, BadFile> {
-    let mut bytes = up_to(bytes_max + 1, file).map_err(|error| bad(path, &error))?;
+    without_mark(all_bytes(file, path, bytes_max)?, path)
+}
+
+fn all_bytes(file: File, path: &Path, bytes_max: usize) -> Result<Vec<u8>, BadFile> {
+    let bytes = up_to(bytes_max + 1, file).map_err(|error| bad(path, &error))?;
     if bytes.len() > bytes_max {
         return Err(bad(path, &format!("it has more than {bytes_max} bytes; is this the right file?")));
     }
+    Ok(bytes)
+}
+
+fn without_mark(mut bytes: Vec<u8>, path: &Path) -> Result<Vec<u8>, BadFile> {
     if is_utf16(&bytes) {
         return Err(bad(path, &"it is in UTF-16; save it in UTF-8"));
     }
@@ -41,7 +49,25 @@ pub(crate) fn bytes_in(file: File, path: &Path, bytes_max: usize) -> Result<Vec<
 
 /// The content of a UTF-8 file.
 pub(crate) fn text(path: &Path, bytes_max: usize) -> Result<String, BadFile> {
-    String::from_utf8(bytes_in(open(path)?, path, bytes_max)?).map_err(|error| {
+    utf8(bytes_in(open(path)?, path, bytes_max)?, path)
+}
+
+/// The content of a file in UTF-8, or in UTF-16 as Windows PowerShell writes it.
+pub(crate) fn unicode_text(path: &Path, bytes_max: usize) -> Result<String, BadFile> {
+    let bytes = all_bytes(open(path)?, path, bytes_max)?;
+    if !is_utf16(&bytes) {
+        return utf8(without_mark(bytes, path)?, path);
+    }
+    let unit = if matches!(bytes[0], 0 | 0xfe) { u16::from_be_bytes } else { u16::from_le_bytes };
+    let (pairs, rest) = bytes.as_chunks();
+    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+    let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
+    let text = text.ok_or_else(|| bad(path, &"it is neither in UTF-8 nor in UTF-16; save it in UTF-8"))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+fn utf8(bytes: Vec<u8>, path: &Path) -> Result<String, BadFile> {
+    String::from_utf8(bytes).map_err(|error| {
         let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
         BadFile(format!("{}: line {line} is not in UTF-8; save the file in UTF-8", path.display()))
@@ -97,6 +123,21 @@ mod tests {
         assert_eq!(latin, Err("f: line 2 is not in UTF-8; save the file in UTF-8".to_owned()));
         let long = "f: it has more than 20 bytes; is this the right file?";
         assert_eq!(read(&[b'a'; 21]), Err(long.to_owned()));
+    }
+
+    #[test]
+    fn unicode_text_may_be_in_utf16_of_both_byte_orders() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("f");
+        let read = |bytes: &[u8]| {
+            std::fs::write(&path, bytes).expect("a file");
+            unicode_text(&path, 20).ok()
+        };
+        for text in [&b"\xff\xfea\0\xe9\0"[..], b"\xfe\xff\0a\0\xe9", b"a\0\xe9\0", b"\xef\xbb\xbfa\xc3\xa9"]
+        {
+            assert_eq!(read(text).as_deref(), Some("aé"), "{text:?}");
+        }
+        assert_eq!([read(b"\xff\xfea"), read(b"\xff\xfe\0\xd8"), read(b"a\xe9")], [None, None, None]);
     }
 
     #[test]

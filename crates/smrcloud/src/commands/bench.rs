@@ -1,13 +1,14 @@
-//! `smrcloud bench`: runs a YCSB workload and verifies every answer.
+//! `smrcloud bench`: runs a YCSB workload and verifies every answer, or sends a user's own commands.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use indicatif::{ProgressBar, ProgressStyle};
 use smr_bench::{
-    Clients, Counted, Counts, Errors, Length, Report, Run, WORKLOAD_BYTES_MAX, Workload, standard,
+    COMMANDS_BYTES_MAX, Clients, CommandFile, CommandReport, CommandRun, Counted, Counts, Errors, Fit,
+    Length, Report, Run, WORKLOAD_BYTES_MAX, Workload, standard,
 };
 use smr_client::Config;
 use smr_cloud::{Record, ServiceDir, health};
@@ -26,16 +27,25 @@ use crate::services::{self, ASK_PATIENCE};
 /// The lasting effect of a run whose report could not be written.
 const BEEN_WORKING: &str = "the service has the workload's records; with --no-load they are not loaded again";
 
+/// Length of a measurement with --commands and without --seconds.
+const COMMANDS_TIME: Duration = Duration::from_secs(10);
+
 const SECONDS: Quantity =
     Quantity { kind: Kind::Duration, bare: Some(SECOND_MS), range: SECOND_MS..=DAY_MS, example: "10s" };
 
 #[derive(Args)]
+#[command(group = ArgGroup::new("load").required(true))]
 pub(crate) struct Bench {
     /// The service's name, or a file with its descriptor.
     service: String,
     /// A YCSB workload file. The standard workloads, workload_a to workload_f, need no file.
-    #[arg(long)]
-    workload: PathBuf,
+    #[arg(long, group = "load")]
+    workload: Option<PathBuf>,
+    /// A file with commands of the application, one a line; `-` is standard input. Each client sends them in
+    /// order, again and again. `{client}` stands for the client's number, `{pass}` for that of the
+    /// repetition.
+    #[arg(long, value_name = "FILE", group = "load", conflicts_with_all = ["no_load", "seed"])]
+    commands: Option<PathBuf>,
     /// Number of clients. Each has a key and a session of its own, and waits for an answer before it sends
     /// the next command.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=2048))]
@@ -48,7 +58,7 @@ pub(crate) struct Bench {
     #[arg(long, value_name = "N", conflicts_with = "key", value_parser = clap::value_parser!(u32).range(1..=2048))]
     connections: Option<u32>,
     /// Measure for so long, such as 2m, instead of the workload's operationcount or maxexecutiontime. A
-    /// number alone is seconds.
+    /// number alone is seconds. With --commands, the default is 10 s.
     #[arg(long, value_name = "TIME", value_parser = duration(SECONDS), allow_hyphen_values = true)]
     seconds: Option<Duration>,
     /// Do not load the records first, because the service has them already.
@@ -61,7 +71,42 @@ pub(crate) struct Bench {
 
 impl Bench {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let workload = self.workload()?;
+        match (&self.workload, &self.commands) {
+            (Some(path), _) => self.run_workload(path, output),
+            (None, path) => self.run_commands(path.as_ref().expect("one of both is required"), output),
+        }
+    }
+
+    fn run_commands(&self, path: &Path, output: Output) -> Result<ExitCode, Trouble> {
+        let name = path.display().to_string();
+        let text = input::unicode_text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
+        let Callee { descriptor, command_bytes_max, .. } = Callee::that_answers(&self.service)?;
+        let file = CommandFile::parse(&text, Fit { clients: self.clients, command_bytes_max });
+        let file = file.map_err(|why| Trouble::new(format!("{name}: {why}")))?;
+        file.warning().inspect(|warning| output.warning(warning));
+        let service = &descriptor.name;
+        let run = CommandRun::new(&descriptor, self.clients()?, file).map_err(Trouble::new)?;
+        run.await_sessions().map_err(|why| {
+            Trouble::new(why).help(format!(
+                "`smrcloud status {service}` shows the replicas; a service with a list of clients needs --key"
+            ))
+        })?;
+        let (deployed, time) = (services::service(&self.service).ok(), self.seconds.unwrap_or(COMMANDS_TIME));
+        let before = counted(deployed.as_ref());
+        let bar = bar(output, time.as_secs(), "measuring {bar:40} {pos}/{len} s");
+        let report = run.measure(&name, time, &|| bar.set_position(bar.elapsed().as_secs()));
+        bar.finish_and_clear();
+        let report = report.with_cost(before.as_ref(), counted(deployed.as_ref()).as_ref());
+        let written = output.result(&report, CommandReport::render);
+        if let Some(why) = report.failure() {
+            return Err(Trouble::new(why).help("the report has the first reason for each verb"));
+        }
+        written.map_err(|lost| lost.but("the service has executed the commands"))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn run_workload(&self, path: &Path, output: Output) -> Result<ExitCode, Trouble> {
+        let workload = self.workload(path)?;
         if !workload.ignored.is_empty() {
             let ignored = format!("not used here: {}", workload.ignored.join(", "));
             output.progress(&wrap(&ignored, WIDTH).join("\n"))?;
@@ -80,7 +125,7 @@ impl Bench {
         } else {
             load(&run, records, service, output)?;
         }
-        let report = self.measure(&run, length, output);
+        let report = self.measure(&run, path, length, output);
         let written = output.result(&report, Report::render);
         if let Some(errors) = report.errors() {
             return Err(failed(errors, service));
@@ -89,12 +134,12 @@ impl Bench {
         Ok(ExitCode::SUCCESS)
     }
 
-    fn workload(&self) -> Result<Workload, Trouble> {
-        let name = self.workload.display().to_string();
-        let standard = standard(self.workload.as_os_str()).filter(|_| !self.workload.exists());
+    fn workload(&self, path: &Path) -> Result<Workload, Trouble> {
+        let name = path.display().to_string();
+        let standard = standard(path.as_os_str()).filter(|_| !path.exists());
         let text = match standard {
             Some(text) => text.to_owned(),
-            None => input::java_text(&self.workload, WORKLOAD_BYTES_MAX).map_err(|error| {
+            None => input::java_text(path, WORKLOAD_BYTES_MAX).map_err(|error| {
                 Trouble::new(error).help("workload_a to workload_f, the standard mixes, need no file")
             })?,
         };
@@ -130,7 +175,7 @@ impl Bench {
         Ok(Clients { count, keys: keys.collect::<Result<_, Trouble>>()?, config })
     }
 
-    fn measure(&self, run: &Run, length: Length, output: Output) -> Report {
+    fn measure(&self, run: &Run, path: &Path, length: Length, output: Output) -> Report {
         let deployed = services::service(&self.service).ok();
         let before = counted(deployed.as_ref());
         let bar = match length.operations {
@@ -144,7 +189,7 @@ impl Bench {
         let progress = |begun| {
             bar.set_position(if length.operations.is_some() { begun } else { bar.elapsed().as_secs() });
         };
-        let report = run.measure(&self.workload.display().to_string(), length, &progress);
+        let report = run.measure(&path.display().to_string(), length, &progress);
         bar.finish_and_clear();
         report.with_cost(before.as_ref(), counted(deployed.as_ref()).as_ref())
     }
@@ -193,10 +238,10 @@ mod tests {
     #[test]
     fn a_standard_mix_stands_in_for_no_file_in_a_directory() {
         let names = |workload: &str| {
-            let (service, workload) = ("kv".to_owned(), workload.into());
             let bench = Bench {
-                service,
-                workload,
+                service: "kv".to_owned(),
+                workload: None,
+                commands: None,
                 clients: 1,
                 key: None,
                 connections: None,
@@ -204,7 +249,7 @@ mod tests {
                 no_load: false,
                 seed: 1,
             };
-            bench.workload().is_ok()
+            bench.workload(Path::new(workload)).is_ok()
         };
         assert_eq!([names("workload_a"), names("no-such-directory/workload_a")], [true, false]);
     }

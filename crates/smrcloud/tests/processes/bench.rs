@@ -129,3 +129,20 @@ async fn bench_without_loaded_records_ends_with_advice_and_counts_no_wrong_answe
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("without --no-load they are loaded first"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn bench_sends_the_commands_of_a_file_and_counts_each_verb() {
+    let deployed = Deployed::up(PAXOS);
+    let file = deployed.home.path().join("load.txt").display().to_string();
+    std::fs::write(&file, "# Own keys.\r\nput k{client} c{client}\r\n\r\nunknown\r\n").expect("a file");
+    let output =
+        deployed.run(&["bench", "kv", "--commands", &file, "--clients", "2", "--seconds", "1", "--json"]);
+    assert!(output.status.success(), "{output:?}");
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let (put, unknown) = (&report["verbs"][0], &report["verbs"][1]);
+    assert!(put["verb"] == "put" && put["refusals"] == 0 && put["p99_ms"].as_f64() > Some(0.0), "{report}");
+    assert!(unknown["refusals"] == unknown["operations"] && unknown["refusals"] != 0, "{report}");
+    assert!(report["refusals"] == unknown["refusals"] && report["faults"] == 0, "{report}");
+    assert_eq!(deployed.run(&["call", "kv", "get", "k1"]).stdout.trim_ascii(), b"c1");
+}
