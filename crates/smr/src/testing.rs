@@ -129,6 +129,7 @@ pub struct Service<A> {
     /// The state after the last slot.
     checkpoint: Option<Vec<Chunk>>,
     checker: Checker,
+    command_bytes_max: u32,
 }
 
 impl<A: Application> Service<A> {
@@ -143,6 +144,7 @@ impl<A: Application> Service<A> {
             woken: Vec::new(),
             checkpoint: None,
             checker: Checker::default(),
+            command_bytes_max: COMMAND_BYTES_MAX,
         }
     }
 
@@ -153,6 +155,11 @@ impl<A: Application> Service<A> {
         let mut service = Service::new(make);
         service.checker.interleave();
         service
+    }
+
+    /// For an application whose service has another setting `command_bytes_max` than the default.
+    pub fn set_command_bytes_max(&mut self, bytes: u32) {
+        self.command_bytes_max = bytes;
     }
 
     /// Executes a command.
@@ -194,7 +201,8 @@ impl<A: Application> Service<A> {
         if self.replicas[0].host.due().is_some_and(|due| due <= self.now) {
             self.execute(Vec::new());
         }
-        let fits = |command: &&HostCommand| command.command.len() <= COMMAND_BYTES_MAX as usize;
+        let bytes_max = self.command_bytes_max as usize;
+        let fits = |command: &&HostCommand| command.command.len() <= bytes_max;
         let mut replies = self.execute(commands.iter().filter(fits).cloned().collect()).into_iter();
         let reply = |command| match fits(&command) {
             true => replies.next().expect("each command has a reply"),

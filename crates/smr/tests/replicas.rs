@@ -255,6 +255,8 @@ fn commands_and_replies_have_the_limits_of_a_new_service() {
     let replies = service.call_together(["x".repeat(command_max + 1), "x".repeat(command_max)]);
     assert_eq!(replies[0], Reply::Fault("the command is larger than the service accepts".to_owned()));
     assert_eq!(replies[1], "ok");
+    service.set_command_bytes_max(300 << 10);
+    assert_eq!(service.call("x".repeat(command_max + 1)), "ok");
     assert!(matches!(service.call(format!("reply {reply_max}")), Reply::Answer(_)));
     assert!(matches!(service.call(format!("reply {}", reply_max + 1)), Reply::Fault(_)));
 }

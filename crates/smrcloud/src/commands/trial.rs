@@ -10,11 +10,14 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
+use smr_plan::planner::LIMITS;
+use smr_plan::units::{Kind, Quantity};
 use smr_plan::words::{WIDTH, wrap};
 use smr_remote::trial::{Trial, TrialError};
 use smr_remote::{Launch, Note, StartError, Transport};
 use smr_serial::Anomaly;
 
+use crate::arguments::size;
 use crate::input;
 use crate::output::{self, Output, Trouble};
 use script::{Action, Line};
@@ -22,6 +25,13 @@ use session::{Session, Told};
 
 /// Longest script, and longest line on standard input.
 const TEXT_BYTES_MAX: usize = 16 << 20;
+
+const COMMAND_BYTES: Quantity = Quantity {
+    kind: Kind::Size,
+    bare: Some(1),
+    range: 1..=LIMITS.request_bytes_max as u64,
+    example: "400KiB",
+};
 
 #[derive(Args)]
 pub(crate) struct Try {
@@ -32,6 +42,9 @@ pub(crate) struct Try {
     /// a lost update or a deadlock.
     #[arg(long)]
     interleave: bool,
+    /// The setting `command_bytes_max` of the service, if it is not the default.
+    #[arg(long, value_name = "SIZE", value_parser = size(COMMAND_BYTES), allow_hyphen_values = true)]
+    command_bytes_max: Option<usize>,
     /// Connect the application by TCP instead of a Unix socket.
     #[arg(long)]
     tcp: bool,
@@ -52,7 +65,8 @@ impl Try {
         if self.interleave {
             trial.interleave();
         }
-        let mut session = Session::new(trial);
+        let mut session =
+            Session::new(trial, self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize));
         let found = match cases.is_empty() {
             true => converse(&mut session, output)?,
             false => check(&mut session, cases, output)?,

@@ -3,7 +3,6 @@
 use serde::Serialize;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
-use smr_plan::planner::LIMITS;
 use smr_remote::trial::{Trial, TrialError, Tried};
 use smr_serial::{Anomaly, Findings};
 use smr_wire::ClientId;
@@ -16,6 +15,7 @@ const BESIDE_MAX: usize = 4096;
 
 pub(super) struct Session {
     trial: Trial,
+    command_bytes_max: usize,
     client: u8,
     beside: Vec<HostCommand>,
 }
@@ -41,8 +41,8 @@ struct Reply {
 }
 
 impl Session {
-    pub(super) fn new(trial: Trial) -> Session {
-        Session { trial, client: 0, beside: Vec::new() }
+    pub(super) fn new(trial: Trial, command_bytes_max: usize) -> Session {
+        Session { trial, command_bytes_max, client: 0, beside: Vec::new() }
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<Told, TrialError> {
@@ -71,7 +71,7 @@ impl Session {
     /// Executes the added commands in one slot. As in a service, the host never gets one that is too large.
     fn execute(&mut self) -> Result<Told, TrialError> {
         let mut commands = std::mem::take(&mut self.beside);
-        let fits = |command: &HostCommand| command.command.len() <= LIMITS.command_bytes_max as usize;
+        let fits = |command: &HostCommand| command.command.len() <= self.command_bytes_max;
         let too_large: Vec<usize> = (0..commands.len()).filter(|index| !fits(&commands[*index])).collect();
         commands.retain(fits);
         Ok(Told::new(self.trial.execute(commands)?, &too_large))
