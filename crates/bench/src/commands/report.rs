@@ -15,9 +15,6 @@ use crate::load::reason;
 /// Width of the column of verbs. A longer verb has a line of its own.
 const VERB_COLUMNS: usize = 13;
 
-/// Most bytes of a refusal that are shown.
-const SHOWN_BYTES_MAX: usize = 160;
-
 /// The end of one call. Each text is the reason, for people.
 pub(super) enum Outcome {
     Done,
@@ -30,7 +27,9 @@ pub(super) enum Outcome {
 impl Outcome {
     pub(super) fn of(called: Result<Result<Vec<u8>, Failure>, String>) -> Outcome {
         match called {
-            Ok(Ok(reply)) if reply.starts_with(b"error: ") => Outcome::Refused(beginning(&reply)),
+            Ok(Ok(reply)) if reply.starts_with(b"error: ") => {
+                Outcome::Refused(one_line(&String::from_utf8_lossy(&reply)))
+            }
             Ok(Ok(_)) => Outcome::Done,
             Ok(Err(Failure::Fault(why))) => Outcome::Fault(one_line(&why)),
             Ok(Err(failure @ (Failure::Refused(_) | Failure::Forbidden { .. } | Failure::Expired))) => {
@@ -40,11 +39,6 @@ impl Outcome {
             Err(why) => Outcome::Unanswered(why),
         }
     }
-}
-
-fn beginning(reply: &[u8]) -> String {
-    let (start, rest) = reply.split_at(reply.len().min(SHOWN_BYTES_MAX));
-    one_line(&String::from_utf8_lossy(start)) + if rest.is_empty() { "" } else { "..." }
 }
 
 /// The calls of one verb, or of all.
@@ -254,8 +248,10 @@ fn row(verb: &str, [count, rate, refusals, faults, p50, p95, p99, max]: [&str; 8
 mod tests {
     use super::*;
 
+    type Calls = Vec<Result<Vec<u8>, Failure>>;
+
     /// A report of two seconds, in which each call took 4 ms.
-    fn report(verbs: Vec<(&str, Vec<Result<Vec<u8>, Failure>>)>) -> CommandReport {
+    fn report(verbs: Vec<(&str, Calls)>) -> CommandReport {
         let tally = |(verb, calls): (&str, Vec<_>)| {
             let mut tally = VerbTally::default();
             calls.into_iter().for_each(|call| tally.add(Outcome::of(Ok(call)), Duration::from_millis(4)));
