@@ -295,7 +295,7 @@ impl std::fmt::Debug for Trial {
 }
 
 fn replicas_of([first, second]: &[Remote; 2]) -> Result<[Replica; 2], TrialError> {
-    Ok([Replica::new(first, &Scheduling::auto())?, Replica::new(second, &Scheduling::auto())?])
+    Ok([Replica::hosting(first, &Scheduling::auto())?, Replica::hosting(second, &Scheduling::auto())?])
 }
 
 fn digest(chunks: &[Chunk]) -> Digest {

@@ -3,8 +3,8 @@
 //! fails if replicas of a real service would diverge: because of state outside of checkpoints, the order of a
 //! `HashMap`, the machine's clock or its random numbers.
 //!
-//! The replicas have the scheduler `auto`, and the limits of a new service: on the bytes of a command and of a
-//! reply, and on the number of waiting and spawned commands.
+//! The replicas have the scheduler `auto`, and the limits of a new service: on the bytes of a command and of
+//! a reply, and on the number of waiting and spawned commands.
 //!
 //! ```
 //! use std::time::Duration;
@@ -48,8 +48,8 @@
 //!
 //! Commands of a program that is not [atomic](Application::atomic) can interfere when they run side by side.
 //! [`run_interleaved`] and [`Service::interleaved`] add a check for that to an ordinary test, and
-//! [`Service::call_together`] runs chosen commands side by side. They panic if a command ends with a deadlock,
-//! or if replies and state equal those of no serial order.
+//! [`Service::call_together`] runs chosen commands side by side. They panic if a command ends with a
+//! deadlock, or if replies and state equal those of no serial order.
 //!
 //! ```should_panic
 //! # use smr::{Application, Context, State, Table};
@@ -74,9 +74,9 @@
 //! smr::testing::run_interleaved(Visits::new, &["visit"]);
 //! ```
 //!
-//! The search is bounded. It tries all orders of up to 4 commands. Of more, it tries the given order, and then
-//! all pairs of the first 8. It does not reorder commands that others start or wake. Where that leaves a doubt,
-//! the test passes and prints a line that begins with `undecided`.
+//! The search is bounded. It tries all orders of up to 4 commands. Of more, it tries the given order, and
+//! then all pairs of the first 8. It does not reorder commands that others start or wake. Where that leaves a
+//! doubt, the test passes and prints a line that begins with `undecided`.
 
 mod replica;
 
@@ -136,7 +136,7 @@ impl<A: Application> Service<A> {
     /// A service that has executed no command. `make` creates a new application, as for [`crate::main`].
     pub fn new(make: impl Fn() -> A + 'static) -> Service<A> {
         Service {
-            replicas: [1, 2].map(|seed| Replica::new(make(), &Scheduling::auto(), seed)),
+            replicas: [1, 2].map(|seed| Replica::hosting(make(), &Scheduling::auto(), seed)),
             make: Box::new(make),
             slot: Slot(0),
             now: Timestamp(0),
@@ -243,7 +243,7 @@ impl<A: Application> Service<A> {
         let [chunks, others] = self.replicas.each_mut().map(|replica| or_panic(replica.checkpoint(slot)));
         assert!(digests(&chunks) == digests(&others), "two replicas come to different states after: {what}");
         if slot.0.is_power_of_two() {
-            self.replicas[1] = Replica::new((self.make)(), &Scheduling::auto(), slot.0 + 2);
+            self.replicas[1] = Replica::hosting((self.make)(), &Scheduling::auto(), slot.0 + 2);
             if let Err(why) = self.replicas[1].restore(slot, chunks.clone()) {
                 panic!("the checkpoint after `{what}` cannot be restored: {why}");
             }
@@ -278,7 +278,8 @@ impl<A: Application> Service<A> {
         if self.replicas[0].is_atomic || !self.checker.wants(work) {
             return;
         }
-        let initial = || or_panic(Replica::new((self.make)(), &Scheduling::auto(), 1).checkpoint(Slot(0)));
+        let initial =
+            || or_panic(Replica::hosting((self.make)(), &Scheduling::auto(), 1).checkpoint(Slot(0)));
         let findings = self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work);
         findings.undecided.iter().for_each(|why| eprintln!("{why}"));
         let messages: Vec<String> = findings.anomalies.into_iter().map(|anomaly| anomaly.message).collect();

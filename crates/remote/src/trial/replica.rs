@@ -34,7 +34,7 @@ pub(super) struct Executed {
 }
 
 impl Replica {
-    pub(super) fn new(remote: &Remote, scheduling: &Scheduling) -> Result<Replica, TrialError> {
+    pub(super) fn hosting(remote: &Remote, scheduling: &Scheduling) -> Result<Replica, TrialError> {
         let (tell, events) = mpsc::channel();
         let sink = Arc::new(move |event| drop(tell.send(event)));
         let config = Config::default().host_config(scheduling);

@@ -44,7 +44,7 @@ impl SparesOf<'_> {
             Schedule::Sequential => (&mut self.0.sequential, Scheduling::sequential()),
         };
         // After an error the replica is dropped, because it may still wait for a command.
-        let replica = spare.take().map_or_else(|| Replica::new(self.1, &scheduling), Ok)?;
+        let replica = spare.take().map_or_else(|| Replica::hosting(self.1, &scheduling), Ok)?;
         replica.restore(work.slot.minus(1), state.to_vec())?;
         replica.give(work, rules)?;
         let endless = |_| TrialError::Failed("a command does not end".to_owned());

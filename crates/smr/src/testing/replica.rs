@@ -23,7 +23,7 @@ pub(super) struct Replica<A> {
 }
 
 impl<A: Application> Replica<A> {
-    pub(super) fn new(application: A, scheduling: &Scheduling, seed: u64) -> Replica<A> {
+    pub(super) fn hosting(application: A, scheduling: &Scheduling, seed: u64) -> Replica<A> {
         let events = Arc::new(Mutex::new(Vec::new()));
         let sink = Arc::clone(&events);
         let sink = Arc::new(move |event| sink.lock().unwrap_or_else(PoisonError::into_inner).push(event));
@@ -76,7 +76,7 @@ impl<A: Application> Scratch for Fresh<'_, A> {
             Schedule::Auto => Scheduling::auto(),
             Schedule::Sequential => Scheduling::sequential(),
         };
-        let mut replica = Replica::new((self.0)(), &scheduling, 1);
+        let mut replica = Replica::hosting((self.0)(), &scheduling, 1);
         replica.restore(work.slot.minus(1), state.to_vec())?;
         let (outcomes, late) = replica.execute(work.clone())?;
         let result = |index| replica.host.result(work.slot, &WhichCommand::Nth(index));
