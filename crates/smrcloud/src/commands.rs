@@ -96,9 +96,10 @@ verbs! {
         ///
         /// Runs each command in two processes, and reports what differs. Commands come from standard input,
         /// one a line. `!pass TIME` lets agreed time pass, `!as N` changes the client, and `!restore`
-        /// continues from a checkpoint in new processes.
+        /// continues from a checkpoint in new processes. `& COMMAND` runs side by side with the next command.
+        /// With --interleave, any commands are checked for lost updates and deadlocks.
         Try: trial;
-        /// Load a service with a YCSB workload and check every answer.
+        /// Load a service with your commands or a YCSB workload.
         Bench: bench;
         /// Run replicas in the simulator, with faults and adversaries.
         Simulate: simulate;

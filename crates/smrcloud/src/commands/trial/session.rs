@@ -3,8 +3,8 @@
 use serde::Serialize;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
-use smr_plan::planner::LIMITS;
 use smr_remote::trial::{Trial, TrialError, Tried};
+use smr_serial::{Anomaly, Findings};
 use smr_wire::ClientId;
 use smr_wire::client::{Refusal, STATE_FULL};
 
@@ -15,6 +15,7 @@ const BESIDE_MAX: usize = 4096;
 
 pub(super) struct Session {
     trial: Trial,
+    command_bytes_max: usize,
     client: u8,
     beside: Vec<HostCommand>,
 }
@@ -28,6 +29,8 @@ pub(super) struct Told {
     reply: Reply,
     woken: Vec<Reply>,
     pub(super) differences: Vec<String>,
+    pub(super) anomalies: Vec<Anomaly>,
+    pub(super) undecided: Vec<String>,
 }
 
 #[derive(Serialize, Default)]
@@ -38,8 +41,8 @@ struct Reply {
 }
 
 impl Session {
-    pub(super) fn new(trial: Trial) -> Session {
-        Session { trial, client: 0, beside: Vec::new() }
+    pub(super) fn new(trial: Trial, command_bytes_max: usize) -> Session {
+        Session { trial, command_bytes_max, client: 0, beside: Vec::new() }
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<Told, TrialError> {
@@ -68,7 +71,7 @@ impl Session {
     /// Executes the added commands in one slot. As in a service, the host never gets one that is too large.
     fn execute(&mut self) -> Result<Told, TrialError> {
         let mut commands = std::mem::take(&mut self.beside);
-        let fits = |command: &HostCommand| command.command.len() <= LIMITS.command_bytes_max as usize;
+        let fits = |command: &HostCommand| command.command.len() <= self.command_bytes_max;
         let too_large: Vec<usize> = (0..commands.len()).filter(|index| !fits(&commands[*index])).collect();
         commands.retain(fits);
         Ok(Told::new(self.trial.execute(commands)?, &too_large))
@@ -93,7 +96,8 @@ impl Told {
                 .insert(*position, Reply { fault: Some(Refusal::TooLarge.to_string()), ..Reply::default() });
         }
         let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
-        Told { reply: beside.pop().unwrap_or_default(), beside, woken, differences: tried.differences }
+        let (reply, Findings { anomalies, undecided }) = (beside.pop().unwrap_or_default(), tried.findings);
+        Told { reply, beside, woken, differences: tried.differences, anomalies, undecided }
     }
 
     /// What people read, and what scripts expect.
