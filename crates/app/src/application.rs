@@ -44,7 +44,7 @@ pub trait Application: Send + Sync + 'static {
     ///
     /// - **All or nothing.** Writes, delayed commands, further commands and notifications take effect
     ///   together, after `execute` has returned. A panic has no effect, nor has a reply that begins with
-    ///   `error: `. A command that exceeds a limit at its commit gets such a reply.
+    ///   `error: `. A command that exceeds a limit at its commit gets such a reply, or a fault.
     /// - **Serializable.** Each use of a container locks its keys until the command ends. Commands that
     ///   [only read](Application::only_reads) share their locks.
     /// - **No deadlock.** The youngest command of a cycle of waits is undone and runs again. So `execute` may

@@ -59,6 +59,11 @@ impl<A: Application> Host<A> {
     /// If the application is atomic, but has its own snapshot.
     pub fn new(application: A, config: HostConfig, sink: EventSink) -> Result<Host<A>, BadHostConfig> {
         let scheduler = Scheduler::new(config.validate()?)?;
+        // Undone commands count as running, and the next round still has to fill.
+        let (commands_max, least) = (config.commands_max, config.scheduler.tasks_max);
+        if application.atomic() && commands_max < least {
+            return Err(BadHostConfig::Commands { commands_max, least });
+        }
         let queue = Mutex::new(ExecutionQueue::new(&config));
         let (application, timers) = (Arc::new(application), Arc::new(Timers::new()));
         let atomic = application.atomic().then(|| {
@@ -488,7 +493,7 @@ pub enum BadHostConfig {
     Commands {
         /// The given value.
         commands_max: u32,
-        /// The setting `primaries` of the scheduler.
+        /// The setting `primaries` of the scheduler, or `tasks_max` for an atomic application.
         least: u32,
     },
     /// The host could accept no operation.

@@ -63,14 +63,15 @@ impl CommandTimes {
     }
 
     /// Counts a command. Any client can choose its first word, which may be confidential or wrong. So a word
-    /// becomes a verb only if it looks like one, and the application did not refuse it.
+    /// becomes a verb only if it looks like one, and once a command with it has succeeded.
     fn add(&mut self, word: &str, outcome: &CommandOutcome, repeats: u32, took_us: u64) {
         let is_refusal = matches!(outcome, CommandOutcome::Answer(reply) if reply.starts_with(b"error: "));
         let verb = match self.verbs.get_mut(word) {
             Some(verb) => verb,
             None => {
+                let is_done = !is_refusal && matches!(outcome, CommandOutcome::Answer(_));
                 let is_plain = |byte: u8| byte.is_ascii_alphabetic() || b"-_.".contains(&byte);
-                let is_verb = !word.is_empty() && word.bytes().all(is_plain) && !is_refusal;
+                let is_verb = !word.is_empty() && word.bytes().all(is_plain) && is_done;
                 let name = if is_verb && self.verbs.len() < VERBS_MAX { word } else { OTHERS };
                 self.verbs.entry(name.to_owned()).or_default()
             }
@@ -167,10 +168,11 @@ mod tests {
     fn clients_cannot_put_their_words_into_the_figures_or_make_them_grow() {
         let mut times = CommandTimes::default();
         times.add("password", &answer("error: unknown command"), 0, 1);
+        times.add("secret", &CommandOutcome::Fault(CommandFault::ReadsOnly), 0, 1);
         times.add("{\"id\":7}", &answer("ok"), 0, 1);
         assert_eq!(times.verbs.keys().collect::<Vec<_>>(), [OTHERS]);
         (1..=200).for_each(|length| times.add(&"a".repeat(length), &answer("ok"), 0, 1));
-        assert_eq!((times.verbs.len(), times.verbs[OTHERS].count), (VERBS_MAX, 139));
+        assert_eq!((times.verbs.len(), times.verbs[OTHERS].count), (VERBS_MAX, 140));
     }
 
     #[test]

@@ -714,7 +714,7 @@ enum Phase {
     Ends,
     /// Learns of its fault as soon as it is a primary.
     Denied(Denial),
-    /// Was the victim of a cycle, and waits outside of the list for the oldest task of that cycle.
+    /// Was the victim of a cycle, and waits outside of the list for an older task.
     Undone,
     Left,
 }

@@ -85,9 +85,11 @@ pub const fn blocks(primaries: u32, steps: u32) -> Config {
 /// For a caller that admits its tasks in batches, with a fill marker after each. A round then has as many
 /// primaries as its batch has tasks, up to 1,024. So the scheduler follows the load without a change of its
 /// settings. [`NAMES`] does not list it, because its rounds would hardly ever fill without these markers.
+///
+/// A blocked task yields its place. Otherwise all tasks that wait for one lock would ask again in each round.
 #[must_use]
 pub const fn auto() -> Config {
-    base(1024, 2)
+    Config { blocked: Blocked::YieldsPlace, ..base(1024, 2) }
 }
 
 /// All names that [`by_name`] knows.

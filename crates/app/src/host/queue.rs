@@ -434,11 +434,12 @@ impl ExecutionQueue {
             (false, true) => Allowed::ReadingOrFreeing,
             (false, false) => Allowed::All,
         };
+        // First, as on a replica that did not restore and recalls them.
+        let carried = std::mem::take(&mut self.carried);
+        self.entering.extend(carried.into_iter().map(|pending| Entry::Command(pending, Part::Late)));
         if !corrections.is_empty() {
             self.entering.push_back(Entry::Corrections(own(u32::MAX - 1), corrections.into()));
         }
-        let carried = std::mem::take(&mut self.carried);
-        self.entering.extend(carried.into_iter().map(|pending| Entry::Command(pending, Part::Late)));
         if timers {
             self.entering.push_back(Entry::Timers(own(u32::MAX)));
         }

@@ -17,7 +17,7 @@ use crate::writes::note;
 /// Entries sorted by key. Clones are cheap and share the table.
 ///
 /// In an [atomic](crate::Application::atomic) application, each call locks its keys until the command ends,
-/// in any order. Commands on different keys do not wait for each other. While a command has the guard of an
+/// in any order. Commands on different keys share no lock. While a command has the guard of an
 /// entry, any other use of that entry ends it with a fault.
 ///
 /// In other applications, the entries are distributed over 16 locks by their keys. **Hold at most one lock of

@@ -25,6 +25,10 @@ use crate::writes::Write;
 /// scheduler compares each request with all ranges.
 const RANGES_MAX: usize = 64;
 
+/// A view gets a copy of up to this many writes in its range. Otherwise it shares all writes to the table,
+/// which the next write copies while the view exists.
+const COPIED_MAX: usize = 16;
+
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Transaction>>> = const { RefCell::new(None) };
 }
@@ -177,7 +181,16 @@ impl Transaction {
         let interval = Interval::of(range);
         self.using(table, |used| {
             assert!(!used.guarded.iter().any(|key| interval.contains(key)), "{GUARDED}");
-            Arc::clone(&used.written)
+            let within = used
+                .written
+                .entries
+                .range(interval.start.clone()..)
+                .take_while(|(key, _)| interval.contains(key));
+            if within.clone().nth(COPIED_MAX).is_some() {
+                return Arc::clone(&used.written);
+            }
+            let entries = within.map(|(key, value)| (key.clone(), value.clone())).collect();
+            Arc::new(Written { stripes: Arc::clone(table), entries })
         })
     }
 

@@ -74,8 +74,8 @@ impl Metric<'_> {
         self.line("", labels, value);
     }
 
-    /// Adds the histogram for one label: the count of each bucket, the bounds of all buckets but the last, and
-    /// the sum of the observations.
+    /// Adds the histogram for one label: the count of each bucket, the bounds of all buckets but the last,
+    /// and the sum of the observations.
     pub(super) fn distribution(
         &mut self,
         label: (&str, &dyn Display),

@@ -7,7 +7,8 @@
 //!
 //! If the youngest task of a cycle of waits waits here and holds no other lock, it is *undone*, not ended: it
 //! loses its key locks and its place in the list. It returns when the oldest task of the cycle has left or
-//! waits. So an older task makes progress between two attempts of a task.
+//! waits. So an older task makes progress between two attempts of a task. The victims of one task return one
+//! after the other, since together they would probably collide again.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -73,11 +74,20 @@ pub(super) struct KeyTable {
     ranges: Vec<(Range<Vec<u8>>, Asker)>,
     /// Queued tasks in the order of turns, each with one task that it waits for.
     queue: Vec<(usize, usize)>,
-    /// Undone tasks, each with the oldest task of its cycle.
-    undone: Vec<(usize, usize)>,
+    undone: Vec<Undone>,
     /// Tasks that were undone in this round. They lose their locks when it ends.
     victims: Vec<usize>,
     turns: u64,
+}
+
+/// An undone task.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Undone {
+    task: usize,
+    /// The rank of the oldest task of its cycle.
+    winner: Option<u64>,
+    /// That task, or the youngest of its older victims.
+    awaits: usize,
 }
 
 /// A request in the table.
@@ -273,7 +283,11 @@ impl Core {
         }
         self.withdraw_keys(youngest);
         self.tasks[youngest].phase = Phase::Undone;
-        self.keys.undone.push((youngest, oldest));
+        let rank = |index: &usize| self.tasks[*index].rank;
+        let winner = rank(&oldest);
+        let others = self.keys.undone.iter().filter(|other| other.winner == winner).map(|other| other.task);
+        let awaits = others.filter(|other| rank(other) < rank(&youngest)).max_by_key(rank).unwrap_or(oldest);
+        self.keys.undone.push(Undone { task: youngest, winner, awaits });
         self.event(youngest, Kind::Undone);
         true
     }
@@ -293,8 +307,9 @@ impl Core {
         }
     }
 
-    fn recall_undone(&mut self, oldest: usize) {
-        for (index, _) in self.keys.undone.extract_if(.., |(_, awaited)| *awaited == oldest) {
+    fn recall_undone(&mut self, finished: usize) {
+        for Undone { task: index, .. } in self.keys.undone.extract_if(.., |undone| undone.awaits == finished)
+        {
             let task = &mut self.tasks[index];
             task.phase = if task.keys.as_ref().expect(WANTED).is_undone {
                 Phase::Denied(Denial::Deadlock)

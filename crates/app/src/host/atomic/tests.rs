@@ -175,7 +175,7 @@ fn side_by_side() -> Bench {
 
 fn schedulers() -> impl Iterator<Item = Config> {
     let named = preset::NAMES.into_iter().map(|name| preset::by_name(name, 3).unwrap());
-    let yielding = Config { blocked: smr_uds::Blocked::YieldsPlace, ..preset::rounds(8, 2) };
+    let yielding = Config { primaries: 8, ..preset::auto() };
     named.chain([preset::auto(), preset::rounds(32, 1), yielding])
 }
 
@@ -343,6 +343,14 @@ fn the_table_for_which_commands_wait_is_named() {
     bench.host.execute(work).unwrap();
     bench.order.as_mut().unwrap().run(bench.host.scheduler());
     assert_eq!(bench.host.contention(), [("texts".into(), 2)]);
+}
+
+#[test]
+fn commands_that_all_collide_run_again_only_once() {
+    let commands: Vec<String> = (0..100).map(|key| format!("put {key} 1; size")).collect();
+    let mut bench = side_by_side();
+    let sizes: Vec<String> = (1..=100).map(|size| size.to_string()).collect();
+    assert_eq!((bench.slot(&commands), bench.attempts()), (sizes, 199));
 }
 
 /// The first command has more turns, so the second one commits first unless it has to wait.
