@@ -4,13 +4,18 @@ The interpreter still executes one of them at a time, but another one runs while
 native code. A reader hands each turn to the thread of its run. Steps that are posted while the stream is busy
 share the next message.
 
-Threads share only single operations on the collections below, which are atomic, so the relay needs no lock.
+Handlers that compute in Python slow each other down, and the host replaces a process that is silent for
+seconds. So the reader hands out only a few turns at a time, and more while the interpreter is idle.
+
+Threads share only single operations on the collections below, which are atomic, so these need no lock.
 """
 
+import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import TypeAlias
 
 from ._generated import application_pb2 as pb
@@ -18,6 +23,11 @@ from ._relay import BATCH_BYTES_MAX, Relay
 from ._stream import Stream
 
 _Mailbox: TypeAlias = SimpleQueue[pb.Turn]
+
+# Turns in progress, until the interpreter is seen to be idle.
+_WINDOW_MIN = 4
+# How long the reader waits for a step before it looks whether the interpreter is idle.
+_PROBE_SECONDS = 0.0005
 
 
 class OverlappingRelay:
@@ -35,6 +45,10 @@ class OverlappingRelay:
         self._free: list[_Mailbox] = []
         # Only the stream removes from it.
         self._steps: deque[bytes] = deque()
+        # An item for each step that the reader has not counted yet. Only the reader uses the two numbers.
+        self._posted: SimpleQueue[None] = SimpleQueue()
+        self._in_progress = 0
+        self._window = _WINDOW_MIN
 
     def start(self) -> None:
         threading.Thread(target=self._read, name="smrcloud-reader", daemon=True).start()
@@ -43,6 +57,7 @@ class OverlappingRelay:
         """Sends an encoded `FromApplication` as soon as the stream can take it."""
         self._steps.append(message)
         self._stream.send_lazily(self._take_batch)
+        self._posted.put(None)
 
     def await_turn(self, run: int) -> pb.Turn:
         """Blocks until the host answers this run."""
@@ -58,9 +73,26 @@ class OverlappingRelay:
         try:
             while (message := self._stream.receive()) is not None:
                 for turn in message.turns:
+                    if not turn.HasField("abort"):
+                        self._await_room()
                     self._deliver(turn)
         except BaseException as error:
             self._on_crash(error)
+
+    def _await_room(self) -> None:
+        """Counts one more turn in progress, once the window has room for it."""
+        while self._in_progress >= self._window or not self._posted.empty():
+            began = time.monotonic()
+            try:
+                self._posted.get(timeout=_PROBE_SECONDS)
+                self._in_progress -= 1
+            except Empty:
+                # A thread that computes keeps the interpreter for a whole switch interval.
+                if time.monotonic() - began < sys.getswitchinterval():
+                    self._window *= 2
+        if self._in_progress == 0:
+            self._window = _WINDOW_MIN
+        self._in_progress += 1
 
     def _deliver(self, turn: pb.Turn) -> None:
         if not turn.HasField("start"):
