@@ -10,7 +10,8 @@ pub struct Config {
     pub window_slots: u64,
     /// Open slots beyond which a primary lets the next batch grow. A slot is open from its proposal until its
     /// replies are signed. More open slots keep distant replicas busy; fewer make larger batches, hence fewer
-    /// signatures. While slots take less than 50 ms, there is one at a time. 1..=`window_slots`.
+    /// signatures. While slots take less than 50 ms, there is one at a time; under the scheduler `auto`, a
+    /// full batch opens another. Unless it is set, it grows with the distance, up to 8. 1..=`window_slots`.
     pub pipeline_slots: u64,
     /// Most entries in a batch. 1..=[`BATCH_ENTRIES_MAX`].
     pub batch_entries_max: u32,
@@ -29,9 +30,11 @@ pub struct Config {
     /// decide falls behind by this many slots, and then catches up.
     pub backlog_slots_max: u64,
     /// Length of a period of patience, in ms. An entry that waits for a second period is shown to all
-    /// replicas; in its third, the replica votes for the next view. Doubles with each failed view.
+    /// replicas; in its third, the replica votes for the next view. Doubles with each failed view. Unless it
+    /// is set, it grows with the distance, up to 5 s.
     pub patience_ms: u64,
-    /// First deadline for the primary of a new view, in ms. Doubles with each failed view.
+    /// First deadline for the primary of a new view, in ms. Doubles with each failed view. Unless it is set,
+    /// it grows with the distance, up to 10 s.
     pub new_view_ms: u64,
     /// Time between two status messages of a replica, in ms.
     pub status_ms: u64,
@@ -39,7 +42,8 @@ pub struct Config {
     /// exclusion.
     pub exclusion_slots: u64,
     /// If replicas propose in turn, a proposal that took no longer than this, in ms, is never slow, however
-    /// quick the others are. For a primary that proposes all slots, half of it holds.
+    /// quick the others are. For a primary that proposes all slots, half of it holds. Unless it is set, it
+    /// grows with the distance, up to 5 s.
     pub slow_turn_ms: u64,
     /// Largest difference between a proposal's time and a replica's clock, in ms.
     pub skew_max_ms: u64,
@@ -100,6 +104,17 @@ impl Config {
         within("skew_max_ms", self.skew_max_ms, 1, 3_600_000)?;
         within("fetch_bytes_max", self.fetch_bytes_max.into(), 1024, 64 << 20)
     }
+}
+
+/// The values that a replica derives while it runs. The numbers replace those of its [`Config`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Tuning {
+    pub patience_ms: u64,
+    pub new_view_ms: u64,
+    pub slow_turn_ms: u64,
+    pub pipeline_slots: u64,
+    /// Whether near replicas, which keep one slot open, open another one for a full batch.
+    pub opens_for_full_batch: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

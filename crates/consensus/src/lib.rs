@@ -58,7 +58,7 @@ pub mod view_change_votes;
 pub mod window;
 
 pub use batch::{Batch, Entry, EntryBody, SystemEntry};
-pub use config::Config;
+pub use config::{Config, Tuning};
 pub use group::{Group, LocalReplica};
 pub use protocol::{
     Barrier, EngineEffect, EngineEffects, EngineEvent, EngineInput, EngineObservation, EngineStatus,

@@ -344,6 +344,14 @@ impl Pool {
             || 2 * sum(|load| load.bytes) >= self.limits.bytes_max
     }
 
+    /// Whether the entries that are in none of the `open_slots` fill a batch. The pool counts bytes until
+    /// they are decided, so each open slot is taken to be full.
+    pub fn fills_another_batch(&self, open_slots: u64) -> bool {
+        let sum = |part: fn(&Queue) -> usize| self.queues.values().map(part).sum::<usize>();
+        sum(|queue| queue.unproposed.len()) >= self.limits.entries_max
+            || sum(|queue| queue.load.bytes) as u64 >= (open_slots + 1) * self.limits.bytes_max as u64
+    }
+
     pub fn has_unproposed(&self) -> bool {
         self.queues.values().any(|queue| !queue.unproposed.is_empty())
     }

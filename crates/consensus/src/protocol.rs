@@ -10,7 +10,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp, View};
 
 use crate::batch::{Batch, Entry};
 use crate::checkpoint::CheckpointCertificate;
-use crate::config::Config;
+use crate::config::{Config, Tuning};
 use crate::pool::Added;
 use crate::record::{Seal, Unfit};
 use crate::refused::Refused;
@@ -101,6 +101,9 @@ pub enum EngineEvent<M> {
     Barrier(Barrier),
     /// Other local settings. The agreed ones are as before.
     Adapt(Config),
+    /// Values that the replica has derived. Running timers continue. Otherwise a faulty replica that keeps
+    /// changing the measurement could postpone a view change for ever.
+    Tune(Tuning),
     /// This replica is about to end. If it is the primary, it votes for the next view, and the others follow
     /// at once. Replicas that propose in turn have no such role to hand over.
     Resign,

@@ -282,6 +282,7 @@ fn narrow_event<N>(
         EngineEvent::Adapt(config) => EngineEvent::Adapt(config),
         EngineEvent::Hurry(hurries) => EngineEvent::Hurry(hurries),
         EngineEvent::Resign => EngineEvent::Resign,
+        EngineEvent::Tune(tuning) => EngineEvent::Tune(tuning),
         EngineEvent::ProposeAhead => EngineEvent::ProposeAhead,
         EngineEvent::Seal(seal) => EngineEvent::Seal(seal),
     })

@@ -174,6 +174,7 @@ impl Protocol for Solo {
             | EngineEvent::Timer(_)
             | EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::Tune(_)
             | EngineEvent::ProposeAhead
             | EngineEvent::Seal(_) => {}
         }

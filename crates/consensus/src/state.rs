@@ -22,7 +22,7 @@ pub(crate) use self::step::on_sync;
 use crate::batch::{Batch, Entry};
 use crate::catch_up::CatchUp;
 use crate::checkpoint::CheckpointCertificate;
-use crate::config::Config;
+use crate::config::{Config, Tuning};
 use crate::decision::{Decides, Decision};
 use crate::group::LocalReplica;
 use crate::ledger::Ledger;
@@ -145,6 +145,8 @@ pub struct EngineState<E: VotingEngine> {
     pub catch_up: CatchUp,
     patience: Patience,
     distance: Distance,
+    /// See [`Tuning::opens_for_full_batch`].
+    opens_for_full_batch: bool,
     gathering: Gathering,
     pub presence: Presence,
     pub turnaround: Turnaround,
@@ -188,6 +190,7 @@ impl<E: VotingEngine> EngineState<E> {
             catch_up: CatchUp::default(),
             patience: Patience::default(),
             distance: Distance::default(),
+            opens_for_full_batch: false,
             gathering: Gathering::default(),
             presence: Presence::default(),
             turnaround: Turnaround::default(),
@@ -199,6 +202,12 @@ impl<E: VotingEngine> EngineState<E> {
 
     pub fn decided(&self) -> Slot {
         self.ledger.decided()
+    }
+
+    fn tune(&mut self, tuning: Tuning) {
+        let Tuning { patience_ms, new_view_ms, slow_turn_ms, pipeline_slots, opens_for_full_batch } = tuning;
+        self.config = Config { pipeline_slots, patience_ms, new_view_ms, slow_turn_ms, ..self.config };
+        self.opens_for_full_batch = opens_for_full_batch;
     }
 
     /// The batch with this digest, if this replica has it for the slot.

@@ -9,7 +9,7 @@ use smr_consensus::verified::{Rules, Verified, Verify};
 use smr_consensus::{Group, Refused};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, PublicKey, Signature, merkle};
-use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
+use smr_wire::{ConfigurationNumber, ReplicaId, Slot, Timestamp};
 
 use crate::reconfiguration::Reconfiguration;
 use crate::replies::Statement;
@@ -143,6 +143,16 @@ pub enum PeerMessage {
         first: Slot,
         confirmed: Slot,
     },
+    /// Asks for [`PeerMessage::Echo`]; see [`crate::round_trips`]. Both are known since
+    /// [`crate::Version::V0_3_0`].
+    Probe {
+        /// The sender's clock.
+        sent: Timestamp,
+    },
+    Echo {
+        /// That of the probe.
+        sent: Timestamp,
+    },
 }
 
 /// Reads a list of at most [`ASKED_MAX`] items. Longer lists are refused before they are read, since they
@@ -194,6 +204,8 @@ impl Verify for PeerMessage {
             | PeerMessage::ReadIndex { .. }
             | PeerMessage::HistoryQuery { .. }
             | PeerMessage::History { .. }
+            | PeerMessage::Probe { .. }
+            | PeerMessage::Echo { .. }
             | PeerMessage::Results { .. }
             | PeerMessage::CommandResults { .. }
             | PeerMessage::ShareQuery { .. }

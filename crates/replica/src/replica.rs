@@ -31,6 +31,7 @@ mod replaying;
 mod rescheduling;
 mod rescue;
 mod settling;
+mod tuning;
 mod upgrading;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -80,6 +81,7 @@ use crate::quota::Quota;
 use crate::reconfiguration::Reconfiguration;
 use crate::replies::{Blocks, Key, Member, Shares, Statement};
 use crate::rights::NewRights;
+use crate::round_trips::RoundTrips;
 use crate::secrets::Secrets;
 use crate::settings::Settings;
 use crate::settling::Settled;
@@ -97,8 +99,8 @@ pub struct Replica {
     genesis: Arc<Genesis>,
     /// The settings of the configuration that this replica has entered.
     agreed: Config,
-    /// The local settings of this replica.
-    settings: Settings,
+    /// The local settings of this replica, once the runtime has sent them.
+    settings: Option<Settings>,
     /// Both together.
     config: Config,
     /// The clock reading of the current input.
@@ -185,6 +187,7 @@ pub struct Replica {
     remembering: Remembering,
     replaying: Replaying,
     idling: Idling,
+    round_trips: RoundTrips,
 }
 
 /// A request on its way into the pool.
@@ -318,7 +321,8 @@ impl Replica {
             replaying: Replaying::default(),
             idling: Idling::default(),
             agreed: genesis.config.clone(),
-            settings: Settings::new(),
+            round_trips: RoundTrips::default(),
+            settings: None,
             config: genesis.config.clone(),
             genesis,
         }
@@ -477,6 +481,7 @@ impl Replica {
             halted: self.halted.clone(),
             program_faults: self.system.settling.faults().cloned().collect(),
             compares: self.compares(),
+            tuned: self.tuned(),
         }
     }
 

@@ -15,6 +15,7 @@ use crate::rights::Rights;
 use crate::scheduling::Scheduling;
 use crate::settings::Settings;
 use crate::settling::ProgramFault;
+use crate::tuning::Tuned;
 use crate::version::{Outdated, Version};
 use crate::witness::Difference;
 
@@ -175,4 +176,6 @@ pub struct Status {
     /// Whether this replica has not compared its last results with those of the others, or the log has yet to
     /// settle a difference. Its `digest` may then be another one than theirs.
     pub compares: bool,
+    /// The settings that this replica has derived from its measurements.
+    pub tuned: Vec<Tuned>,
 }

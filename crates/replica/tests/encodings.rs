@@ -202,6 +202,8 @@ fn encodings_are_those_of_before() {
         ("command-results", PeerMessage::CommandResults { slot: Slot(3), hashes: vec![3] }),
         ("history-query", PeerMessage::HistoryQuery { first: Slot(3), digests: vec![(Slot(3), 4)] }),
         ("history", PeerMessage::History { first: Slot(3), confirmed: Slot(4) }),
+        ("probe", PeerMessage::Probe { sent: Timestamp(5) }),
+        ("echo", PeerMessage::Echo { sent: Timestamp(5) }),
     ];
     for (name, message) in messages {
         pins.add(&format!("peer.{name}"), &Message::Peer(message), hash);

@@ -321,6 +321,8 @@ impl Words {
             PeerMessage::ReadIndex { slot, .. } => format!("ReadIndex s{slot}"),
             PeerMessage::HistoryQuery { first, .. } => format!("HistoryQuery s{first}"),
             PeerMessage::History { first, confirmed } => format!("History s{first} up to s{confirmed}"),
+            PeerMessage::Probe { .. } => "Probe".to_owned(),
+            PeerMessage::Echo { .. } => "Echo".to_owned(),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),
             PeerMessage::CheckpointVote { checkpoint, .. } => {
                 format!("CheckpointVote s{} {}", checkpoint.slot, self.state(&checkpoint.digest))

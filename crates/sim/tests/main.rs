@@ -24,5 +24,6 @@ mod slow_primary;
 mod state_limit;
 mod stopped;
 mod store;
+mod tuning;
 mod twins;
 mod zones;

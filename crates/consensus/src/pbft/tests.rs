@@ -368,6 +368,50 @@ impl Alone {
     }
 }
 
+const TUNING: crate::Tuning = crate::Tuning {
+    patience_ms: 900,
+    new_view_ms: 1800,
+    slow_turn_ms: 100,
+    pipeline_slots: 2,
+    opens_for_full_batch: false,
+};
+
+#[test]
+fn a_tuned_timeout_begins_with_the_next_period() {
+    let mut net = Net::new(Config::default());
+    net.cut.push(ReplicaId(0));
+    net.offer(1, entry(1, 1));
+    let (began, timer) = (net.clock.0, (ReplicaId(1), EngineTimer::Patience));
+    net.pass(400);
+    net.step(ReplicaId(1), EngineEvent::Tune(TUNING));
+    assert_eq!(net.timers[&timer], began + 500);
+    net.pass(100);
+    assert_eq!(net.timers[&timer], began + 500 + 900);
+}
+
+#[test]
+fn near_replicas_open_a_second_slot_only_for_a_full_batch_and_only_if_tuned_so() {
+    for (opens_for_full_batch, waiting, proposals) in
+        [(true, 3, 1), (true, 4, 2), (true, 9, 2), (false, 9, 1)]
+    {
+        let (mut net, primary) =
+            (Net::new(Config { batch_entries_max: 4, ..Config::default() }), ReplicaId(0));
+        net.step(primary, EngineEvent::Tune(crate::Tuning { opens_for_full_batch, ..TUNING }));
+        // The first slot takes 1 ms, which shows that the replicas are near.
+        net.step(primary, EngineEvent::Offer(entry(1, 1)));
+        net.clock = net.clock.plus_ms(1);
+        net.deliver_all();
+        (0..=waiting).for_each(|number| net.step(primary, EngineEvent::Offer(entry(2, number))));
+        let open = net.replicas[0]
+            .state
+            .ledger
+            .window
+            .iter()
+            .filter(|(_, slot)| crate::state::OpenSlot::stands(*slot, View(0)));
+        assert_eq!(open.count(), proposals, "{opens_for_full_batch}, {waiting} entries wait");
+    }
+}
+
 #[test]
 fn a_slow_application_is_no_reason_to_vote_for_the_next_view() {
     let mut replica = Alone::new();

@@ -47,6 +47,7 @@ impl<E: VotingEngine> EngineState<E> {
             catch_up: _,
             patience: _,
             distance: _,
+            opens_for_full_batch: _,
             gathering: _,
             presence: _,
             turnaround: _,

@@ -23,6 +23,7 @@ impl<E: VotingEngine> EngineState<E> {
         let open_slots = match open_slots {
             // Without a command, the slot would be proposed empty.
             _ if self.fills(slot) => 0,
+            1.. if self.opens_for_full_batch && self.pool.fills_another_batch(open_slots) => open_slots,
             1.. if self.distance.is_short() => open_slots.max(self.config.pipeline_slots),
             _ => open_slots,
         };

@@ -126,6 +126,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
         }
         EngineEvent::Barrier(barrier) => state.ledger.set_barrier(barrier),
         EngineEvent::Adapt(config) => state.adapt(config),
+        EngineEvent::Tune(tuning) => state.tune(tuning),
         EngineEvent::Hurry(hurries) => state.pool.hurry(hurries),
         EngineEvent::Resign => {
             if engine.has_one_proposer() && engine.primary() == engine.state().local.me {
@@ -256,6 +257,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Seal(seal) => self.seal(seal),
             EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::Tune(_)
             | EngineEvent::ProposeAhead
             | EngineEvent::Timer(EngineTimer::Patience | EngineTimer::NewView | EngineTimer::Gathering)
             | EngineEvent::Barrier(_) => {}

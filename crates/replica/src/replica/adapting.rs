@@ -14,7 +14,7 @@ impl Replica {
     /// them with the reason. A running timer may be much longer than the new one, so it starts again.
     pub(super) fn adapt(&mut self, settings: &Settings) {
         let Ok(config) = self.agreed.with(settings) else { return };
-        self.settings.clone_from(settings);
+        self.settings = Some(settings.clone());
         let before = std::mem::replace(&mut self.config, config);
         self.limit_room();
         if self.config.ceremony_ms != before.ceremony_ms && self.makes_shares() {
@@ -50,7 +50,8 @@ impl Replica {
 
     /// Uses the agreed settings of another configuration, with the local ones of this replica.
     pub(super) fn agree_on(&mut self, agreed: Config) {
-        self.config = agreed.with(&self.settings).unwrap_or_else(|_| agreed.clone());
+        let with_local = self.settings.as_ref().and_then(|settings| agreed.with(settings).ok());
+        self.config = with_local.unwrap_or_else(|| agreed.clone());
         self.agreed = agreed;
         self.limit_room();
     }

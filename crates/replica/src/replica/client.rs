@@ -440,6 +440,7 @@ impl Replica {
         self.tick_idling();
         self.tick_state_size();
         self.tick_blocks();
+        self.tick_tuning();
         // Missing shares must not hold up the ordering for longer than a period.
         self.unsettled.clear();
         self.report_settled();

@@ -125,6 +125,12 @@ impl World {
         self.schedule(end_us, Fault::Heal);
     }
 
+    /// Gives a machine its local settings, as a node does at its start. From then on the replica tunes the
+    /// others; see [`smr_replica::tuning`].
+    pub fn adapt(&mut self, machine: usize, settings: Settings) {
+        self.plan(self.now_us, SimEvent::Event { machine, event: Event::Adapt(settings) });
+    }
+
     /// Gives machines other local settings at random moments until `until_us`, each for itself. Then all
     /// return to those of the service. Half of the runs go without, and all draws are separate from others.
     pub fn schedule_settings(&mut self, seed: u64, until_us: u64) {

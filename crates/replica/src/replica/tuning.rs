@@ -1,0 +1,54 @@
+//! Probes the peers, and configures the ordering with the result; see [`crate::tuning`].
+
+use smr_consensus::{EngineEvent, Tuning};
+use smr_wire::{ReplicaId, Timestamp};
+
+use super::Replica;
+use crate::message::PeerMessage;
+use crate::settings;
+use crate::tuning::{self, Tuned};
+use crate::version::Version;
+
+impl Replica {
+    /// Ends a period. The ordering gets the values in each one, since a new configuration or other local
+    /// settings reset them.
+    pub(super) fn tick_tuning(&mut self) {
+        if !self.tunes() {
+            return;
+        }
+        let (group, me) = (self.local.group.clone(), self.local.me);
+        for peer in group.members().filter(|peer| *peer != me) {
+            if self.round_trips.tick(peer, self.clock) {
+                self.send(peer, PeerMessage::Probe { sent: self.clock });
+            }
+        }
+        let mut config = self.config.clone();
+        self.tuned().iter().for_each(|tuned| settings::set(&mut config, tuned.setting, tuned.value));
+        self.inbox.push_back(EngineEvent::Tune(Tuning {
+            patience_ms: config.consensus.patience_ms,
+            new_view_ms: config.consensus.new_view_ms,
+            slow_turn_ms: config.consensus.slow_turn_ms,
+            pipeline_slots: config.consensus.pipeline_slots,
+            opens_for_full_batch: self.system.configurations.current().scheduling.fills_each_slot(),
+        }));
+    }
+
+    pub(super) fn on_echo(&mut self, from: ReplicaId, sent: Timestamp) {
+        self.round_trips.echoed(from, sent, self.clock);
+    }
+
+    pub(super) fn tuned(&self) -> Vec<Tuned> {
+        let Some(fixed) = &self.settings else { return Vec::new() };
+        let (group, me) = (&self.local.group, self.local.me);
+        let peers = group.members().filter(|peer| *peer != me);
+        let round_trip_ms = self.round_trips.to_quorum_ms(peers, group.quorum());
+        round_trip_ms.map_or_else(Vec::new, |ms| tuning::tune(ms, &self.genesis.config.consensus, fixed))
+    }
+
+    /// A replica must know which settings are fixed by hand, and its peers must know probes.
+    fn tunes(&self) -> bool {
+        self.settings.is_some()
+            && self.system.version >= Version::V0_3_0
+            && tuning::applies_to(&self.genesis.config.consensus)
+    }
+}
