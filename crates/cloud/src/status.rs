@@ -7,6 +7,7 @@ use smr_node::command_times::CommandTimes;
 use smr_node::local::Checkpoints;
 use smr_node::memory::Memory;
 use smr_node::trusted::CoreStatus;
+use smr_node::tuned::Tuned;
 use smr_node::{Damages, ExitReport, Stall};
 use smr_plan::PlaceName;
 use smr_replica::programs::Released;
@@ -72,6 +73,8 @@ pub struct ReplicaStatus {
     pub replay_differs: Option<Difference>,
     /// Local settings that differ from the service's own.
     pub settings: Settings,
+    /// Settings that the replica has derived from its measurements.
+    pub tuned: Vec<Tuned>,
     /// The preset of the application's scheduler. `None` for earlier releases.
     pub scheduler: Option<String>,
     pub checkpoints: Option<Checkpoints>,
@@ -172,6 +175,7 @@ fn replica(
         heals: status.map_or(0, |status| status.heals),
         replay_differs: status.and_then(|status| status.replay_differs.clone()),
         settings: status.map(|status| status.settings.clone()).unwrap_or_default(),
+        tuned: status.map(|status| status.tuned.clone()).unwrap_or_default(),
         scheduler: status.and_then(|status| Some(status.scheduling.as_ref()?.preset.clone())),
         checkpoints: status.and_then(|status| status.checkpoints),
         epoch: status.map(|status| status.epoch),

@@ -89,6 +89,7 @@ pub mod statement;
 pub mod store;
 pub mod survivor;
 pub mod trusted;
+pub mod tuned;
 
 pub use alarm::Ended;
 pub use applications::Applications;

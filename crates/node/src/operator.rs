@@ -39,6 +39,7 @@ use crate::slot_times::RecentSlots;
 use crate::stall::Stall;
 use crate::statement::{ServiceStatement, SignedServiceStatement};
 use crate::trusted::CoreStatus;
+use crate::tuned::Tuned;
 
 pub use client::{Client, OperatorError};
 
@@ -339,6 +340,9 @@ pub struct NodeStatus {
     /// Local settings that differ from the genesis.
     #[serde(default)]
     pub settings: Settings,
+    /// Settings that the replica has derived from its measurements.
+    #[serde(default)]
+    pub tuned: Vec<Tuned>,
     /// The agreed settings after the next change of configuration, if one is pending.
     #[serde(default)]
     pub agreed: AgreedSettings,
@@ -442,6 +446,7 @@ impl NodeStatus {
                 .into_iter()
                 .chain(status.agreed)
                 .collect(),
+            tuned: status.tuned.iter().map(Tuned::of).collect(),
             agreed: status.next_agreed,
             scheduling: Some(status.scheduling),
             atomic: is_atomic,

@@ -75,6 +75,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         endless: 0,
         compares: false,
         commands: Default::default(),
+        tuned: Vec::new(),
         counters: BTreeMap::new(),
         peers: Vec::new(),
     };

@@ -141,6 +141,10 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
         / 1e6);
     page.counter("smrcloud_state_repairs_total", "Times that the replica replaced a wrong state.")
         .is(status.heals);
+    let help =
+        "Value of each setting that the replica has raised above its default, in the unit of its name.";
+    let mut gauge = page.gauge("smrcloud_tuned_setting", help);
+    status.tuned.iter().for_each(|tuned| gauge.value(&[("setting", &tuned.setting)], tuned.value));
 }
 
 type Count = fn(&PeerReport) -> u64;

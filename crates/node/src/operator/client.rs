@@ -20,6 +20,7 @@ use crate::backup::Question;
 use crate::channel::{Dialer, Role};
 use crate::local::Local;
 use crate::statement::SignedServiceStatement;
+use crate::tuned::Tuned;
 
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
@@ -205,6 +206,7 @@ fn sanitized(status: NodeStatus) -> NodeStatus {
         not_restarted: sanitized(status.not_restarted),
         healing: sanitized(status.healing),
         halted: sanitized(status.halted),
+        tuned: Tuned::sanitized(&status.tuned),
         ..status
     }
 }

@@ -12,6 +12,7 @@ use smr_cloud::{Diagnosis, Home, Places, ServiceDir, Verdict, health, scheduler}
 use smr_crypto::Digest;
 use smr_node::clock;
 use smr_node::trusted::CoreStatus;
+use smr_node::tuned::Tuned;
 use smr_node::{Cause, ExitReport};
 use smr_transport::untrusted::one_line;
 use smr_wire::ReplicaId;
@@ -167,6 +168,7 @@ fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &Ser
         ]));
         lines.extend(replica.trouble.as_ref().map(|trouble| format!("        {trouble}")));
         lines.extend(starts(replica).map(|starts| format!("        {starts}")));
+        lines.extend(tuned(&replica.tuned));
         if replica.heals > 0 {
             let times = times(replica.heals);
             lines.push(format!("        its state was wrong {times}, and it fetched the right one"));
@@ -191,6 +193,14 @@ fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &Ser
     );
     lines.extend(group.advice.iter().map(|advice| format!("\n{advice}")));
     lines.join("\n")
+}
+
+/// Two lines for each reason: the reason, and the settings that a replica has tuned because of it.
+fn tuned(settings: &[Tuned]) -> impl Iterator<Item = String> {
+    settings.chunk_by(|one, next| one.reason == next.reason).map(|those| {
+        let values: Vec<String> = those.iter().map(|of| format!("{} {}", of.setting, of.value)).collect();
+        format!("        tuned, because {}:\n        {}", those[0].reason, values.join(", "))
+    })
 }
 
 /// The place of each replica, if the description names places.
@@ -266,6 +276,17 @@ mod tests {
     fn commands_that_wait_fail_a_check_and_not_a_look() {
         assert_eq!(codes(Verdict::Stalled), (0, 12));
         assert_eq!(codes(Verdict::Stopped), (1, 13));
+    }
+
+    #[test]
+    fn tuned_settings_share_their_reason() {
+        let all = smr_replica::tuning::tune(4000, &smr_replica::Config::default().consensus, &[].into());
+        let json = |of: &smr_replica::tuning::Tuned| serde_json::json!({ "setting": of.setting, "value": of.value, "reason": of.reason() });
+        let all: Vec<Tuned> = serde_json::from_value(all.iter().map(json).collect()).unwrap();
+        let reason = "        tuned, because a round trip to a quorum takes 4000 ms:";
+        let values = "        patience_ms 5000, new_view_ms 10000, slow_turn_ms 5000, pipeline_slots 8";
+        assert_eq!(tuned(&all).collect::<Vec<_>>(), [format!("{reason}\n{values}")]);
+        assert_eq!(tuned(&[]).count(), 0);
     }
 
     #[test]
