@@ -11,6 +11,10 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 )
 
 func TestAMistakeFailsOnlyItsCommand(t *testing.T) {
@@ -64,6 +68,25 @@ func TestAnAbortUnwindsAHandlerThatRecoversAndSendsNothing(t *testing.T) {
 	h.send(`turns {abort {}}`)
 	<-unwound
 	h.turn(`run: 1 start {command: 1}`, `run: 1 reply: "ok"`)
+}
+
+func TestAHandlerThatHasWorkedAfterAnUnlockSendsTheNextOneAtOnce(t *testing.T) {
+	app := New("test")
+	mutex := NewMutex(app, "mutex")
+	h := serve(t, app, func(ctx *Context) {
+		mutex.Lock(ctx).Unlock()
+		time.Sleep(2 * time.Millisecond)
+	})
+	const preview, step = `previews {operations {unlock {}}}`, `steps {operations {unlock {}} reply: "ok"}`
+	for _, messages := range [][]string{{step}, {preview, step}} {
+		h.turn(`start {}`, `operations {lock {keys: ""}}`)
+		h.send(`turns {result {entries {}}}`)
+		for _, want := range messages {
+			if got := h.receive(); !proto.Equal(got, parse(t, want, &pb.FromApplication{})) {
+				t.Fatalf("got %v, want %s", got, want)
+			}
+		}
+	}
 }
 
 func TestRunsThatWaitDoNotHoldUpOthers(t *testing.T) {

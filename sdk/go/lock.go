@@ -24,6 +24,7 @@ func (l *Lock) Unlock() {
 		return
 	}
 	l.container.record(l.ctx, &pb.Operation{Operation: &pb.Operation_Unlock{Unlock: &pb.Nothing{}}})
+	l.ctx.run.Unlocked()
 	l.released = true
 	l.ctx.locks = slices.DeleteFunc(l.ctx.locks, func(held *Lock) bool { return held == l })
 }

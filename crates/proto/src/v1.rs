@@ -9,6 +9,11 @@ pub struct FromApplication {
     /// The answer to `snapshot` or `restore`.
     #[prost(message, optional, tag = "3")]
     pub memory: ::core::option::Option<Memory>,
+    /// The operations that a run has collected for its next Step, up to an unlock, without an end. The host may
+    /// perform them at once, so that the lock is not held through the work that follows. It does not answer, and
+    /// the Step repeats them. A preview must not be sent after its Step. It is optional; a host may ignore it.
+    #[prost(message, repeated, tag = "4")]
+    pub previews: ::prost::alloc::vec::Vec<Step>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromHost {

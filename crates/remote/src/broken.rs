@@ -35,6 +35,8 @@ pub(crate) enum Broken {
     ReadTooMuch,
     #[error("it started a command that the application would refuse: {0}")]
     Refused(String),
+    #[error("it did something else than it had announced, so it is not deterministic")]
+    Preview,
     #[error("it could not start another command: {0}")]
     Spawn(#[from] Unavailable),
 }

@@ -171,6 +171,13 @@ impl Dispatcher {
         Ok(())
     }
 
+    /// Whether a preview from `run` is of the step that the host waits for, and not of a repeated one. A
+    /// process with its own memory gets no early unlock: the journal needs its steps in the order of locks.
+    pub(crate) fn takes_preview(&self, run: RunId) -> bool {
+        let is_suspect = matches!(self.alone, Some(Alone::Suspect(suspect, _)) if suspect == run);
+        self.keeper == Keeper::Host && (is_suspect || self.sent.contains_key(&run))
+    }
+
     pub(crate) fn on_memory(&mut self, outcome: Outcome) -> Result<(), Unfit> {
         self.silence = Duration::ZERO;
         match (self.alone.take_if(|alone| alone.run().is_none()), &outcome) {

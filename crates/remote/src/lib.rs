@@ -18,6 +18,7 @@ mod json;
 pub mod limits;
 mod link;
 mod note;
+mod preview;
 mod process;
 mod relay;
 mod run;

@@ -8,10 +8,10 @@ use std::sync::{Arc, mpsc as blocking};
 use std::time::Duration;
 
 use smr_app::Place;
-use smr_proto::v1::Step;
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::turn::Turn;
+use smr_proto::v1::{Operation, Step};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -109,15 +109,26 @@ pub(crate) struct RemoteRun<'a> {
 }
 
 impl RemoteRun<'_> {
-    pub(crate) async fn step(&mut self, turn: Turn) -> Step {
+    pub(crate) fn send(&mut self, turn: Turn) -> oneshot::Receiver<Progress> {
         let (answer, answered) = oneshot::channel();
         self.waits = false;
         self.link.send(Input::Turn { run: self.id, place: self.place.clone(), turn, answer });
-        // A closed link is local, so it must not give the command a result.
-        let Ok(step) = answered.await else { return std::future::pending().await };
-        self.waits = step.end.is_none();
-        step
+        answered
     }
+
+    pub(crate) async fn progress(&mut self, answer: oneshot::Receiver<Progress>) -> Progress {
+        // A closed link is local, so it must not give the command a result.
+        let Ok(progress) = answer.await else { return std::future::pending().await };
+        self.waits = matches!(progress, Progress::Step(Step { end: None, .. }));
+        progress
+    }
+}
+
+/// What a run has done with its turn.
+pub(crate) enum Progress {
+    /// The first operations of its step. The rest follows.
+    Preview(Vec<Operation>, oneshot::Receiver<Progress>),
+    Step(Step),
 }
 
 impl Drop for RemoteRun<'_> {

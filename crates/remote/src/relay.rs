@@ -14,7 +14,8 @@ use smr_proto::v1::{Nothing, Start, from_host};
 use crate::broken::Broken;
 use crate::commands::Call;
 use crate::declaration::{Declared, Keeper};
-use crate::link::Link;
+use crate::link::{Link, Progress};
+use crate::preview::Previewed;
 use crate::run::{Container, Run};
 
 /// Learns why a command has failed.
@@ -40,8 +41,18 @@ impl Relay {
         let mut remote = self.link.open(ctx.place().clone());
         let mut turn = Turn::Start(start(ctx, call));
         loop {
-            let step = smr_uds::compute_elsewhere(remote.step(turn)).await;
-            let mut result = None;
+            let (mut answer, mut previewed) = (remote.send(turn), Previewed::default());
+            let mut step = loop {
+                match smr_uds::compute_elsewhere(remote.progress(answer)).await {
+                    Progress::Step(step) => break step,
+                    Progress::Preview(operations, rest) => {
+                        // Boxed, so that each task does not carry the future of an operation twice.
+                        Box::pin(previewed.perform(&mut run, &operations)).await;
+                        answer = rest;
+                    }
+                }
+            };
+            let mut result = previewed.deduct(&mut step)?;
             for operation in step.operations {
                 result = Some(run.perform(operation).await?);
             }

@@ -123,6 +123,12 @@ impl<'a> Run<'a> {
         Ok(result)
     }
 
+    /// Whether it holds a lock of the container with this index.
+    pub(crate) fn holds(&self, container: u32) -> bool {
+        let container = self.containers.get(container as usize);
+        matches!(container, Some(Container::Entries(of)) if self.held.contains_key(of.name()))
+    }
+
     async fn access(&mut self, of: &'a Entries, operation: Operation) -> Result<Vec<Entry>, Broken> {
         match operation {
             Operation::Lock(_) | Operation::LockAll(_) if self.held.contains_key(of.name()) => {

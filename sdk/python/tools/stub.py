@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+import time
 from datetime import timedelta
 from decimal import Decimal
 
@@ -60,6 +61,13 @@ def append(ctx: Context, key: str, text: str) -> bytes | str:
     with items.lock(ctx, key) as entry:
         entry.set((entry.get() or b"") + text.encode())
         return shown(entry.get())
+
+
+@app.command("pause KEY MS")
+def pause(ctx: Context, key: str, ms: str) -> None:
+    append(ctx, key, "<")
+    time.sleep(float(ms) / 1000)
+    append(ctx, key, ">")
 
 
 @app.command("swap KEY OTHER")

@@ -14,8 +14,8 @@ export class Outbox {
   }
 
   /** Throws, and sends nothing, if the part alone is too large for a message. */
-  send(part: FromApplication): void {
-    const encoded = FromApplication.encode(part).finish();
+  send(part: Omit<FromApplication, "previews">): void {
+    const encoded = FromApplication.encode({ ...part, previews: [] }).finish();
     if (encoded.length > this.#maxBytes) {
       throw new RangeError(
         `a message to the host has at most ${this.#maxBytes} bytes, not ${encoded.length}`,

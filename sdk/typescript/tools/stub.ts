@@ -1,6 +1,8 @@
 // The application of the conformance kit: ../../conformance/README.md.
 
-import { Application, type Entry, ExactNumber, OutOfRange, Refusal } from "smrcloud";
+import { setTimeout } from "node:timers/promises";
+
+import { Application, type Context, type Entry, ExactNumber, OutOfRange, Refusal } from "smrcloud";
 
 import { atomicApp } from "./atomic-stub.js";
 
@@ -32,10 +34,18 @@ function declareItems(): void {
   app.command("size KEY", async (ctx, key) => String((await items.get(ctx, key))?.length ?? NONE));
   app.command("cheat KEY", { readsOnly: true }, (ctx, key) => items.put(ctx, key, Buffer.from("x")));
 
-  app.command("append KEY TEXT", async (ctx, key, more) => {
+  async function append(ctx: Context, key: string, more: string): Promise<Uint8Array | undefined> {
     using entry = await items.lock(ctx, key);
     entry.set(Buffer.concat([entry.get() ?? new Uint8Array(), Buffer.from(more)]));
     return entry.get();
+  }
+
+  app.command("append KEY TEXT", append);
+
+  app.command("pause KEY MS", async (ctx, key, ms) => {
+    await append(ctx, key, "<");
+    await setTimeout(Number(ms));
+    await append(ctx, key, ">");
   });
 
   app.command("swap KEY OTHER", async (ctx, key, other) => {

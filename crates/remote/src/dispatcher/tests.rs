@@ -68,6 +68,24 @@ fn a_new_process_repeats_the_open_runs_and_the_host_hears_each_step_once() {
 }
 
 #[test]
+fn a_preview_counts_only_for_the_unanswered_turn_and_not_with_own_memory() {
+    for keeper in [Keeper::Host, Keeper::Process] {
+        let mut it = started(keeper, 1);
+        it.exchange("start 1", [asks(1, 0)]);
+        assert!(!it.takes_preview(RunId(1)));
+        it.grant(1);
+        it.exchange("result 1", []);
+        assert_eq!(it.takes_preview(RunId(1)), keeper == Keeper::Host);
+        it.on_end();
+        it.exchange("start 1", []);
+        assert!(!it.takes_preview(RunId(1)));
+        it.on_step(asks(1, 0)).unwrap();
+        it.exchange("result 1", []);
+        assert_eq!(it.takes_preview(RunId(1)), keeper == Keeper::Host);
+    }
+}
+
+#[test]
 fn own_memory_is_rebuilt_from_the_snapshot_in_the_order_of_the_locks() {
     let mut it = started(Keeper::Process, 1);
     it.exchange("start 1", [ends(1)]);

@@ -13,7 +13,7 @@ use smr_proto::v1::{FromApplication, Step};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use super::Recipe;
+use super::{Progress, Recipe};
 use crate::dispatcher::{Answer, Dispatcher, RunId, Unfit};
 use crate::limits::CRASHES_MAX;
 use crate::note::Note;
@@ -29,7 +29,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 const FRUITLESS_USUAL: u32 = CRASHES_MAX + 1;
 
 pub(super) enum Input {
-    Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Step> },
+    Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Progress> },
     Abort(RunId),
     Ask(Memory, blocking::Sender<Outcome>),
     KillAfter(u32),
@@ -49,7 +49,7 @@ pub(super) struct Driver {
     dispatcher: Dispatcher,
     inputs: mpsc::UnboundedReceiver<Input>,
     looks: watch::Sender<Look>,
-    steps_for: BTreeMap<RunId, oneshot::Sender<Step>>,
+    steps_for: BTreeMap<RunId, oneshot::Sender<Progress>>,
     memory_for: Option<blocking::Sender<Outcome>>,
     kill_after: Option<u32>,
     /// Processes that have ended since the host last got an answer, and why the last one did.
@@ -183,6 +183,7 @@ impl Driver {
     }
 
     fn on_message(&mut self, message: FromApplication) -> Result<(), Stop> {
+        message.previews.into_iter().for_each(|preview| self.on_preview(preview));
         for step in message.steps {
             self.kill_if_due()?;
             self.kill_after = self.kill_after.map(|steps| steps - 1);
@@ -194,6 +195,14 @@ impl Driver {
         Ok(())
     }
 
+    fn on_preview(&mut self, Step { run, operations, .. }: Step) {
+        let run = RunId(run);
+        if let Some(to) = self.steps_for.get_mut(&run).filter(|_| self.dispatcher.takes_preview(run)) {
+            let (next, rest) = oneshot::channel();
+            let _ = std::mem::replace(to, next).send(Progress::Preview(operations, rest));
+        }
+    }
+
     fn kill_if_due(&mut self) -> Result<(), Stop> {
         self.kill_after.take_if(|steps| *steps == 0).map_or(Ok(()), |_| Err(Stop::Killed))
     }
@@ -203,7 +212,9 @@ impl Driver {
         for answer in self.dispatcher.answers() {
             self.fruitless.0 = 0;
             match answer {
-                Answer::Step(step) => _ = self.steps_for.remove(&RunId(step.run)).map(|to| to.send(step)),
+                Answer::Step(step) => {
+                    _ = self.steps_for.remove(&RunId(step.run)).map(|to| to.send(Progress::Step(step)));
+                }
                 Answer::Memory(outcome) => _ = self.memory_for.take().map(|to| to.send(outcome)),
             }
         }

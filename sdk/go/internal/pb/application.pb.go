@@ -78,6 +78,7 @@ type FromApplication struct {
 	Declaration   *Declaration           `protobuf:"bytes,1,opt,name=declaration,proto3" json:"declaration,omitempty"`
 	Steps         []*Step                `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
 	Memory        *Memory                `protobuf:"bytes,3,opt,name=memory,proto3" json:"memory,omitempty"`
+	Previews      []*Step                `protobuf:"bytes,4,rep,name=previews,proto3" json:"previews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +130,13 @@ func (x *FromApplication) GetSteps() []*Step {
 func (x *FromApplication) GetMemory() *Memory {
 	if x != nil {
 		return x.Memory
+	}
+	return nil
+}
+
+func (x *FromApplication) GetPreviews() []*Step {
+	if x != nil {
+		return x.Previews
 	}
 	return nil
 }
@@ -1429,11 +1437,12 @@ var File_smrcloud_v1_application_proto protoreflect.FileDescriptor
 
 const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\n" +
-	"\x1dsmrcloud/v1/application.proto\x12\vsmrcloud.v1\"\xa3\x01\n" +
+	"\x1dsmrcloud/v1/application.proto\x12\vsmrcloud.v1\"\xd2\x01\n" +
 	"\x0fFromApplication\x12:\n" +
 	"\vdeclaration\x18\x01 \x01(\v2\x18.smrcloud.v1.DeclarationR\vdeclaration\x12'\n" +
 	"\x05steps\x18\x02 \x03(\v2\x11.smrcloud.v1.StepR\x05steps\x12+\n" +
-	"\x06memory\x18\x03 \x01(\v2\x13.smrcloud.v1.MemoryR\x06memory\"\x8d\x01\n" +
+	"\x06memory\x18\x03 \x01(\v2\x13.smrcloud.v1.MemoryR\x06memory\x12-\n" +
+	"\bpreviews\x18\x04 \x03(\v2\x11.smrcloud.v1.StepR\bpreviews\"\x8d\x01\n" +
 	"\bFromHost\x12'\n" +
 	"\x05turns\x18\x01 \x03(\v2\x11.smrcloud.v1.TurnR\x05turns\x122\n" +
 	"\bsnapshot\x18\x02 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\bsnapshot\x12\x1a\n" +
@@ -1575,31 +1584,32 @@ var file_smrcloud_v1_application_proto_depIdxs = []int32{
 	5,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
 	10, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
 	4,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
-	8,  // 3: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
-	3,  // 4: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
-	3,  // 5: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
-	6,  // 6: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
-	7,  // 7: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
-	0,  // 8: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
-	9,  // 9: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
-	17, // 10: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
-	3,  // 11: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
-	11, // 12: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
-	12, // 13: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
-	3,  // 14: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
-	3,  // 15: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
-	13, // 16: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
-	14, // 17: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
-	15, // 18: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
-	16, // 19: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
-	13, // 20: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
-	1,  // 21: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	2,  // 22: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	22, // [22:23] is the sub-list for method output_type
-	21, // [21:22] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	10, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
+	8,  // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
+	3,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
+	3,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
+	6,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
+	7,  // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
+	0,  // 9: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
+	9,  // 10: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
+	17, // 11: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
+	3,  // 12: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
+	11, // 13: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
+	12, // 14: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
+	3,  // 15: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
+	3,  // 16: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
+	13, // 17: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
+	14, // 18: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
+	15, // 19: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
+	16, // 20: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
+	13, // 21: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
+	1,  // 22: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	2,  // 23: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	23, // [23:24] is the sub-list for method output_type
+	22, // [22:23] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }

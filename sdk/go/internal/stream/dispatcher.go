@@ -10,8 +10,9 @@ import (
 // dispatcher hands the turns of the host to workers. Workers are reused, since a new goroutine would grow its
 // stack again for each command.
 type dispatcher struct {
-	app    Application
-	outbox *outbox
+	app      Application
+	outbox   *outbox
+	previews previews
 	// memoryWork runs beside the receiver, which must see the end of the stream also while a snapshot hangs.
 	memoryWork sync.WaitGroup
 
@@ -28,7 +29,8 @@ type dispatcher struct {
 type worker chan *pb.Turn
 
 func newDispatcher(app Application, outbox *outbox) *dispatcher {
-	return &dispatcher{app: app, outbox: outbox, waiting: map[uint64]worker{}}
+	previews := newPreviews(app.Declaration)
+	return &dispatcher{app: app, outbox: outbox, previews: previews, waiting: map[uint64]worker{}}
 }
 
 func (d *dispatcher) receive(next func() (*pb.FromHost, error)) {

@@ -11,7 +11,8 @@ import (
 )
 
 // outbox packs all steps that are ready into as few messages as the limit allows. Adding never blocks: the
-// queue holds at most one step for each open run. It has no goroutine, since each hand-over wakes a thread.
+// queue holds at most one step and its previews for each open run. It has no goroutine, since each hand-over
+// wakes a thread.
 type outbox struct {
 	limitBytes int
 
@@ -56,6 +57,16 @@ func (o *outbox) addMemory(answer *pb.Memory) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.begin(&pb.FromApplication{Memory: answer}, 0)
+}
+
+// addPreview drops a preview that fits into no message.
+func (o *outbox) addPreview(preview *pb.Step) {
+	if _, err := o.measure(preview); err != nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.begin(&pb.FromApplication{Previews: []*pb.Step{preview}}, 0)
 }
 
 func (o *outbox) flush() {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 )
@@ -17,6 +18,8 @@ type Run struct {
 	inbox      worker
 	operations []*pb.Operation
 	aborted    bool
+	// unlocked is the time of the first unlock among the operations, if there is one.
+	unlocked time.Time
 	// ended is atomic, because a context that outlives its handler is used from other goroutines.
 	ended atomic.Bool
 }
@@ -65,6 +68,7 @@ func (r *Run) execute() {
 }
 
 func (r *Run) submit(step *pb.Step) bool {
+	r.noteWork()
 	step.Run, step.Operations = r.id, r.operations
 	r.operations = nil
 	return !r.aborted && r.dispatcher.submit(step, r.inbox)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	smrcloud "github.com/smrcloud/smrcloud/sdk/go"
 )
@@ -47,12 +48,19 @@ func declareUnlocked(app *smrcloud.Application, items *smrcloud.Table[[]byte]) {
 
 func declareLocked(app *smrcloud.Application, items *smrcloud.Table[[]byte]) {
 	others := smrcloud.NewBytesTable(app, "others")
-	app.Command("append KEY TEXT", func(ctx *smrcloud.Context, args []string) (string, error) {
+	appendText := func(ctx *smrcloud.Context, args []string) (string, error) {
 		entry := items.Lock(ctx, args[0])
 		defer entry.Unlock()
 		value, _ := entry.Get()
 		entry.Set(append(value, args[1]...))
 		return show(entry.Get()), nil
+	}
+	app.Command("append KEY TEXT", appendText)
+	app.Command("pause KEY MS", func(ctx *smrcloud.Context, args []string) (string, error) {
+		appendText(ctx, []string{args[0], "<"})
+		time.Sleep(milliseconds(args[1]))
+		appendText(ctx, []string{args[0], ">"})
+		return smrcloud.OK, nil
 	})
 	app.Command("swap KEY OTHER", func(ctx *smrcloud.Context, args []string) (string, error) {
 		entries, lock := items.LockEach(ctx, args...)

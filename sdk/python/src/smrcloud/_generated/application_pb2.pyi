@@ -8,14 +8,16 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FromApplication(_message.Message):
-    __slots__ = ("declaration", "steps", "memory")
+    __slots__ = ("declaration", "steps", "memory", "previews")
     DECLARATION_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     MEMORY_FIELD_NUMBER: _ClassVar[int]
+    PREVIEWS_FIELD_NUMBER: _ClassVar[int]
     declaration: Declaration
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     memory: Memory
-    def __init__(self, declaration: _Optional[_Union[Declaration, _Mapping]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., memory: _Optional[_Union[Memory, _Mapping]] = ...) -> None: ...
+    previews: _containers.RepeatedCompositeFieldContainer[Step]
+    def __init__(self, declaration: _Optional[_Union[Declaration, _Mapping]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., memory: _Optional[_Union[Memory, _Mapping]] = ..., previews: _Optional[_Iterable[_Union[Step, _Mapping]]] = ...) -> None: ...
 
 class FromHost(_message.Message):
     __slots__ = ("turns", "snapshot", "restore")

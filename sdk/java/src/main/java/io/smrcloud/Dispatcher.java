@@ -3,6 +3,7 @@ package io.smrcloud;
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
 import io.smrcloud.proto.FromApplication;
 import io.smrcloud.proto.FromHost;
+import io.smrcloud.proto.Start;
 import io.smrcloud.proto.Step;
 import io.smrcloud.proto.Turn;
 import java.util.Map;
@@ -24,6 +25,7 @@ final class Dispatcher implements AutoCloseable {
   private final Program program;
   private final Consumer<FromApplication> host;
   private final ScheduledExecutorService timer;
+  private final Previews previews;
   private final Map<Long, Mailbox> open = new ConcurrentHashMap<>();
   private final ExecutorService threads =
       Executors.newCachedThreadPool(new DefaultThreadFactory("smrcloud-run", true));
@@ -33,6 +35,7 @@ final class Dispatcher implements AutoCloseable {
     this.program = program;
     this.host = host;
     this.timer = timer;
+    previews = new Previews(program.declaration(), host);
   }
 
   /** Runs no code of the application on the calling thread, which must notice a lost host. */
@@ -67,10 +70,12 @@ final class Dispatcher implements AutoCloseable {
   /** Passes turns to one run. Host and run alternate, so it holds at most one. */
   private final class Mailbox implements Run.Exchange {
     private final Semaphore delivered = new Semaphore(0);
+    private final Previews.OfRun unlocks;
     private Turn turn;
     private Batch batch;
 
-    Mailbox(Batch first) {
+    Mailbox(Start start, Batch first) {
+      unlocks = previews.new OfRun(start);
       batch = first;
     }
 
@@ -81,8 +86,16 @@ final class Dispatcher implements AutoCloseable {
     }
 
     void send(Step step) {
+      unlocks.onStep();
       if (!isClosed) {
         batch.add(step);
+      }
+    }
+
+    @Override
+    public void unlocked(Step.Builder step) {
+      if (!isClosed) {
+        unlocks.onUnlock(step);
       }
     }
 
@@ -95,7 +108,7 @@ final class Dispatcher implements AutoCloseable {
   }
 
   private void start(Turn turn, Batch batch) {
-    var mailbox = new Mailbox(batch);
+    var mailbox = new Mailbox(turn.getStart(), batch);
     open.put(turn.getRun(), mailbox);
     threads.execute(
         () -> {

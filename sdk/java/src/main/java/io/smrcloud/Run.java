@@ -94,6 +94,7 @@ final class Run {
       requireActive();
       locks.remove(container);
       collect(Wire.on(container).setUnlock(Wire.NOTHING));
+      host.unlocked(step);
     }
   }
 
@@ -110,6 +111,9 @@ final class Run {
   /** Gives the host a step, and returns its next turn. */
   interface Exchange {
     Turn exchange(Step step);
+
+    /** May send the unfinished step as a preview. Its last operation is an unlock. */
+    default void unlocked(Step.Builder step) {}
   }
 
   private enum State {

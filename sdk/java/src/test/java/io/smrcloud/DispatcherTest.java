@@ -76,6 +76,30 @@ class DispatcherTest {
   }
 
   @Test
+  void handlersThatHaveWorkedAfterAnUnlockSendTheNextOneAtOnce() throws InterruptedException {
+    Mutex mutex = app.mutex("mutex");
+    app.command(
+        "work",
+        ctx -> {
+          mutex.lock(ctx).close();
+          Thread.sleep(2);
+          return "ok";
+        });
+    try (var dispatcher = dispatcher()) {
+      for (int run = 1; run <= 2; run++) {
+        dispatcher.receive(Turns.message(Turns.start(run, 0)));
+        sent.take();
+        dispatcher.receive(Turns.message(Turns.absent(run)));
+        var step = Step.newBuilder().setRun(run).addOperations(Wire.on(0).setUnlock(Wire.NOTHING));
+        if (run == 2) {
+          assertEquals(List.of(step.build()), sent.take().getPreviewsList());
+        }
+        assertEquals(List.of(step.setReply(Wire.text("ok")).build()), sent.take().getStepsList());
+      }
+    }
+  }
+
+  @Test
   void failedRestoresAreReported() throws InterruptedException {
     app.memory(() -> new byte[0], bytes -> Long.parseLong(new String(bytes, UTF_8)));
     try (var dispatcher = dispatcher()) {

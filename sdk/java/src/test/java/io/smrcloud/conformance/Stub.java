@@ -52,6 +52,7 @@ public final class Stub {
     app.command("fill KEY BYTES", (ctx, key, n) -> put(ctx, key, "x".repeat(Integer.parseInt(n))));
     app.command("size KEY", this::size);
     app.command("append KEY TEXT", this::append);
+    app.command("pause KEY MS", this::pause);
     app.command("swap KEY OTHER", this::swap);
     app.listCommand("through [KEY...]", this::through);
     app.command("copy KEY", this::copy);
@@ -100,6 +101,13 @@ public final class Stub {
       entry.set((entry.get().map(Stub::text).orElse("") + text).getBytes(UTF_8));
       return shown(entry.get());
     }
+  }
+
+  private String pause(Context ctx, String key, String ms) throws InterruptedException {
+    append(ctx, key, "<");
+    Thread.sleep(Long.parseLong(ms));
+    append(ctx, key, ">");
+    return OK;
   }
 
   private String swap(Context ctx, String key, String other) {
