@@ -4,8 +4,8 @@ use super::request::request;
 use crate::core::{KeyRequest, Op};
 use crate::executor::current;
 
-/// Locks keys until the task ends, or waits on a condition or at a barrier. All tasks of a scheduler share one
-/// space of keys. The locks guard no value: see [`crate::Mutex::unordered`].
+/// Locks keys until the task ends, or waits on a condition or at a barrier. All tasks of a scheduler share
+/// one space of keys. The locks guard no value: see [`crate::Mutex::unordered`].
 ///
 /// # Errors
 /// [`Undone`] if the task was the youngest of a cycle of waits. It has lost all its key locks then, and the
