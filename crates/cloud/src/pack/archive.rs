@@ -43,7 +43,9 @@ enum Entry {
 impl Archive {
     /// Finds all that is in these files and folders. The empty path is the directory of the description.
     pub(super) fn collect(packer: &Packer<'_>, files: &BTreeSet<PathBuf>) -> Result<Archive, PackError> {
-        let mut archive = Archive { home: real(packer.home)?, ..Archive::default() };
+        // `plan` packs before the home exists.
+        let home = if packer.home.exists() { real(packer.home)? } else { packer.home.to_owned() };
+        let mut archive = Archive { home, ..Archive::default() };
         for name in files {
             let path = real(&packer.base.join(name))?;
             if !name.ancestors().skip(1).any(|folder| files.contains(folder)) {

@@ -63,6 +63,8 @@ fn a_pack_changes_with_contents_and_not_with_times_caches_or_the_home() {
     let other = Project::with(&["lib/b", "lib/__pycache__/b", ".git/HEAD", "home/more", "a"]);
     File::open(other.path("a")).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
     assert!(pack(&one) == pack(&other));
+    fs::remove_dir_all(other.path("home")).unwrap();
+    assert!(pack(&one) == pack(&other), "`plan` packs before the home exists");
     fs::write(other.path("a"), "A").unwrap();
     assert!(pack(&one) != pack(&other));
 }
