@@ -117,7 +117,7 @@ impl Core {
                 self.round.progress = true;
                 effects.push(Effect::Denied(id, denial));
             }
-            Phase::Undone | Phase::Queued(..) | Phase::Waits(_) | Phase::Left => {
+            Phase::Queued(..) | Phase::Waits(_) | Phase::Undone | Phase::Left => {
                 unreachable!("task {id:?} is listed in phase {:?}", task.phase)
             }
         }
