@@ -31,7 +31,7 @@ struct Scripts {
 impl Scripts {
     fn new() -> Scripts {
         let mut state = State::new();
-        let (numbers, texts) = (state.table_in_stripes("numbers", 2), state.table("texts"));
+        let (numbers, texts) = (state.table_in_stripes("numbers", 2), state.table_in_stripes("texts", 1));
         Scripts { numbers, texts, turns: state.counter("turns"), state, attempts: AtomicU64::new(0) }
     }
 
@@ -240,6 +240,8 @@ fn replicas_with_other_timings_and_restores_have_equal_replies_and_checkpoints()
             commands.insert(9, format!("add 2 1; put {other} 1; notify {other}; add 1 1; turn"));
             commands.insert(13, "spawn add 4 1, add 3 1; add 3 1; after add 5 1, random; add 4 1".to_owned());
             commands.splice(3..3, ["read 1; read 2", "list 0 5; read 7", "read 2; read 1"].map(String::from));
+            // These share no lock, but their order decides where pages are split.
+            commands.extend((0..12).map(|key| format!("text {} {}", 1000 + 8 * key + slot, 300 + 150 * key)));
             let [first, second, third] = benches.each_mut().map(|bench| bench.slot(&commands));
             assert!(!first.contains(&"Deadlock".to_owned()), "{scheduler:?}");
             assert!(first == second && first == third, "slot {slot} under {scheduler:?}");
