@@ -86,6 +86,7 @@ impl Deployment<'_> {
         }
         let before = self.record.clone();
         change(&mut self.record, asked);
+        let auto = self.hold_back_auto(&before.blueprint);
         if self.record != before {
             self.service.keep(&self.record)?;
         }
@@ -103,8 +104,14 @@ impl Deployment<'_> {
             }
             _ => self.go_on_as(asked).await?,
         };
-        if self.unchanged.is_some() {
-            self.hold_back_auto(&before.blueprint)?;
+        match auto {
+            Some(_) if self.unchanged.is_some() => self.pending.push(Pending::Scheduler),
+            Some(Blueprint { scheduler, is_scheduler_planned, .. }) => {
+                self.record.blueprint.scheduler = scheduler;
+                self.record.blueprint.is_scheduler_planned = is_scheduler_planned;
+                self.service.keep(&self.record)?;
+            }
+            None => {}
         }
         self.not_told = self.tell_all().await?;
         self.agree().await?;
@@ -112,17 +119,15 @@ impl Deployment<'_> {
         Ok(descriptor)
     }
 
-    /// Takes back a change to `auto` after a failed release. The program that stays may not be atomic.
-    fn hold_back_auto(&mut self, before: &Blueprint) -> Result<(), DeployError> {
+    /// Takes a change to `auto` out of the record, and returns the blueprint with it. A supervisor orders what
+    /// the record says, also after a failed or interrupted release, whose old program may not be atomic.
+    fn hold_back_auto(&mut self, before: &Blueprint) -> Option<Blueprint> {
         let blueprint = &mut self.record.blueprint;
-        if blueprint.scheduler.is_auto() && blueprint.relies_on_atomicity() && !before.scheduler.has_rounds()
-        {
-            blueprint.scheduler.clone_from(&before.scheduler);
-            blueprint.is_scheduler_planned = before.is_scheduler_planned;
-            self.pending.push(Pending::Scheduler);
-            self.service.keep(&self.record)?;
-        }
-        Ok(())
+        let is_new = blueprint.scheduler.is_auto() && !before.scheduler.has_rounds();
+        let asked = (is_new && blueprint.relies_on_atomicity()).then(|| blueprint.clone())?;
+        blueprint.scheduler.clone_from(&before.scheduler);
+        blueprint.is_scheduler_planned = before.is_scheduler_planned;
+        Some(asked)
     }
 
     /// Tells replicas that do not know the clients and settings, and finds those whose program cannot follow
