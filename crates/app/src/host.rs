@@ -439,8 +439,8 @@ pub enum CommandFault {
 pub struct HostConfig {
     /// The scheduler. Its `backlog_max` is ignored, because the execution queue limits the backlog.
     pub scheduler: smr_uds::Config,
-    /// Maximum number of running commands; later ones wait in the execution queue. Each running command needs
-    /// memory for its future. At least `primaries` of the scheduler, at most 1,048,576.
+    /// Maximum number of running commands besides spawned ones; later ones wait in the execution queue. Each
+    /// needs memory for its future. At least `primaries` of the scheduler, at most 1,048,576.
     pub commands_max: u32,
     /// Maximum number of operations without a report; the host refuses more. At least 1. A larger value needs
     /// memory for the commands of more slots.

@@ -96,6 +96,8 @@ struct Counts {
     displaced: u32,
     /// Spawned tasks that have not left.
     spawned: u32,
+    /// Spawned tasks that have not been primaries yet.
+    unranked_spawned: u32,
     /// `spawned` at the end of the last round, plus the tasks spawned since. Equal on all replicas.
     spawned_bound: u32,
     /// Tasks admitted so far; the next one's number.

@@ -59,6 +59,9 @@ pub(super) struct ExecutionQueue {
     /// Running commands, including spawned ones and those that a restore has dropped. Waiting commands do not
     /// count.
     busy: u32,
+    /// The spawned ones among them. They have their own limit. If they kept commands out, a round of the
+    /// scheduler might never fill.
+    spawned: u32,
     /// Waiting commands of the restored state. They start with the next slot.
     carried: Vec<Arc<PendingCommand>>,
     /// Whether the last entry into the scheduler was a fill marker.
@@ -93,6 +96,7 @@ impl ExecutionQueue {
             running: BTreeMap::new(),
             tickets: 0,
             busy: 0,
+            spawned: 0,
             carried: Vec::new(),
             filled: true,
             restores: 0,
@@ -160,6 +164,7 @@ impl ExecutionQueue {
     /// A command has spawned `pending`, which runs in the same block.
     pub(super) fn spawned(&mut self, parent: Ticket, pending: PendingCommand) -> Arc<Activity> {
         self.busy += 1;
+        self.spawned += 1;
         let running = self.running.get_mut(&parent).expect("who spawns has not ended");
         running.members += 1;
         let block = running.block.unwrap_or_default();
@@ -210,6 +215,7 @@ impl ExecutionQueue {
 
     /// A spawned command has ended, or was dropped before it started.
     pub(super) fn spawned_ended(&mut self, parent: Ticket) {
+        self.spawned -= 1;
         self.leaves(parent);
         self.gone(parent);
     }
@@ -457,9 +463,7 @@ impl ExecutionQueue {
 
     fn enter(&mut self) -> Entered {
         match self.entering.front() {
-            Some(Entry::Command(..) | Entry::Timers(_) | Entry::Corrections(..))
-                if self.busy >= self.commands_max =>
-            {
+            Some(Entry::Command(..) | Entry::Timers(_) | Entry::Corrections(..)) if self.is_crowded() => {
                 return Entered::Crowded;
             }
             _ => {}
@@ -477,7 +481,7 @@ impl ExecutionQueue {
             Some(Entry::Command(pending, part)) => {
                 let Ticket(first) = self.ticket(pending, part);
                 let is_command = |entry: &mut Entry| matches!(entry, Entry::Command(..));
-                while self.busy < self.commands_max
+                while !self.is_crowded()
                     && self.tickets - first < TOGETHER_MAX
                     && let Some(Entry::Command(pending, part)) = self.entering.pop_front_if(is_command)
                 {
@@ -493,6 +497,10 @@ impl ExecutionQueue {
                 Entered::Act(Act::Timers { ticket: self.ticket(pending, Part::Inner) })
             }
         }
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.busy - self.spawned >= self.commands_max
     }
 
     /// Registers a task that enters the scheduler, in the block of the last open slot.

@@ -98,6 +98,7 @@ impl Core {
             task.rank = Some(self.counts.ranked);
             self.counts.ranked += 1;
             self.counts.ranked_live += 1;
+            self.counts.unranked_spawned -= u32::from(task.spawned);
         }
         task.clock = task.clock.max(base) + std::mem::take(&mut task.ahead);
         self.round.turns.join(place, task.clock, self.config.steps);
@@ -173,6 +174,7 @@ impl Core {
             return self.deny(index, Denial::TooManySpawned, effects);
         }
         self.counts.spawned += 1;
+        self.counts.unranked_spawned += 1;
         self.counts.spawned_bound += 1;
         self.event(index, Kind::Spawned);
         let child = self.create_task(self.tasks[index].number, Some(index));
@@ -364,7 +366,11 @@ impl Core {
 
     /// A round of this size holds all tasks that can hold a lock, so no round needs to be larger.
     fn size_limit(&self) -> u32 {
-        self.size_max.max(self.counts.ranked_live + self.counts.spawned)
+        let Counts { ranked_live, spawned, unranked_spawned, displaced, .. } = self.counts;
+        // `spawned` counts tasks with a rank twice. Displaced tasks may keep newcomers out, and then such a
+        // round would never fill. SAT and MAT keep that count, since stored logs depend on their rounds.
+        let is_single = self.config.primaries == 1 && !self.keeps_place();
+        self.size_max.max(ranked_live + if displaced == 0 || is_single { spawned } else { unranked_spawned })
     }
 
     fn keeps_place(&self) -> bool {

@@ -117,9 +117,13 @@ struct Bench {
 
 impl Bench {
     fn new(scheduler: Config, seed: u64) -> Bench {
+        Bench::with(HostConfig::new(scheduler), seed)
+    }
+
+    fn with(config: HostConfig, seed: u64) -> Bench {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
-        let host = Host::new(Scripts::new(), HostConfig::new(scheduler), sink).unwrap();
+        let host = Host::new(Scripts::new(), config, sink).unwrap();
         Bench { host, events, order: Some(Seeded::new(seed)), slot: Slot(0), rulings: Rulings::default() }
     }
 
@@ -175,8 +179,13 @@ fn side_by_side() -> Bench {
 
 fn schedulers() -> impl Iterator<Item = Config> {
     let named = preset::NAMES.into_iter().map(|name| preset::by_name(name, 3).unwrap());
-    let yielding = Config { primaries: 8, ..preset::auto() };
-    named.chain([preset::auto(), preset::rounds(32, 1), yielding])
+    let yielding = Config { primaries: 8, tasks_max: 8, ..preset::auto() };
+    named.chain([
+        preset::auto(),
+        preset::rounds(32, 1),
+        yielding,
+        Config { tasks_max: 4, ..preset::rounds(4, 1) },
+    ])
 }
 
 /// Commands with many conflicts. Each that commits names its place in the serial order last.
@@ -353,6 +362,22 @@ fn commands_that_all_collide_run_again_only_once() {
     let mut bench = side_by_side();
     let sizes: Vec<String> = (1..=100).map(|size| size.to_string()).collect();
     assert_eq!((bench.slot(&commands), bench.attempts()), (sizes, 199));
+}
+
+#[test]
+fn a_slot_ends_although_blocked_and_spawned_commands_take_all_room() {
+    let hot = "add 1 1, add 2 1, add 3 1";
+    let kinds = [format!("spawn {hot}"), hot.replace(',', ";"), "add 3 1; add 2 1; size".to_owned()];
+    for blocked in [smr_uds::Blocked::YieldsPlace, smr_uds::Blocked::KeepsPlace] {
+        for (seed, period) in (0..).zip([1, 2, 3, 5, 9, 17, 40]) {
+            let scheduler = Config { primaries: 8, tasks_max: 16, blocked, ..preset::auto() };
+            let mut bench = Bench::with(HostConfig { commands_max: 16, ..HostConfig::new(scheduler) }, seed);
+            let commands: Vec<_> =
+                (0..300).map(|at| &kinds[if at % period == 0 { 0 } else { 1 + at % 2 }]).collect();
+            bench.slot(&commands);
+            assert_eq!(bench.slot(&["get 3"]), ["300"], "{blocked:?}, {period}");
+        }
+    }
 }
 
 /// The first command has more turns, so the second one commits first unless it has to wait.
