@@ -119,8 +119,8 @@ impl Deployment<'_> {
         Ok(descriptor)
     }
 
-    /// Takes a change to `auto` out of the record, and returns the blueprint with it. A supervisor orders what
-    /// the record says, also after a failed or interrupted release, whose old program may not be atomic.
+    /// Takes a change to `auto` out of the record, and returns the blueprint with it. A supervisor orders
+    /// what the record says, also after a failed or interrupted release, whose old program may not be atomic.
     fn hold_back_auto(&mut self, before: &Blueprint) -> Option<Blueprint> {
         let blueprint = &mut self.record.blueprint;
         let is_new = blueprint.scheduler.is_auto() && !before.scheduler.has_rounds();
