@@ -332,7 +332,8 @@ impl Settling {
             runs.filter_map(|run| self.open.get(run)?.reports.get(&author)).cloned().collect();
         // A replica that lagged may have many other results, and only that replica begins their cases.
         let barred = self.barred.clone();
-        let settled = reports.into_iter().filter_map(|of| self.report(witness, of, at, group)).collect();
+        let settled =
+            reports.into_iter().filter_map(|report| self.report(witness, report, at, group)).collect();
         self.barred = barred;
         settled
     }

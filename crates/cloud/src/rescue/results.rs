@@ -60,7 +60,8 @@ impl Expected {
         if sides.len() > 1 {
             // Only the replay learns which slots are void. So it gets a hash that no execution yields, at the
             // first command in dispute.
-            let is_shared = |(nth, hash): &(usize, &u64)| sides.keys().all(|of| of.get(*nth) == Some(hash));
+            let is_shared =
+                |(nth, hash): &(usize, &u64)| sides.keys().all(|side| side.get(*nth) == Some(hash));
             results.commands.truncate(first.commands.iter().enumerate().take_while(is_shared).count());
             results.commands.push(u64::MAX);
             self.disputes.insert(results.slot, sides.into_values().collect());

@@ -130,7 +130,11 @@ mod tests {
         let new = |application, preset, program| planned(application, preset).for_new_service(program);
         let auto = new(PROGRAM, "", Atomic);
         assert_eq!(auto.scheduler.preset, "auto");
-        assert!(auto.choices.iter().any(|of| of.value == "auto" && of.because.contains("atomic program")));
+        assert!(
+            auto.choices
+                .iter()
+                .any(|choice| choice.value == "auto" && choice.because.contains("atomic program"))
+        );
         assert_eq!(new(PROGRAM, "", NotAtomic), planned(PROGRAM, ""));
         assert_eq!(new(PROGRAM, "", NotAtomic).scheduler.preset, "mat");
         assert_eq!(new(PROGRAM, "mat", Atomic).scheduler.preset, "mat");

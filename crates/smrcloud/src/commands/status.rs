@@ -198,7 +198,8 @@ fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &Ser
 /// Two lines for each reason: the reason, and the settings that a replica has tuned because of it.
 fn tuned(settings: &[Tuned]) -> impl Iterator<Item = String> {
     settings.chunk_by(|one, next| one.reason == next.reason).map(|those| {
-        let values: Vec<String> = those.iter().map(|of| format!("{} {}", of.setting, of.value)).collect();
+        let values: Vec<String> =
+            those.iter().map(|tuned| format!("{} {}", tuned.setting, tuned.value)).collect();
         format!("        tuned, because {}:\n        {}", those[0].reason, values.join(", "))
     })
 }
