@@ -86,11 +86,14 @@ func (d *dispatcher) work(inbox worker) {
 	}
 }
 
-// submit sends a step. It replaces a step that is too large with a failure, and returns false then.
+// submit sends a step. It replaces a step that is too large with a failure, and returns false then. The failure
+// keeps all operations that a preview could have carried, since the hosts of some replicas may have performed
+// them already.
 func (d *dispatcher) submit(step *pb.Step, inbox worker) bool {
 	size, err := d.outbox.measure(step)
 	if err != nil {
-		d.submit(&pb.Step{Run: step.Run, End: &pb.Step_Failure{Failure: "the step " + err.Error()}}, inbox)
+		failure := &pb.Step_Failure{Failure: "the step " + err.Error()}
+		d.submit(&pb.Step{Run: step.Run, Operations: d.outbox.previewable(step.Operations), End: failure}, inbox)
 		return false
 	}
 	d.mu.Lock()

@@ -10,6 +10,9 @@ import (
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 )
 
+// failureBytesMax bounds the parts of a step beside its operations, if it fails because of its size.
+const failureBytesMax = 128
+
 // outbox packs all steps that are ready into as few messages as the limit allows. Adding never blocks: the
 // queue holds at most one step and its previews for each open run. It has no goroutine, since each hand-over
 // wakes a thread.
@@ -31,12 +34,30 @@ func newOutbox(limitBytes int, send func(*pb.FromApplication)) *outbox {
 
 // measure returns the bytes that a part adds to a message, or an error if it fits into none.
 func (o *outbox) measure(part proto.Message) (int, error) {
-	const tagBytes = 1
-	size := tagBytes + protowire.SizeBytes(proto.Size(part))
+	size := fieldBytes(part)
 	if size > o.limitBytes {
 		return 0, fmt.Errorf("has %d bytes; a message to the host has at most %d", size, o.limitBytes)
 	}
 	return size, nil
+}
+
+// previewable returns the operations up to the last unlock that fits into a message beside a failure.
+func (o *outbox) previewable(operations []*pb.Operation) []*pb.Operation {
+	count, size := 0, failureBytesMax
+	for index, operation := range operations {
+		if size += fieldBytes(operation); size > o.limitBytes {
+			break
+		}
+		if operation.GetUnlock() != nil {
+			count = index + 1
+		}
+	}
+	return operations[:count]
+}
+
+func fieldBytes(part proto.Message) int {
+	const tagBytes = 1
+	return tagBytes + protowire.SizeBytes(proto.Size(part))
 }
 
 // addStep reports whether the step began a message. The caller must flush then.
@@ -59,9 +80,9 @@ func (o *outbox) addMemory(answer *pb.Memory) {
 	o.begin(&pb.FromApplication{Memory: answer}, 0)
 }
 
-// addPreview drops a preview that fits into no message.
+// addPreview drops a preview that the failure of its step could not repeat.
 func (o *outbox) addPreview(preview *pb.Step) {
-	if _, err := o.measure(preview); err != nil {
+	if len(o.previewable(preview.Operations)) < len(preview.Operations) {
 		return
 	}
 	o.mu.Lock()

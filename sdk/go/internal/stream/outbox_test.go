@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,6 +39,25 @@ func TestAStepThatFitsNoMessageBecomesAFailure(t *testing.T) {
 	got := sentBy(func(o *outbox) { newDispatcher(Application{}, o).submit(reply(limitBytes), nil) })
 	if !strings.Contains(got[0].Steps[0].GetFailure(), "at most 1000") {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestAStepThatFitsNoMessageRepeatsExactlyWhatItsPreviewsCouldCarry(t *testing.T) {
+	unlock := &pb.Operation{Operation: &pb.Operation_Unlock{Unlock: &pb.Nothing{}}}
+	write := func(bytes int) *pb.Operation {
+		return &pb.Operation{Operation: &pb.Operation_Write{Write: &pb.Entry{Key: make([]byte, bytes)}}}
+	}
+	for bytes := range limitBytes {
+		operations := []*pb.Operation{write(1), unlock, write(bytes), unlock, write(limitBytes)}
+		got := sentBy(func(o *outbox) {
+			o.addPreview(&pb.Step{Run: math.MaxUint64, Operations: operations[:2]})
+			o.addPreview(&pb.Step{Run: math.MaxUint64, Operations: operations[:4]})
+			newDispatcher(Application{}, o).submit(&pb.Step{Run: math.MaxUint64, Operations: operations}, nil)
+		})
+		preview, step := got[len(got)-2].Previews[0], got[len(got)-1].Steps[0]
+		if step.GetFailure() == "" || !slices.Equal(step.Operations, preview.Operations) {
+			t.Fatalf("%d bytes: the step %v follows the preview %v", bytes, step, preview)
+		}
 	}
 }
 
