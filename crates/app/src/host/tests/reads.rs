@@ -1,0 +1,74 @@
+//! Reads without a slot.
+
+use super::*;
+
+#[test]
+fn reads_at_rest_are_answered_as_in_a_slot_but_only_from_the_named_state() {
+    let mut bench = Bench::kv();
+    let reads = |bench: &Bench, slot| {
+        let answers = bench.host.read_at_rest(Slot(slot), &work(0, &["get a", "get b"]).commands);
+        answers.into_iter().map(|answer| String::from_utf8(answer).unwrap()).collect::<Vec<_>>()
+    };
+    let in_a_slot = bench.replies(1, &["put a 1", "get a", "get b"]);
+    assert_eq!(reads(&bench, 1), in_a_slot[1..]);
+    assert!(reads(&bench, 0).is_empty() && reads(&bench, 2).is_empty());
+    bench.host.execute(work(2, &["put b 2"])).unwrap();
+    assert!(reads(&bench, 1).is_empty() && reads(&bench, 2).is_empty(), "a command runs");
+    bench.run();
+    assert_eq!(reads(&bench, 2), ["1", "2"]);
+    let kinds = ["get a", "put a 1", "size", "get"].map(|text| bench.host.reads_at_rest(text.as_bytes()));
+    assert_eq!(kinds, [true, false, false, false]);
+}
+
+/// Reads a table of lengths, and replies with as many bytes. Decoding the length 0 panics.
+struct Shelf(crate::state::State, crate::state::Table<String, Odd>);
+
+#[derive(BorshSerialize)]
+struct Odd(u32);
+
+impl BorshDeserialize for Odd {
+    fn deserialize_reader<R: std::io::Read>(reader: &mut R) -> std::io::Result<Odd> {
+        let bytes = u32::deserialize_reader(reader)?;
+        assert!(bytes > 0, "on purpose");
+        Ok(Odd(bytes))
+    }
+}
+
+impl Application for Shelf {
+    async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
+        let bytes = str::from_utf8(command).unwrap();
+        self.1.insert(bytes, &Odd(bytes.parse().unwrap())).await;
+        Vec::new()
+    }
+
+    fn only_reads(&self, command: &[u8]) -> bool {
+        command != b"writes"
+    }
+
+    fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
+        let key = str::from_utf8(command).unwrap();
+        Some(move |_| vec![0; self.1.get_at_rest(key).unwrap().0 as usize])
+    }
+
+    fn state(&self) -> Option<&crate::state::State> {
+        Some(&self.0)
+    }
+}
+
+#[test]
+fn reads_at_rest_end_before_a_panic_or_too_many_bytes_and_leave_the_state_usable() {
+    let mut state = crate::state::State::new();
+    let table = state.table("sizes");
+    let config =
+        HostConfig { reply_bytes_max: 10, slot_reply_bytes_max: 25, ..HostConfig::new(preset::sequential()) };
+    let mut bench = Bench::of(Shelf(state, table), config);
+    bench.replies(1, &["0", "10", "11"]);
+    let answered = |commands: &[&str]| bench.host.read_at_rest(Slot(1), &work(0, commands).commands).len();
+    assert_eq!(answered(&["10", "0", "10"]), 1);
+    assert_eq!(answered(&["10", "11", "10"]), 1);
+    assert_eq!(answered(&["10", "10", "10"]), 2);
+    assert!(!bench.host.reads_at_rest(b"\xff") && !bench.host.reads_at_rest(b"writes"));
+    bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
+    assert!(matches!(bench.run()[..], [HostEvent::Checkpointed { .. }]));
+}
+
