@@ -16,6 +16,7 @@ use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
 use super::stripes::Stripes;
+use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, fits};
 use super::view::KeyRange;
 use crate::application::Place;
@@ -58,6 +59,16 @@ struct Used {
     guarded: BTreeSet<Vec<u8>>,
     /// Shared with views.
     written: Arc<Written>,
+    /// `None` until the command asks for the load of the table.
+    load: Option<RunningLoad>,
+}
+
+/// The load of a locked table, kept so that no write is counted twice.
+#[derive(Debug)]
+struct RunningLoad {
+    counted: Load,
+    /// Keys that were written since, each with its load in `counted`; `None` for that of the committed entry.
+    uncounted: BTreeMap<Vec<u8>, Option<Load>>,
 }
 
 /// The writes of a command to one table.
@@ -162,7 +173,11 @@ impl Transaction {
     pub(super) fn write<V: Value>(&self, table: &Arc<Stripes>, key: &[u8], value: Option<&V>) {
         match value.map(borsh::to_vec).transpose() {
             Ok(value) if value.as_deref().is_none_or(fits) => self.using(table, |used| {
-                Arc::make_mut(used.unguarded(key)).entries.insert(key.to_vec(), value);
+                let previous = Arc::make_mut(used.unguarded(key)).entries.insert(key.to_vec(), value);
+                if let Some(load) = &mut used.load {
+                    let previous = previous.map(|value| Load::of(key, value.as_deref()));
+                    load.uncounted.entry(key.to_vec()).or_insert(previous);
+                }
             }),
             Ok(_) => assert!(smr_uds::executor::is_panicking(), "{TOO_LONG}"),
             Err(error) => assert!(smr_uds::executor::is_panicking(), "a value cannot be encoded: {error}"),
@@ -191,6 +206,22 @@ impl Transaction {
             }
             let entries = within.map(|(key, value)| (key.clone(), value.clone())).collect();
             Arc::new(Written { stripes: Arc::clone(table), entries })
+        })
+    }
+
+    /// The load of a table with its writes. It has locked the whole table, whose entries are `trees`.
+    pub(super) fn load(&self, table: &Arc<Stripes>, trees: &[Tree]) -> Load {
+        self.using(table, |Used { guarded, written, load, .. }| {
+            assert!(guarded.is_empty(), "{GUARDED}");
+            let RunningLoad { counted, uncounted } = load.get_or_insert_with(|| RunningLoad {
+                counted: trees.iter().map(Tree::load).sum(),
+                uncounted: written.entries.keys().map(|key| (key.clone(), None)).collect(),
+            });
+            for (key, old) in std::mem::take(uncounted) {
+                let old = old.unwrap_or_else(|| Load::of(&key, trees[table.place_of(&key)].get(&key)));
+                counted.replace(old, Load::of(&key, written.entries[&key].as_deref()));
+            }
+            *counted
         })
     }
 
@@ -242,7 +273,7 @@ const GUARDED: &str = "a command used an entry while it had a guard of that entr
 impl Used {
     fn new(table: &Arc<Stripes>) -> Used {
         let written = Arc::new(Written { stripes: Arc::clone(table), entries: BTreeMap::new() });
-        Used { keys: BTreeSet::new(), ranges: Vec::new(), guarded: BTreeSet::new(), written }
+        Used { keys: BTreeSet::new(), ranges: Vec::new(), guarded: BTreeSet::new(), written, load: None }
     }
 
     fn has_locked(&self, key: &[u8]) -> bool {

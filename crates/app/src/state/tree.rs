@@ -37,6 +37,12 @@ impl Load {
     pub(super) fn of(key: &[u8], value: Option<&[u8]>) -> Load {
         value.map_or_else(Load::default, |value| Load { entries: 1, bytes: bytes_of(key, value) })
     }
+
+    /// Replaces a part of this load.
+    pub(super) fn replace(&mut self, old: Load, new: Load) {
+        self.entries = self.entries + new.entries - old.entries;
+        self.bytes = self.bytes + new.bytes - old.bytes;
+    }
 }
 
 impl Sum for Load {

@@ -109,9 +109,7 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
     pub fn load(&self) -> Load {
         match &self.lock {
             Lock::Stripes(trees) => trees.iter().map(|tree| tree.load()).sum(),
-            Lock::Keys(transaction, trees) => {
-                loads(trees, Some(&transaction.written(self.stripes, &EVERYTHING))).into_iter().sum()
-            }
+            Lock::Keys(transaction, trees) => transaction.load(self.stripes, trees),
         }
     }
 
@@ -202,10 +200,7 @@ fn loads(trees: &[Tree], written: Option<&Written>) -> Vec<Load> {
     let Some(Written { stripes, entries }) = written else { return loads };
     for (key, value) in entries {
         let place = stripes.place_of(key);
-        let (old, new) = (Load::of(key, trees[place].get(key)), Load::of(key, value.as_deref()));
-        let Load { entries, bytes } = loads[place];
-        loads[place] =
-            Load { entries: entries + new.entries - old.entries, bytes: bytes + new.bytes - old.bytes };
+        loads[place].replace(Load::of(key, trees[place].get(key)), Load::of(key, value.as_deref()));
     }
     loads
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Config, Seeded, Workers, preset};
@@ -52,6 +52,18 @@ impl Scripts {
                 return Ok(format!("{entries:?}"));
             }
             "size" => return Ok(table.view().await.load().entries.to_string()),
+            "load" => {
+                let load = table.lock_all().await.load();
+                assert_eq!(load, table.view().await.load());
+                return Ok(load.entries.to_string());
+            }
+            "fill" => {
+                let (mut whole, start) = (table.lock_all().await, Instant::now());
+                while whole.load().entries < number(1) {
+                    assert!(start.elapsed() < Duration::from_secs(30), "each load counts all writes again");
+                    whole.insert(&whole.load().entries, &0);
+                }
+            }
             "shift" => {
                 let mut whole = table.lock_all().await;
                 let first = whole.iter().next();
@@ -456,4 +468,14 @@ fn an_atomic_application_with_its_own_snapshot_is_refused() {
         }
     }
     drop(Host::new(Own, HostConfig::new(preset::mat()), Arc::new(drop)));
+}
+
+#[test]
+fn the_load_of_a_locked_table_follows_its_writes_without_counting_them_again() {
+    let mut bench = side_by_side();
+    bench.slot(&["put 0 1; put 1 1"]);
+    let script = "drop 0; load; put 0 2; put 2 2; put 2 3; load; drop 1; drop 2; put 2 4; drop 3; load; load";
+    let reply = bench.slot(&[script]).remove(0);
+    assert_eq!(reply.split(' ').filter_map(|word| word.parse().ok()).collect::<Vec<u64>>(), [1, 3, 2, 2]);
+    assert_eq!(side_by_side().slot(&["fill 100000; load"]), ["100000"]);
 }
