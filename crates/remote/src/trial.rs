@@ -63,7 +63,7 @@ pub struct Tried {
     pub woken: Vec<CommandOutcome>,
     /// A sentence for each difference.
     pub differences: Vec<String>,
-    /// The lost updates and deadlocks of the given commands.
+    /// The lost updates and deadlocks of the given, spawned and delayed commands.
     pub findings: Findings,
 }
 
@@ -72,7 +72,9 @@ impl Tried {
     fn then(mut self, later: Tried) -> Tried {
         self.woken.extend(later.woken);
         self.differences.extend(later.differences);
-        Tried { outcomes: later.outcomes, findings: later.findings, ..self }
+        self.findings.anomalies.extend(later.findings.anomalies);
+        self.findings.undecided.extend(later.findings.undecided);
+        Tried { outcomes: later.outcomes, ..self }
     }
 }
 
@@ -214,7 +216,8 @@ impl Trial {
     fn check(&mut self) -> Findings {
         let ((work, rules), earlier) = self.log.split_last().expect("a slot was executed");
         let is_plain = work.rulings.stops.is_empty() && rules.over_limit.is_empty() && !self.has_diverged;
-        if !is_plain || self.remotes[0].is_atomic() || !self.checker.wants(work) {
+        let started = self.replicas[0].started.take();
+        if !is_plain || self.remotes[0].is_atomic() || !self.checker.wants(work, &started) {
             return Findings::default();
         }
         let mut scratch = SparesOf(&mut self.spares, &self.remotes[1]);
@@ -233,7 +236,7 @@ impl Trial {
                 }
             }
         }
-        self.checker.check(&mut scratch, &self.replayed.1, work)
+        self.checker.check(&mut scratch, &self.replayed.1, work, &started)
     }
 
     /// Executes a slot on both replicas. As in a service, they begin again without a command that never ends.

@@ -10,6 +10,7 @@
 
 mod anomaly;
 mod search;
+mod started;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,6 +19,7 @@ use smr_app::{CommandOutcome, CommandResult, HostCommand, LateOutcome, SlotWork}
 
 pub use anomaly::{Anomaly, Kind};
 use search::{Search, Verdict};
+pub use started::{Recorder, Started};
 
 /// Most commands whose orders are all tried. Of more commands, only the given order is tried, and then pairs.
 pub const ORDERED_MAX: usize = 4;
@@ -46,18 +48,28 @@ impl Checker {
 
     /// Whether [`Checker::check`] has something to do for this slot.
     #[must_use]
-    pub fn wants(&self, work: &SlotWork) -> bool {
-        work.commands.len() > usize::from(!self.interleaves)
+    pub fn wants(&self, work: &SlotWork, started: &Started) -> bool {
+        work.commands.len() > usize::from(!self.interleaves) || started.len() > 1
     }
 
-    /// Checks the commands of `work`. `state` is the checkpoint before their slot.
-    pub fn check(&mut self, scratch: &mut dyn Scratch, state: &[Chunk], work: &SlotWork) -> Findings {
+    /// Checks the commands of `work`, and those that have `started` in its slot. `state` is the checkpoint
+    /// before that slot.
+    pub fn check(&mut self, scratch: &mut dyn Scratch, state: &[Chunk], work: &SlotWork, started: &Started) -> Findings {
         let mut search = Search { scratch, state, work };
-        let findings = match &work.commands[..] {
-            [command] => self.check_with_recent(&mut search, command),
+        let mut findings = match &work.commands[..] {
+            [command] if self.interleaves => self.check_with_recent(&mut search, command),
+            [] | [_] => Findings::default(),
             commands => check_together(&mut search, commands),
         };
         work.commands.iter().for_each(|command| self.remember(command));
+        if findings.anomalies.is_empty() && started.len() > 1 {
+            let commands: Vec<HostCommand> = started.values().cloned().collect();
+            match blame_started(&mut search, started, &commands) {
+                Ok(anomalies) if anomalies.is_empty() => {}
+                Ok(anomalies) => findings = Findings { anomalies, undecided: Vec::new() },
+                Err(why) => findings.undecided.push(anomaly::undecided(&commands, &why)),
+            }
+        }
         findings
     }
 
@@ -160,6 +172,20 @@ fn check_together(search: &mut Search<'_>, commands: &[HostCommand]) -> Findings
     }
     whole.anomalies.extend(anomalies);
     whole
+}
+
+/// Checks spawned and delayed commands, unless the slot has the result of the sequential scheduler. Their order
+/// in the slot cannot be chosen, so they run as commands of clients, on the state that their parents leave.
+fn blame_started(search: &mut Search<'_>, started: &Started, commands: &[HostCommand]) -> Result<Vec<Anomaly>, String> {
+    if search.slot_is_sequential()? {
+        return Ok(Vec::new());
+    }
+    let state = search.state_without(started.keys())?;
+    let findings = check_together(&mut Search { scratch: search.scratch, state: &state, work: search.work }, commands);
+    if findings.anomalies.is_empty() {
+        return Err("the given order has another result, and not all orders of started commands are tried".to_owned());
+    }
+    Ok(findings.anomalies)
 }
 
 /// The first [`PAIRED_MAX`] commands, with at most two that have the same bytes.

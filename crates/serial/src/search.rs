@@ -39,6 +39,23 @@ impl Search<'_> {
         }
     }
 
+    /// Whether the whole slot, with its delayed commands, has the same result under both schedulers.
+    pub(crate) fn slot_is_sequential(&mut self) -> Result<bool, String> {
+        let mut run = |schedule| {
+            let ran = self.scratch.run(schedule, self.state, self.work)?;
+            Run { outcomes: ran.outcomes, ..Run::default() }.with_state(&ran.state)
+        };
+        Ok(run(Schedule::Auto)?.equals(&run(Schedule::Sequential)?))
+    }
+
+    /// The state after the slot, if the commands at these places do not run.
+    pub(crate) fn state_without<'p>(&mut self, places: impl Iterator<Item = &'p Place>) -> Result<Vec<Chunk>, String> {
+        let mut work = self.work.clone();
+        work.rulings.stops.extend(places.cloned());
+        let ran = self.scratch.run(Schedule::Sequential, self.state, &work)?;
+        without_waiting(&ran.state).map_err(|error| error.to_string())
+    }
+
     fn anomaly(&mut self, commands: &[HostCommand]) -> Result<Option<Anomaly>, String> {
         let all: Vec<usize> = (0..commands.len()).collect();
         let together = self.run(Schedule::Auto, commands, &all)?;
@@ -93,14 +110,7 @@ impl Search<'_> {
             }
             state = ran.state;
         }
-        // The order in which commands wait is no part of a result.
-        let state = without_waiting(&state).map_err(|error| error.to_string())?;
-        let (timers, application) = Chunk::split_others(&state).expect("it begins with the host's part");
-        match contents(application) {
-            Some(entries) => run.entries = entries,
-            None => run.snapshot = application.to_vec(),
-        }
-        Ok(Run { timers, ..run })
+        run.with_state(&state)
     }
 
     /// The slot with `commands`, of which only those at the ascending positions of `part` run.
@@ -131,6 +141,17 @@ struct Run {
 }
 
 impl Run {
+    fn with_state(mut self, state: &[Chunk]) -> Result<Run, String> {
+        // The order in which commands wait is no part of a result.
+        let state = without_waiting(state).map_err(|error| error.to_string())?;
+        let (timers, application) = Chunk::split_others(&state).expect("it begins with the host's part");
+        match contents(application) {
+            Some(entries) => self.entries = entries,
+            None => self.snapshot = application.to_vec(),
+        }
+        Ok(Run { timers, ..self })
+    }
+
     fn equals(&self, other: &Run) -> bool {
         (&self.outcomes, &self.entries, &self.snapshot, &self.timers)
             == (&other.outcomes, &other.entries, &other.snapshot, &other.timers)

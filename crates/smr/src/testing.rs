@@ -34,6 +34,7 @@
 //! #             }
 //! #         }
 //! #     }
+//! #     fn atomic(&self) -> bool { true }
 //! #     fn state(&self) -> Option<&State> { Some(&self.state) }
 //! # }
 //!
@@ -49,7 +50,8 @@
 //! Commands of a program that is not [atomic](Application::atomic) can interfere when they run side by side.
 //! [`run_interleaved`] and [`Service::interleaved`] add a check for that to an ordinary test, and
 //! [`Service::call_together`] runs chosen commands side by side. They panic if a command ends with a
-//! deadlock, or if replies and state equal those of no serial order.
+//! deadlock, or if replies and state equal those of no serial order. Spawned and delayed commands that start
+//! in one slot run side by side too, so every test checks them.
 //!
 //! ```should_panic
 //! # use smr::{Application, Context, State, Table};
@@ -75,13 +77,14 @@
 //! ```
 //!
 //! The search is bounded. It tries all orders of up to 4 commands. Of more, it tries the given order, and
-//! then all pairs of the first 8. It does not reorder commands that others start or wake. Where that leaves a
-//! doubt, the test passes and prints a line that begins with `undecided`.
+//! then all pairs of the first 8. It compares started commands only with each other, and does not reorder
+//! woken ones. Where that leaves a doubt, the test passes and prints a line that begins with `undecided`.
 
 mod replica;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::state::Chunk;
@@ -89,7 +92,7 @@ use smr_app::{AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand,
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::config::COMMAND_BYTES_MAX;
 use smr_replica::scheduling::Scheduling;
-use smr_serial::Checker;
+use smr_serial::{Checker, Recorder};
 use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
 
@@ -129,14 +132,20 @@ pub struct Service<A> {
     /// The state after the last slot.
     checkpoint: Option<Vec<Chunk>>,
     checker: Checker,
+    /// Of the first replica.
+    started: Arc<Recorder>,
     command_bytes_max: u32,
 }
 
 impl<A: Application> Service<A> {
     /// A service that has executed no command. `make` creates a new application, as for [`crate::main`].
     pub fn new(make: impl Fn() -> A + 'static) -> Service<A> {
+        let replicas = [1, 2].map(|seed| Replica::hosting(make(), &Scheduling::auto(), seed));
+        let started = Arc::new(Recorder::default());
+        replicas[0].host.measure(started.clone());
         Service {
-            replicas: [1, 2].map(|seed| Replica::hosting(make(), &Scheduling::auto(), seed)),
+            replicas,
+            started,
             make: Box::new(make),
             slot: Slot(0),
             now: Timestamp(0),
@@ -165,7 +174,8 @@ impl<A: Application> Service<A> {
     /// Executes a command.
     ///
     /// # Panics
-    /// If the answers or states of the replicas differ, or if a checkpoint cannot be restored.
+    /// If the answers or states of the replicas differ, if a checkpoint cannot be restored, or at a
+    /// [lost update or a deadlock](self#lost-updates-and-deadlocks) of spawned or delayed commands.
     pub fn call(&mut self, command: impl AsRef<[u8]>) -> Reply {
         self.call_as(SOMEONE, command)
     }
@@ -275,12 +285,13 @@ impl<A: Application> Service<A> {
 
     /// Panics at a lost update or a deadlock. `before` is the previous checkpoint, if there is one.
     fn check(&mut self, before: Option<Vec<Chunk>>, work: &SlotWork) {
-        if self.replicas[0].is_atomic || !self.checker.wants(work) {
+        let started = self.started.take();
+        if self.replicas[0].is_atomic || !self.checker.wants(work, &started) {
             return;
         }
         let initial =
             || or_panic(Replica::hosting((self.make)(), &Scheduling::auto(), 1).checkpoint(Slot(0)));
-        let findings = self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work);
+        let findings = self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work, &started);
         findings.undecided.iter().for_each(|why| eprintln!("{why}"));
         let messages: Vec<String> = findings.anomalies.into_iter().map(|anomaly| anomaly.message).collect();
         assert!(messages.is_empty(), "{}", messages.join("\n"));

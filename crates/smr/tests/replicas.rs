@@ -174,7 +174,9 @@ impl<const IS_ATOMIC: bool> Application for Counts<IS_ATOMIC> {
             }
             "later" => ctx.after(0, word.into()).await.expect("a host"),
             "spawn" => {
-                ctx.spawn(b"unlocked".to_vec()).await.expect("a host");
+                for command in word.split(' ') {
+                    ctx.spawn(command.into()).await.expect("a host");
+                }
             }
             "reply" => return vec![b'x'; word.parse().expect("a number")],
             _ => {}
@@ -241,7 +243,26 @@ fn another_serial_order_than_the_given_one_is_clean_also_with_random_numbers() {
 #[test]
 fn a_result_that_spawned_commands_may_explain_is_not_blamed_on_their_parents() {
     let mut service = Service::new(PLAIN);
-    assert_eq!(service.call_together(["spawn", "spawn"]), ["ok", "ok"]);
+    assert_eq!(service.call_together(["spawn locked", "spawn locked"]), ["ok", "ok"]);
+}
+
+/// Runs `commands` in one slot, and then the commands that they have delayed. Returns the count.
+fn count_after<A: Application>(make: fn() -> A, commands: &[&str]) -> Reply {
+    let mut service = Service::new(make);
+    service.call_together(commands);
+    service.call("get")
+}
+
+#[test]
+fn spawned_and_delayed_commands_lose_updates_like_those_of_clients() {
+    for commands in [&["later unlocked"; 8][..], &["spawn unlocked unlocked unlocked"], &["spawn unlocked"; 8]] {
+        let said = panics_with(|| drop(count_after(PLAIN, commands)));
+        assert!(said.starts_with("lost update: `unlocked` and `unlocked` ran side by side"), "{said}");
+        assert!(said.contains("Entry: a[n]."), "{said}");
+    }
+    assert_eq!(count_after(PLAIN, &["later locked"; 8]), "8");
+    assert_eq!(count_after(PLAIN, &["spawn locked locked locked"]), "3");
+    assert_eq!(count_after(ATOMIC, &["later unlocked"; 8]), "8");
 }
 
 #[test]

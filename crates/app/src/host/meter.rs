@@ -1,5 +1,9 @@
 //! Measurements of commands. They differ between replicas, and no decision depends on them.
 
+use smr_wire::ClientId;
+
+use crate::application::Place;
+
 /// Receives the measurements of a host. It is called under a mutex of the host, so it must be quick and must
 /// not call the host.
 pub trait Meter: Send + Sync + std::fmt::Debug {
@@ -8,6 +12,11 @@ pub trait Meter: Send + Sync + std::fmt::Debug {
 
     /// A command of a client has ended.
     fn ended(&self, command: Measured<'_>);
+
+    /// A spawned or delayed command starts.
+    fn started(&self, place: &Place, caller: ClientId, command: &[u8]) {
+        let _ = (place, caller, command);
+    }
 }
 
 /// A command that has ended.

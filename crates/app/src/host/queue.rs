@@ -165,6 +165,7 @@ impl ExecutionQueue {
     pub(super) fn spawned(&mut self, parent: Ticket, pending: PendingCommand) -> Arc<Activity> {
         self.busy += 1;
         self.spawned += 1;
+        self.meter.iter().for_each(|meter| meter.started(&pending.place, pending.caller, &pending.command));
         let running = self.running.get_mut(&parent).expect("who spawns has not ended");
         running.members += 1;
         let block = running.block.unwrap_or_default();

@@ -11,6 +11,7 @@ use smr_app::{
 };
 use smr_replica::config::Config;
 use smr_replica::scheduling::Scheduling;
+use smr_serial::Recorder;
 use smr_uds::Workers;
 use smr_wire::Slot;
 
@@ -22,6 +23,8 @@ const LOOK: Duration = Duration::from_millis(50);
 
 pub(super) struct Replica {
     pub(super) host: RemoteHost,
+    /// The spawned and delayed commands of the last slot.
+    pub(super) started: Arc<Recorder>,
     events: mpsc::Receiver<HostEvent>,
     _workers: Workers,
 }
@@ -40,10 +43,13 @@ impl Replica {
         let config = Config::default().host_config(scheduling);
         let host = RemoteHost::new(remote, config, sink).expect("usual settings");
         let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN).map_err(failed)?;
-        Ok(Replica { host, events, _workers: workers })
+        let started = Arc::new(Recorder::default());
+        host.measure(started.clone());
+        Ok(Replica { host, started, events, _workers: workers })
     }
 
     pub(super) fn give(&self, work: &SlotWork, rules: &SlotRules) -> Result<(), TrialError> {
+        self.started.take();
         self.host.execute_under(work.clone(), rules.clone()).map_err(failed)
     }
 

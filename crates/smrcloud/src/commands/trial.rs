@@ -91,22 +91,27 @@ fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
         output.note("Type commands of the application; Ctrl-D ends.");
     }
     let (mut have_agreed, mut anomaly) = (true, false);
+    let mut answer = |session: &mut Session, action| {
+        let told = session.act(action).map_err(trouble)?;
+        have_agreed &= told.differences.is_empty();
+        let lines = told.lines();
+        if output.json || !lines.is_empty() {
+            output.event(&told, |_| lines.join("\n"))?;
+        }
+        anomaly |= !told.anomalies.is_empty();
+        note_findings(&told, "", output);
+        Ok::<(), Trouble>(())
+    };
     while let Some(line) = next_line()? {
         match line.parse() {
-            Ok(Line::Act(action)) => {
-                let told = session.act(action).map_err(trouble)?;
-                have_agreed &= told.differences.is_empty();
-                let lines = told.lines();
-                if output.json || !lines.is_empty() {
-                    output.event(&told, |_| lines.join("\n"))?;
-                }
-                anomaly |= !told.anomalies.is_empty();
-                note_findings(&told, "", output);
-            }
+            Ok(Line::Act(action)) => answer(session, action)?,
             Ok(Line::Nothing | Line::Expect(_)) => {}
             Err(why) if is_typed => output.warning(&why),
             Err(why) => return Err(Trouble::new(why)),
         }
+    }
+    if session.has_pending() {
+        answer(session, Action::Flush)?;
     }
     if !have_agreed {
         output.note("Look for a global variable, a clock, random numbers, or the order of a map.");
@@ -168,7 +173,12 @@ struct Failed {
     printed: Vec<String>,
 }
 
-fn check(session: &mut Session, cases: Vec<Case>, output: Output) -> Result<Found, Trouble> {
+fn check(session: &mut Session, mut cases: Vec<Case>, output: Output) -> Result<Found, Trouble> {
+    if let Some(Case { at, action, expected }) = cases.last_mut() {
+        let is_beside = matches!(action, Action::Beside { .. });
+        let (at, expected) = (at.clone(), if is_beside { std::mem::take(expected) } else { Vec::new() });
+        cases.push(Case { at, action: Action::Flush, expected });
+    }
     let mut verdict = Verdict::default();
     for Case { at, action, expected } in cases {
         let told = session.act(action).map_err(|error| Trouble::new(format!("{at}: {error}")))?;

@@ -24,6 +24,8 @@ pub(super) enum Action {
         command: Vec<u8>,
         times: u16,
     },
+    /// Runs the commands of [`Action::Beside`] that no other command follows.
+    Flush,
     /// A command that runs as if the state exceeded its limit.
     Full(Vec<u8>),
     PassMs(u64),

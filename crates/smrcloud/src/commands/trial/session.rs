@@ -52,6 +52,8 @@ impl Session {
                 self.add(command, 1)?;
                 return self.execute();
             }
+            Action::Flush if self.beside.is_empty() => {}
+            Action::Flush => return self.execute(),
             Action::Full(command) => {
                 self.trial.exceed_limit();
                 return self.act(Action::Command(command));
@@ -66,6 +68,11 @@ impl Session {
             }
         }
         Ok(Told::new(tried, &[]))
+    }
+
+    /// Whether commands wait for [`Action::Flush`] or a further command.
+    pub(super) fn has_pending(&self) -> bool {
+        !self.beside.is_empty()
     }
 
     /// Executes the added commands in one slot. As in a service, the host never gets one that is too large.

@@ -8,6 +8,7 @@ use super::sdk::PYTHON;
 
 const PROGRAM: &str = r#"
 import sys
+from datetime import timedelta
 from smrcloud import Application
 
 app = Application("counts", atomic=sys.argv[1] == "atomic")
@@ -26,6 +27,7 @@ app.command("unlocked")(lambda ctx: a.put(ctx, "n", (a.get(ctx, "n") or 0) + 1))
 app.command("locked")(lambda ctx: add(ctx, a))
 app.command("ab")(lambda ctx: both(ctx, a, b))
 app.command("ba")(lambda ctx: both(ctx, b, a))
+app.command("later")(lambda ctx: ctx.after(timedelta(milliseconds=5), "unlocked"))
 app.run()
 "#;
 
@@ -51,6 +53,9 @@ fn try_reports_lost_updates_and_deadlocks_and_fails_at_them_only_with_its_flag()
     assert_eq!(tried(&[], "plain", mistakes), (Some(0), both));
     let (code, found) = tried(&["--interleave"], "plain", "ab\nba\n");
     assert_eq!((code, found), (Some(1), json!([["deadlock", ["a[n]", "b[n]"]]])));
+    for script in ["&2 unlocked\n= ok\n= ok\n", "&7 later\nlater\n!pass 5\n"] {
+        assert_eq!(tried(&[], "plain", script), (Some(0), json!([["lost_update", ["a[n]"]]])), "{script}");
+    }
     assert_eq!(tried(&["--interleave"], "atomic", mistakes), (Some(0), json!([])));
     assert_eq!(tried(&["--interleave"], "plain", "&47 locked\nlocked\nab\n"), (Some(0), json!([])));
 }
