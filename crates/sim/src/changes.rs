@@ -36,9 +36,6 @@ const ROUNDS_MAX: usize = 6;
 /// Commands of each client in a round.
 const COMMANDS: usize = 5;
 
-/// A run has dozens of rounds, so it has fewer clients than an atomic campaign.
-const CLIENTS_MAX: usize = 8;
-
 const NEW_PROGRAM: Digest = Digest([1; 32]);
 
 /// A campaign of such runs.
@@ -69,7 +66,6 @@ impl Changes {
         let setting = Setting {
             application: if drawn.application == TRANSFERS { TRANSFERS } else { "kv" }.into(),
             misdeeds: misdeed.map(|misdeed| (last, misdeed)).into_iter().collect(),
-            clients: drawn.clients.min(CLIENTS_MAX),
             commands: COMMANDS,
             pause_us_max: 2 * ROUND_US / COMMANDS as u64,
             patience: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..drawn.patience.clone() },
