@@ -27,9 +27,8 @@
 //!         let text = String::from_utf8_lossy(command);
 //!         match text.split(' ').collect::<Vec<_>>()[..] {
 //!             ["deposit", name, amount] => {
-//!                 let mut balance = self.accounts.lock(name).await;
-//!                 let new = balance.unwrap_or(0) + amount.parse().unwrap_or(0);
-//!                 *balance = Some(new);
+//!                 let new = self.accounts.get(name).await.unwrap_or(0) + amount.parse().unwrap_or(0);
+//!                 self.accounts.insert(name, &new).await;
 //!                 new.to_string().into_bytes()
 //!             }
 //!             ["move", from, to, amount] if from != to => {
@@ -49,6 +48,10 @@
 //!             }
 //!             _ => b"?".to_vec(),
 //!         }
+//!     }
+//!
+//!     fn atomic(&self) -> bool {
+//!         true
 //!     }
 //!
 //!     fn state(&self) -> Option<&State> {

@@ -51,6 +51,10 @@ impl Application for Clinic {
         b"ok".to_vec()
     }
 
+    fn atomic(&self) -> bool {
+        true
+    }
+
     fn state(&self) -> Option<&State> {
         Some(&self.state)
     }

@@ -92,6 +92,7 @@
 //! #     async fn execute(&self, _: &Context, _command: &[u8]) -> Vec<u8> {
 //! #         self.count.add(1).await.map_or(b"too many".to_vec(), |count| count.to_string().into_bytes())
 //! #     }
+//! #     fn atomic(&self) -> bool { true }
 //! #     fn state(&self) -> Option<&State> { Some(&self.state) }
 //! # }
 //! assert_eq!(smr::testing::run(Visits::new, &["visit", "visit"]), ["1", "2"]);

@@ -1,5 +1,8 @@
 //! A small service: a counter with the text commands `add N` and `get`.
 //!
+//! This is the one example that is not atomic: it shows a state behind a plain lock, with its own `snapshot`
+//! and `restore`. Most programs are simpler with containers and atomic commands; see `examples/clinic`.
+//!
 //! ```toml
 //! name = "counter"
 //!
