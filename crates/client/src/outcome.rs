@@ -54,7 +54,7 @@ pub enum Failure {
     #[error("the service refuses: {0}")]
     Refused(Refusal),
     /// Certified: the application failed on the command, in the same way on every replica.
-    #[error("the application failed on the command: {}", one_line(.0))]
+    #[error("{}", fault(.0))]
     Fault(String),
     /// Certified: the service's list of clients does not allow the command to this client, or its state is
     /// full. The command has had no effect, and will have none.
@@ -226,6 +226,12 @@ pub enum Lie {
     Kind,
 }
 
+/// Most faults that a service replies name the application themselves.
+fn fault(text: &str) -> String {
+    let subject = if text.starts_with("the application failed") { "" } else { "the application failed on the command: " };
+    format!("{subject}{}", one_line(text))
+}
+
 fn because(trouble: Option<&Trouble>) -> String {
     trouble.map(|trouble| format!("; last, {trouble}")).unwrap_or_default()
 }
@@ -256,6 +262,14 @@ mod tests {
         ] {
             let told = failure.to_string();
             assert!(told.ends_with(r"two lines \u001b[2J"), "{told}");
+        }
+    }
+
+    #[test]
+    fn a_fault_says_once_that_the_application_failed() {
+        for text in ["the application failed at this command: it panicked", "the reply has 9 bytes"] {
+            let shown = Failure::Fault(text.to_owned()).to_string();
+            assert!(shown.ends_with(text) && shown.matches("failed").count() == 1, "{shown}");
         }
     }
 

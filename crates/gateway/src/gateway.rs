@@ -10,7 +10,7 @@ use smr_app::usage::Usage;
 use smr_client::connect::BadClient;
 use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
-use smr_wire::client::ProofKind;
+use smr_wire::client::{ProofKind, is_error};
 use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -103,7 +103,7 @@ impl Gateway {
             Code::Unknown.because("the command has run, but unread responses leave no room for its reply")
         })?;
         let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
-        Ok(Answer { refused: proven.outcome.starts_with(b"error: "), reply: proven.outcome, proof })
+        Ok(Answer { refused: is_error(&proven.outcome), reply: proven.outcome, proof })
     }
 
     /// Whether a command with this key may have run.

@@ -52,6 +52,15 @@ pub const READS_ONLY: &str = "this client may only read, and the command may wri
 pub const STATE_FULL: &str =
     "the state exceeds `state_bytes_max`, and the command may need more space; it was not executed";
 
+/// The beginning of an answer with which an application refuses a command.
+pub const ERROR_PREFIX: &[u8] = b"error: ";
+
+/// Whether the application has refused the command with this answer.
+#[must_use]
+pub fn is_error(answer: &[u8]) -> bool {
+    answer.starts_with(ERROR_PREFIX)
+}
+
 /// Longest time, in ms, after its deadline at which a command may still be executed. It is twice the largest
 /// difference between clocks that replicas accept by default.
 pub const EXPIRED_WITHIN_MS: u64 = 20_000;

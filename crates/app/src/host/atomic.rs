@@ -17,6 +17,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use smr_uds::{Access, Condvar, KeyRequest, Mutex, Span};
 use smr_wire::Timestamp;
+use smr_wire::client::{ERROR_PREFIX, is_error};
 
 use super::Correction;
 use super::activity::{Activity, watched};
@@ -24,9 +25,6 @@ use super::pending::PendingCommand;
 use super::timers::Timers;
 use crate::application::{Application, Context, Unavailable};
 use crate::state::{Effects, Further, Interrupt, Transaction, lock_key};
-
-/// The beginning of a reply that refuses a command.
-const REFUSAL: &[u8] = b"error: ";
 
 /// Whether a command has committed. Its task holds the lock until that is decided.
 pub(crate) type Committed = Arc<Mutex<bool>>;
@@ -113,7 +111,7 @@ impl Atomic {
         // The reply of a command that another one started is dropped.
         let committed = if bytes > bytes_max as usize && context.place().path.is_empty() {
             Err(Refusal::ReplyTooLong { bytes, bytes_max })
-        } else if reply.starts_with(REFUSAL) {
+        } else if is_error(&reply) {
             Ok(())
         } else if access == Access::Read && (effects.has_writes() || !effects.further.is_empty()) {
             Err(Refusal::ReadsOnly)
@@ -122,7 +120,7 @@ impl Atomic {
         };
         match committed {
             Ok(()) => reply,
-            Err(why) => [REFUSAL, format!("{why}; the command has had no effect").as_bytes()].concat(),
+            Err(why) => [ERROR_PREFIX, format!("{why}; the command has had no effect").as_bytes()].concat(),
         }
     }
 

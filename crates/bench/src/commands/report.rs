@@ -27,7 +27,7 @@ pub(super) enum Outcome {
 impl Outcome {
     pub(super) fn of(called: Result<Result<Vec<u8>, Failure>, String>) -> Outcome {
         match called {
-            Ok(Ok(reply)) if reply.starts_with(b"error: ") => {
+            Ok(Ok(reply)) if smr_wire::client::is_error(&reply) => {
                 Outcome::Refused(one_line(&String::from_utf8_lossy(&reply)))
             }
             Ok(Ok(_)) => Outcome::Done,

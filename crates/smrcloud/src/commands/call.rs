@@ -140,7 +140,7 @@ impl Call {
             (Some(file), Some(proof)) => file.replace(proof.json().as_bytes()),
             _ => Ok(()),
         };
-        let is_error = found.is_none() && answer.starts_with(b"error: ");
+        let is_error = found.is_none() && smr_wire::client::is_error(&answer);
         let bytes = out.as_ref().map(|_| answer.len());
         let (reply, reply_hex) = match out {
             Some(out) => {

@@ -14,6 +14,7 @@ use smr_node::clock;
 use smr_node::trusted::CoreStatus;
 use smr_node::tuned::Tuned;
 use smr_node::{Cause, ExitReport};
+use smr_plan::{Application, Atomicity, Blueprint};
 use smr_transport::untrusted::one_line;
 use smr_wire::ReplicaId;
 
@@ -44,7 +45,8 @@ impl Status {
         let mut health = services::runtime()?.block_on(asked).map_err(Trouble::new)?;
         health.advice.extend(scheduler::advice(&record.blueprint, &health));
         let (code, health_code) = codes(health.verdict);
-        output.result(&ServiceStatus::new(health, &record), |status| shaped(&render(status)))?;
+        let execution = execution(&record.blueprint, scheduler::running_atomicity(&health));
+        output.result(&ServiceStatus::new(health, &record), |status| shaped(&render(status, &execution)))?;
         Ok(ExitCode::from(if self.check { health_code } else { code }))
     }
 }
@@ -127,7 +129,17 @@ fn listed(services: &[Entry]) -> String {
     services.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &ServiceStatus) -> String {
+/// The scheduler, and whether a program of the user is atomic, if enough replicas report that.
+fn execution(blueprint: &Blueprint, atomicity: Option<Atomicity>) -> String {
+    let program = match (&blueprint.application, atomicity) {
+        (Application::Builtin(_), _) | (_, None) => "",
+        (_, Some(Atomicity::Atomic)) => "; the program is atomic",
+        (_, Some(Atomicity::NotAtomic)) => "; the program is not atomic",
+    };
+    format!("scheduler {}{program}", blueprint.scheduler.preset)
+}
+
+fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &ServiceStatus, execution: &str) -> String {
     let Diagnosis { name, n, f, protocol, summary, .. } = group;
     let widest = |cells: fn(&ReplicaStatus) -> String, title: &str| {
         replicas.iter().map(|replica| cells(replica).len()).fold(title.len(), usize::max)
@@ -152,6 +164,7 @@ fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &Ser
     let mut lines = vec![
         format!("{name}: {summary}"),
         format!("{protocol}, n = {n}, f = {f}{size}"),
+        execution.to_owned(),
         program + &builds(running) + &clients,
         line(["replica", "pid", "address", "state", "view", "slot", "digest"]),
     ];

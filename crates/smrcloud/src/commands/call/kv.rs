@@ -113,7 +113,7 @@ fn read(key: &[u8], line: Proven) -> Told {
 async fn page(client: &Client, start: &[u8], count: &[u8]) -> Result<Option<Proven>, Failure> {
     let command = format!("page {} {}", written(start), written(count));
     let page = client.call_proven(command.into_bytes()).await?;
-    Ok(Some(page).filter(|page| !page.outcome.starts_with(b"error: ")))
+    Ok(Some(page).filter(|page| !smr_wire::client::is_error(&page.outcome)))
 }
 
 /// The answer to a scan for `count` entries. `is_cut` tells whether it reached the size limit.
