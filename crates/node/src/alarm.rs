@@ -14,7 +14,7 @@ use smr_store::StoreError;
 use tokio::sync::mpsc;
 use tracing::error;
 
-use crate::files::FileError;
+use crate::dir::files::FileError;
 use crate::trusted::CoreError;
 
 /// Why a replica ended without an order to stop.

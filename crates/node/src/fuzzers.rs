@@ -37,19 +37,20 @@ use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::addresses::Addresses;
-use crate::backup::{Held, Part, Question};
-use crate::channel::Hears;
-use crate::identity::Public;
-use crate::limits::Limits;
-use crate::operator::{self, Answer, Ask, Order};
-use crate::peers::{self, Incomings, PeerHello};
+use crate::dir::addresses::Addresses;
+use crate::admin::backup::{Held, Part, Question};
+use crate::net::channel::Hears;
+use crate::dir::identity::Public;
+use crate::net::limits::Limits;
+use crate::admin::operator::{self, Answer, Ask, Order};
+use crate::run::peers::{self, Incomings, PeerHello};
 use crate::runtime::{Own, Published, Queues, Runtime};
-use crate::serve::PublicFile;
-use crate::statement::{ServiceStatement, SignedServiceStatement, agreed};
+use crate::dir::public_file::PublicFile;
+use crate::admin::statement::{ServiceStatement, SignedServiceStatement, agreed};
 use crate::trusted::exchange::{Ask as CoreAsk, Said};
 use crate::trusted::{Backing, Born, CoreContext, Precaution, Precautions, tpm};
-use crate::{gateway, serve};
+use crate::run::client_connection;
+use crate::process::serve;
 
 /// Connections to each part in a normal run.
 const CONNECTIONS: u64 = 480;
@@ -188,7 +189,7 @@ async fn connect_as_client(runtime: Arc<Runtime>, corpus: Arc<Vec<Encoding>>, mu
     let (mut ours, theirs) = duplex(PIPE_BYTES);
     let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let hears = if dice.chance(500) { Hears::AddressesAsKnown(CHANNEL) } else { Hears::Addresses };
-    let serving = tokio::spawn(gateway::serve(runtime.clone(), theirs, address, hears));
+    let serving = tokio::spawn(client_connection::serve(runtime.clone(), theirs, address, hears));
     let hello = ToContact::Hello { service: runtime.service, version: WIRE_VERSION };
     let _ = write_frame(&mut ours, &smr_wire::encode(&hello)).await;
     let (mut frames, mut answers) = (0, 0);

@@ -1,95 +1,49 @@
 //! The real runtime of a replica: sockets, timers, threads and files. One process runs one replica.
 //!
-//! - [`serve`]: runs a replica from its first start in an empty directory to its end;
-//! - [`node`]: a running replica, whose event loop steps the pure replica and performs its effects;
-//!   `runtime`: the state that its tasks share;
-//! - [`trusted`]: the trusted core; [`stall`]: detects a trusted core that does not answer;
-//! - [`identity`], [`files`]: private keys, which never leave the machine;
-//! - `channel`, `listener`: TLS connections, all through one listener; [`handshakes`]: limits for connections
-//!   that have not proven a key; `sharing`: which connection gives way to a new one;
-//! - `inbox`: the queues of the event loop, served in fair turns; [`budget`]: limits the answers to each
-//!   peer;
-//! - `peers`: links between replicas; [`members`]: those of now; [`addresses`]: where they listen; `gateway`:
-//!   connections of clients;
-//! - [`operator`], [`statement`]: the administrator's interface, both sides;
-//! - [`backup`]: what the administrator reads for a backup, and a replica that begins with it;
-//! - [`applications`]: the applications in this program; [`entry`]: `main` of a program with an application
-//!   of its own;
-//! - `allocator`: the memory allocator of every program that links this crate;
-//! - [`survivor`], [`replay`]: what is left of a replica, and the state after its last slot, for a service
-//!   that lost more replicas than it survives;
-//! - [`initial_state`]: the state with which a restored service begins under a new key;
-//! - [`atomicity`]: how a program tells whether it is atomic; [`slot_times`]: whether execution limits a
-//!   service;
-//! - [`log`]: a log file of bounded size;
-//! - [`monitoring`]: the HTTP endpoint with metrics and probes; [`command_times`]: figures by verb;
-//! - [`running`]: whether a replica runs; [`exit_report`]: the exit report; `alarm`: ends a replica when one
-//!   of its threads fails;
-//! - [`limits`], [`metrics`], [`outbox`]: limits, counters, and a bounded queue whose sender never waits;
-//! - [`store`]: writes promises to disk before they leave the replica; [`damages`]: reports disk damage.
+//! Each layer imports only from the layers below it. Public modules are exported here by their own names.
+//!
+//! | layer | subject | begin with |
+//! | --- | --- | --- |
+//! | `process` | command line, lifetime and log of the process; work on a stopped replica | [`entry`], [`serve`] |
+//! | `run` | the event loop, the listener, and the tasks for peers and clients | [`node`] |
+//! | `admin` | interfaces for administrators and monitoring | [`operator`], [`backup`], [`monitoring`] |
+//! | `runtime` | the state that the tasks of a replica share | |
+//! | `clients` | the connections of clients, and the limits on their requests | |
+//! | [`store`] | writes promises to disk before they leave the replica | |
+//! | `alarm` | stops a replica when one of its threads fails | [`Ended`] |
+//! | [`trusted`] | the trusted core | |
+//! | `net`, [`metrics`] | TLS connections, bounded queues, counters | [`limits`], [`inbox`] |
+//! | `dir` | the other files of a replica | [`files`], [`identity`] |
 
 #![allow(
     missing_docs,
     reason = "users program against `main`; elsewhere a comment says what names and types do not"
 )]
 
-pub mod addresses;
-pub mod administrator;
+mod admin;
 mod alarm;
-mod allocator;
-pub mod applications;
-pub mod atomicity;
-pub mod backup;
-pub mod budget;
-mod channel;
+mod clients;
 mod clock;
-pub mod command_times;
-pub mod damages;
-mod dumps;
-pub mod entry;
-pub mod exit_report;
-pub mod files;
-mod gateway;
-pub mod handshakes;
-pub mod identity;
-pub mod inbox;
-pub mod initial_state;
-pub mod limits;
-mod listener;
-pub mod local;
-mod locks;
-pub mod log;
-pub mod members;
-pub mod memory;
-pub mod metrics;
-#[cfg(feature = "misbehave")]
-pub mod misbehave;
-pub mod monitoring;
-pub mod node;
-pub mod operator;
-pub mod outbox;
+mod dir;
 #[cfg(test)]
-mod outside;
-mod peers;
-mod port;
-pub mod program;
-mod program_fault;
-mod questions;
-pub mod rehearsal;
-pub mod replay;
-pub mod rewritten;
-pub mod running;
+mod fuzzers;
+pub mod metrics;
+mod net;
+mod process;
+mod run;
 mod runtime;
-pub mod sealing;
-pub mod serve;
-mod sharing;
-pub mod slot_times;
-pub mod stall;
-pub mod statement;
 pub mod store;
-pub mod survivor;
 pub mod trusted;
-pub mod tuned;
+
+pub use admin::{backup, monitoring, operator, statement, tuned};
+pub use dir::{addresses, administrator, damages, files, identity, initial_state, local, members, program, rewritten, sealing};
+pub use metrics::{command_times, memory, slot_times};
+pub use net::{budget, handshakes, inbox, limits, outbox};
+pub use process::{atomicity, entry, exit_report, log, rehearsal, replay, running, serve, survivor};
+pub use run::{applications, node};
+pub use trusted::{stall};
+#[cfg(feature = "misbehave")]
+pub use run::misbehave;
 
 pub use alarm::Ended;
 pub use applications::Applications;
@@ -101,7 +55,7 @@ pub use identity::{Identity, Public};
 pub use limits::Limits;
 pub use node::{Node, Parts};
 pub use operator::{NodePhase, NodeStatus};
-pub use program_fault::{ProgramFault, ProgramFaultKind};
+pub use admin::program_fault::{ProgramFault, ProgramFaultKind};
 pub use serve::{Listen, NodeError, NodeOptions, Provisioned, run};
 pub use stall::Stall;
 pub use statement::{ServiceStatement, SignedServiceStatement};

@@ -1,5 +1,9 @@
 //! Counters of a replica. No decision depends on them, so relaxed atomic additions suffice.
 
+pub mod command_times;
+pub mod memory;
+pub mod slot_times;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +13,7 @@ use smr_consensus::Refused;
 use smr_replica::genesis::MEMBERS_MAX;
 use smr_wire::ReplicaId;
 
-use crate::command_times::CommandMeter;
+use crate::metrics::command_times::CommandMeter;
 
 /// A number that only grows.
 #[derive(Debug, Default)]

@@ -17,18 +17,18 @@ use smr_wire::{EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tracing::warn;
 
-use crate::addresses::Addresses;
-use crate::administrator;
-use crate::gateway::checking::Checking;
-use crate::gateway::clients::Clients;
-use crate::handshakes::Handshakes;
-use crate::inbox::{Inbox, Sources};
-use crate::limits::Limits;
-use crate::local::Current;
-use crate::members;
+use crate::dir::addresses::Addresses;
+use crate::dir::administrator;
+use crate::clients::signatures::Checking;
+use crate::clients::connections::Clients;
+use crate::net::handshakes::Handshakes;
+use crate::net::inbox::{Inbox, Sources};
+use crate::net::limits::Limits;
+use crate::dir::local::Current;
+use crate::dir::members;
 use crate::metrics::Metrics;
-use crate::serve::PublicFile;
-use crate::slot_times::RecentSlots;
+use crate::dir::public_file::PublicFile;
+use crate::metrics::slot_times::RecentSlots;
 use crate::trusted::CoreStatus;
 
 /// Number of valid signatures to cache, so that repeated messages need no second check; about 8 MB.

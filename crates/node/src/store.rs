@@ -26,7 +26,7 @@ use smr_replica::Genesis;
 
 use self::files::Files;
 use crate::alarm::{Alarm, Ended};
-use crate::files::{FileError, Secrecy, write_atomically};
+use crate::dir::files::{FileError, Secrecy, write_atomically};
 
 /// In the directory of a replica.
 pub(crate) const STORE_DIR: &str = "store";

@@ -18,11 +18,14 @@
 //! - `process`: the replica's end of the connection;
 //! - `boots`, `tpm`: TPM evidence for the boot in which the core's key was made.
 
+#[cfg(feature = "misbehave")]
+pub mod attempt;
 pub mod boots;
 pub mod exchange;
 pub mod inside;
 pub mod precautions;
 mod process;
+pub mod stall;
 pub mod tpm;
 
 use std::collections::VecDeque;
@@ -40,7 +43,7 @@ use tokio::sync::oneshot;
 pub use exchange::CoreContext;
 pub use precautions::{Precaution, Precautions};
 
-use crate::identity::IdentityError;
+use crate::dir::identity::IdentityError;
 use exchange::{Ask, CoreSecrets};
 use process::{Process, Unjoined};
 

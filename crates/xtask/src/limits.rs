@@ -42,7 +42,7 @@ fn page() -> String {
     let sections = [
         section("Ordering", "", "consensus/src/config.rs", &replica.consensus),
         section("Replica", "", "replica/src/config.rs", &replica),
-        section("Connections", "Each replica has its own.", "node/src/limits.rs", &node),
+        section("Connections", "Each replica has its own.", "node/src/net/limits.rs", &node),
         section("Client", "A program may choose others.", "client/src/config.rs", &client),
     ];
     format!("{HEAD}{}", sections.concat())

@@ -23,7 +23,7 @@ use smr_replica::message::Offer;
 use smr_wire::Slot;
 use tokio::sync::oneshot;
 
-use crate::operator::Answer;
+use crate::admin::operator::Answer;
 use crate::runtime::{Control, Runtime};
 
 pub use restoring::{RestoreError, Restored};

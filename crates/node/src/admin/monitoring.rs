@@ -23,7 +23,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tracing::warn;
 
-use crate::port;
+use crate::net::port;
 
 pub use exposition::Exposition;
 pub use process::metrics as process_metrics;

@@ -27,19 +27,19 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::backup::{self, Serving};
+use crate::admin::backup::{self, Serving};
 use crate::clock::clock;
-use crate::command_times::CommandTimes;
-use crate::local::{Checkpoints, Clients, Local};
-use crate::memory::Memory;
+use crate::metrics::command_times::CommandTimes;
+use crate::dir::local::{Checkpoints, Clients, Local};
+use crate::metrics::memory::Memory;
 use crate::metrics::PeerReport;
-use crate::program_fault::ProgramFault;
+use crate::admin::program_fault::ProgramFault;
 use crate::runtime::{Control, Runtime, Standing};
-use crate::slot_times::RecentSlots;
-use crate::stall::Stall;
-use crate::statement::{ServiceStatement, SignedServiceStatement};
+use crate::metrics::slot_times::RecentSlots;
+use crate::trusted::stall::Stall;
+use crate::admin::statement::{ServiceStatement, SignedServiceStatement};
 use crate::trusted::CoreStatus;
-use crate::tuned::Tuned;
+use crate::admin::tuned::Tuned;
 
 pub use client::{Client, OperatorError};
 

@@ -38,14 +38,14 @@ const PERIOD: Duration = Duration::from_millis(250);
 const SHARE_OF_NEW: u32 = 8;
 
 #[derive(Debug)]
-pub(super) struct Admission {
+pub(crate) struct Admission {
     room: Arc<Semaphore>,
     pace: Mutex<Pace>,
 }
 
 /// The room of a request. Dropping it frees the room.
 #[derive(Debug)]
-pub(super) struct Admitted {
+pub(crate) struct Admitted {
     admission: Arc<Admission>,
     room: Option<OwnedSemaphorePermit>,
     came: Instant,
@@ -76,7 +76,7 @@ impl Default for Admission {
 
 impl Admission {
     /// Waits for room for a request of `bytes` bytes; `None` if there is none within [`TURN`].
-    pub(super) async fn enter(self: &Arc<Self>, bytes: usize) -> Option<Admitted> {
+    pub(crate) async fn enter(self: &Arc<Self>, bytes: usize) -> Option<Admitted> {
         let kib = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).saturating_add(REQUEST_KIB);
         // A request that is larger than the minimum takes only that.
         let turn = self.room.clone().acquire_many_owned(kib.min(ROOM_LEAST_KIB));
@@ -95,7 +95,7 @@ impl Admission {
 
 impl Admitted {
     /// Notes a reply to the request.
-    pub(super) fn answered(&self) {
+    pub(crate) fn answered(&self) {
         self.is_answered.store(true, Ordering::Relaxed);
     }
 }

@@ -20,19 +20,19 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::admission::{Admission, Admitted};
-use super::openings::{Openings, Source};
-use super::receiving::Receiving;
-use super::sending::{RESERVE_BYTES, Sending};
+use super::session_limits::{Openings, Source};
+use super::incoming::Receiving;
+use super::outgoing::{RESERVE_BYTES, Sending};
 use super::socket::{Asked, Key, Socket, SocketId};
-use crate::limits::Limits;
-use crate::sharing::{Holder, gives_way, network};
+use crate::net::limits::Limits;
+use crate::net::fair_share::{Holder, gives_way, network};
 
 pub(crate) struct Clients {
     limits: Limits,
     table: Mutex<Table>,
-    pub(super) admission: Arc<Admission>,
-    pub(super) openings: Openings,
-    pub(super) receiving: Receiving,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) openings: Openings,
+    pub(crate) receiving: Receiving,
     /// Memory for replies that exceed the memory of their connection.
     reserve: Arc<Semaphore>,
 }
@@ -41,16 +41,16 @@ pub(crate) struct Clients {
 const ANSWERED_MAX: usize = SESSION_WINDOW_MAX as usize;
 
 /// A new connection.
-pub(super) struct Opened {
-    pub(super) socket: SocketId,
-    pub(super) outbox: Arc<Sending>,
+pub(crate) struct Opened {
+    pub(crate) socket: SocketId,
+    pub(crate) outbox: Arc<Sending>,
     /// Clients that lost their last connection to this one.
-    pub(super) gone: Vec<ConnectionId>,
+    pub(crate) gone: Vec<ConnectionId>,
 }
 
 /// The limit for which a request is answered `Busy` before the event loop gets it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum TurnedAway {
+pub(crate) enum TurnedAway {
     /// Clients and commands of one connection.
     Requests,
     /// New sessions of one address or connection.
@@ -93,7 +93,7 @@ impl Clients {
 
     /// Admits a connection from `address`. If there is no room, it replaces a quiet one; `None` if there is
     /// none.
-    pub(super) fn open(&self, address: IpAddr, now: Instant) -> Option<Opened> {
+    pub(crate) fn open(&self, address: IpAddr, now: Instant) -> Option<Opened> {
         let (address, limits) = (network(address), &self.limits);
         let mut table = self.table();
         let here = table.sockets.values().filter(|socket| socket.address == address).count();
@@ -120,18 +120,18 @@ impl Clients {
     }
 
     /// Whether no other connection has replaced this one.
-    pub(super) fn has(&self, socket: SocketId) -> bool {
+    pub(crate) fn has(&self, socket: SocketId) -> bool {
         self.table().sockets.contains_key(&socket)
     }
 
     /// Forgets a connection. Returns the clients that have no other one.
-    pub(super) fn close(&self, socket: SocketId) -> Vec<ConnectionId> {
+    pub(crate) fn close(&self, socket: SocketId) -> Vec<ConnectionId> {
         self.table().close(socket)
     }
 
     /// Notes a request of `client`, with the commands `abouts` that get a reply. A repeated request needs no
     /// room. Returns the id of the client for the event loop.
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &self,
         socket: SocketId,
         client: ClientId,
@@ -157,7 +157,7 @@ impl Clients {
     }
 
     /// Lets a connection wait again for a reply that it has just got. `None` if it got none, or has no room.
-    pub(super) fn again(
+    pub(crate) fn again(
         &self,
         socket: SocketId,
         client: ClientId,
@@ -174,7 +174,7 @@ impl Clients {
     }
 
     /// Keeps the room of a request until its first reply, or until its last client has given up.
-    pub(super) fn keep(&self, socket: SocketId, client: ClientId, abouts: &[CommandId], place: Admitted) {
+    pub(crate) fn keep(&self, socket: SocketId, client: ClientId, abouts: &[CommandId], place: Admitted) {
         let place = Arc::new(place);
         if let Some(socket) = self.table().sockets.get_mut(&socket) {
             for about in abouts {
@@ -197,7 +197,7 @@ impl Clients {
     }
 
     /// Whether a reply may still follow on a connection.
-    pub(super) fn is_waiting(&self, socket: SocketId, now: Instant) -> bool {
+    pub(crate) fn is_waiting(&self, socket: SocketId, now: Instant) -> bool {
         self.table().sockets.get(&socket).is_some_and(|socket| socket.is_waiting(now, &self.limits))
     }
 
@@ -414,7 +414,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gateway::sending::tests::take;
+    use crate::clients::outgoing::tests::take;
     use smr_crypto::{Digest, PublicKey, merkle, threshold::ServiceSignature};
     use smr_wire::{Outcome, ReplyProof, RequestNumber, Slot};
 

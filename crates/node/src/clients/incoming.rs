@@ -11,15 +11,15 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::socket::Ended;
-use crate::limits::FrameLimits;
-use crate::sharing::{Holder, gives_way};
+use crate::net::limits::FrameLimits;
+use crate::net::fair_share::{Holder, gives_way};
 
 /// First memory of a frame in bytes. It doubles as the frame grows.
 const BYTES_AT_FIRST: usize = 4 << 10;
 
 /// The incomplete frames of all clients.
 #[derive(Debug)]
-pub(super) struct Receiving {
+pub(crate) struct Receiving {
     limits: FrameLimits,
     table: Mutex<Table>,
 }
@@ -42,12 +42,12 @@ struct Begun {
 }
 
 impl Receiving {
-    pub(super) fn new(limits: FrameLimits) -> Receiving {
+    pub(crate) fn new(limits: FrameLimits) -> Receiving {
         Receiving { limits, table: Mutex::default() }
     }
 
     /// Reads a frame of a client at `address`, in the format of [`smr_transport::frame`].
-    pub(super) async fn frame<R: AsyncRead + Unpin>(
+    pub(crate) async fn frame<R: AsyncRead + Unpin>(
         &self,
         reader: &mut R,
         address: IpAddr,

@@ -16,11 +16,11 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::socket::Ended;
-use crate::limits::Limits;
-use crate::outbox::{Outbox, OutboxLimits, Put};
+use crate::net::limits::Limits;
+use crate::net::outbox::{Outbox, OutboxLimits, Put};
 
 /// Size of the reserve: the largest replies to a full window of commands.
-pub(super) const RESERVE_BYTES: usize = 128 << 20;
+pub(crate) const RESERVE_BYTES: usize = 128 << 20;
 
 /// Most waiting messages that answer no request, such as new certificates.
 const NEWS_MAX: usize = 64;
@@ -29,7 +29,7 @@ const NEWS_MAX: usize = 64;
 const WRITE_BYTES: usize = 16 << 10;
 
 /// The messages that wait for one client.
-pub(super) struct Sending {
+pub(crate) struct Sending {
     outbox: Outbox<Queued>,
     own: OutboxLimits,
     /// A permit is a byte.
@@ -44,7 +44,7 @@ struct Queued {
 }
 
 impl Sending {
-    pub(super) fn new(limits: &Limits, reserve: Arc<Semaphore>) -> Sending {
+    pub(crate) fn new(limits: &Limits, reserve: Arc<Semaphore>) -> Sending {
         // Commands in flight get their replies also while no further request is read.
         let frames_max = limits.client_outbox.frames_max + limits.client_in_flight_max + NEWS_MAX;
         Sending {
@@ -57,7 +57,7 @@ impl Sending {
     }
 
     /// Queues a message, or `Busy` in place of a reply without room.
-    pub(super) fn say(&self, message: FromContact) -> Put {
+    pub(crate) fn say(&self, message: FromContact) -> Put {
         let bytes = smr_wire::encoded_len(&message);
         let mut reserved = None;
         if let FromContact::Reply(reply) = &message
@@ -73,27 +73,27 @@ impl Sending {
     }
 
     /// Whether a new request should wait, so that the rest of the reserve serves commands that already run.
-    pub(super) fn is_congested(&self) -> bool {
+    pub(crate) fn is_congested(&self) -> bool {
         self.reserve.available_permits() < RESERVE_BYTES / 2 && self.outbox.size().bytes > self.own.bytes_max
     }
 
     /// Waits until few enough messages wait. Each frame of a client may cause another one.
-    pub(super) async fn room(&self) {
+    pub(crate) async fn room(&self) {
         while self.outbox.size().frames >= self.own.frames_max {
             self.taken.notified().await;
         }
     }
 
-    pub(super) fn is_written(&self) -> bool {
+    pub(crate) fn is_written(&self) -> bool {
         self.outbox.is_written()
     }
 
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.outbox.close();
     }
 
     /// Writes messages until the queue is closed, or the connection breaks or stalls.
-    pub(super) async fn write_all<W: AsyncWrite + Unpin>(&self, mut writer: W) -> Ended {
+    pub(crate) async fn write_all<W: AsyncWrite + Unpin>(&self, mut writer: W) -> Ended {
         while let Some(messages) = self.outbox.take(WRITE_BYTES).await {
             self.taken.notify_one();
             let written = tokio::select! {
@@ -129,7 +129,7 @@ impl Sending {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use std::pin::pin;
 
     use smr_transport::frame::read_frame;
@@ -158,7 +158,7 @@ pub(super) mod tests {
     }
 
     /// The waiting messages, which count as being written until the next call; `None` if the queue is closed.
-    pub(in crate::gateway) async fn take(sending: &Sending) -> Option<Vec<FromContact>> {
+    pub(in crate::run::client_connection) async fn take(sending: &Sending) -> Option<Vec<FromContact>> {
         let taken = timeout(Duration::ZERO, sending.outbox.take(usize::MAX)).await.unwrap_or(Some(vec![]))?;
         Some(taken.into_iter().map(|queued| queued.message).collect())
     }

@@ -16,29 +16,29 @@ use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId};
 use tokio::time::Instant;
 
 use super::socket::SocketId;
-use crate::limits::OpeningLimits;
+use crate::net::limits::OpeningLimits;
 
 #[derive(Debug)]
-pub(super) struct Openings {
+pub(crate) struct Openings {
     limits: OpeningLimits,
     table: Mutex<Table>,
 }
 
 /// The sender of a request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Source {
-    pub(super) address: IpAddr,
-    pub(super) socket: SocketId,
+pub(crate) struct Source {
+    pub(crate) address: IpAddr,
+    pub(crate) socket: SocketId,
 }
 
 impl Openings {
-    pub(super) fn new(limits: OpeningLimits) -> Openings {
+    pub(crate) fn new(limits: OpeningLimits) -> Openings {
         Openings { limits, table: Mutex::default() }
     }
 
     /// Counts the opening `about` of `client` if the limits allow it, and returns whether they do. A repeated
     /// opening counts once.
-    pub(super) fn allow(&self, client: ClientId, about: CommandId, from: Source, now: Instant) -> bool {
+    pub(crate) fn allow(&self, client: ClientId, about: CommandId, from: Source, now: Instant) -> bool {
         let (mut table, limits) = (self.table(), self.limits);
         table.forget_old(now, limits.counts_for);
         let key = (client, Opening::Asked(about.number));
@@ -55,7 +55,7 @@ impl Openings {
     }
 
     /// Notes the reply to `about`. An opening that was refused counts no more.
-    pub(super) fn answered(&self, client: ClientId, about: CommandId, outcome: &Outcome) {
+    pub(crate) fn answered(&self, client: ClientId, about: CommandId, outcome: &Outcome) {
         let mut table = self.table();
         let key = (client, Opening::Asked(about.number));
         match outcome {
@@ -71,7 +71,7 @@ impl Openings {
     }
 
     /// Notes that the replica did not take the opening `about` of `client`, or none of its openings.
-    pub(super) fn not_taken(&self, client: ClientId, about: Option<CommandId>) {
+    pub(crate) fn not_taken(&self, client: ClientId, about: Option<CommandId>) {
         let mut table = self.table();
         let (first, last) = about.map_or((0, u64::MAX), |about| (about.number.0, about.number.0));
         let key = |number| (client, Opening::Asked(RequestNumber(number)));
@@ -82,7 +82,7 @@ impl Openings {
     }
 
     /// Notes that `client` closes its session.
-    pub(super) fn closed(&self, client: ClientId, session: SessionId) {
+    pub(crate) fn closed(&self, client: ClientId, session: SessionId) {
         self.table().remove((client, Opening::Led(session)));
     }
 

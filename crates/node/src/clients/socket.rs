@@ -9,52 +9,52 @@ use smr_wire::client::CommandId;
 use tokio::time::Instant;
 
 use super::admission::Admitted;
-use super::sending::Sending;
-use crate::limits::Limits;
+use super::outgoing::Sending;
+use crate::net::limits::Limits;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct SocketId(pub(super) u64);
+pub(crate) struct SocketId(pub(crate) u64);
 
 /// A command, or the opening of a session.
-pub(super) type Key = (ClientId, CommandId);
+pub(crate) type Key = (ClientId, CommandId);
 
-pub(super) struct Socket {
-    pub(super) outbox: Arc<Sending>,
+pub(crate) struct Socket {
+    pub(crate) outbox: Arc<Sending>,
     /// Commands without a reply. Limited by `client_in_flight_max`.
-    pub(super) in_flight: BTreeMap<Key, Asked>,
+    pub(crate) in_flight: BTreeMap<Key, Asked>,
     /// Clients whose requests came on this connection. Limited by `client_identities_max`.
-    pub(super) speaks_for: BTreeSet<ClientId>,
+    pub(crate) speaks_for: BTreeSet<ClientId>,
     /// The last commands that were answered here. The client may find the signature of such a reply wrong.
-    pub(super) answered: VecDeque<Key>,
-    pub(super) address: IpAddr,
+    pub(crate) answered: VecDeque<Key>,
+    pub(crate) address: IpAddr,
     /// Time of the last request.
-    pub(super) asked: Option<Instant>,
-    pub(super) opened: Instant,
+    pub(crate) asked: Option<Instant>,
+    pub(crate) opened: Instant,
 }
 
-pub(super) struct Asked {
-    pub(super) came: Instant,
+pub(crate) struct Asked {
+    pub(crate) came: Instant,
     /// The room of the request, which all its commands share.
-    pub(super) place: Option<Arc<Admitted>>,
+    pub(crate) place: Option<Arc<Admitted>>,
     /// First and last command of the request. A hint is about a whole request.
-    pub(super) request: (CommandId, CommandId),
+    pub(crate) request: (CommandId, CommandId),
 }
 
 impl Asked {
     /// Whether the client probably still waits here for the reply.
-    pub(super) fn is_hoped_for(&self, now: Instant, limits: &Limits) -> bool {
+    pub(crate) fn is_hoped_for(&self, now: Instant, limits: &Limits) -> bool {
         now.duration_since(self.came) < limits.client_in_flight_for
     }
 }
 
 impl Socket {
-    pub(super) fn is_waiting(&self, now: Instant, limits: &Limits) -> bool {
+    pub(crate) fn is_waiting(&self, now: Instant, limits: &Limits) -> bool {
         self.in_flight.values().any(|asked| asked.is_hoped_for(now, limits))
     }
 
     /// Whether another connection may replace this one: no request came for a while, and no reply is on its
     /// way.
-    pub(super) fn is_quiet(&self, now: Instant, limits: &Limits) -> bool {
+    pub(crate) fn is_quiet(&self, now: Instant, limits: &Limits) -> bool {
         let silent = now.duration_since(self.asked.unwrap_or(self.opened));
         // An unread welcome does not keep the connection, and an unread reply keeps it only for a while.
         let is_told =
@@ -65,7 +65,7 @@ impl Socket {
 
 /// Why a connection ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Ended {
+pub(crate) enum Ended {
     Closed,
     /// Neither side sent anything for `client_idle`.
     Idle,

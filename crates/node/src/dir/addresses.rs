@@ -17,7 +17,7 @@ use smr_wire::client::Contact;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::files::{self, FileError, Secrecy};
+use crate::dir::files::{self, FileError, Secrecy};
 
 /// In the directory of a replica: the addresses of all members, ordered by id.
 const ADDRESSES_FILE: &str = "addresses.json";
@@ -161,7 +161,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_member_is_looked_for_where_it_was_last_said_to_be() {
-        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::outside::genesis());
+        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::fuzzers::genesis());
         let addresses = Addresses::new(dir.path(), &genesis.members, "10.0.0.1:7000");
         let second = ReplicaId(1);
         assert_eq!(addresses.of(second), genesis.members[1].address);
@@ -174,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn clients_hear_of_changes_only() {
-        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::outside::genesis());
+        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::fuzzers::genesis());
         let addresses = Addresses::new(dir.path(), &genesis.members, &genesis.members[0].address);
         let heard = RefCell::new(Vec::new());
         let tell = |contacts: Vec<Contact>| {
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn wrong_addresses_are_refused_and_change_nothing() {
-        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::outside::genesis());
+        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::fuzzers::genesis());
         let addresses = Addresses::new(dir.path(), &genesis.members, "10.0.0.1:7000");
         let refused = |told: &[&str]| {
             let told: Vec<String> = told.iter().map(|&address| address.to_owned()).collect();

@@ -6,7 +6,7 @@ use std::path::Path;
 use smr_crypto::PublicKey;
 use smr_replica::Genesis;
 
-use crate::files::{self, FileError, Secrecy};
+use crate::dir::files::{self, FileError, Secrecy};
 
 const FILE: &str = "administrator.json";
 

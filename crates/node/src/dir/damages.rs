@@ -8,7 +8,7 @@ use smr_wire::Timestamp;
 use tracing::warn;
 
 use crate::clock::clock;
-use crate::files::{self, Secrecy};
+use crate::dir::files::{self, Secrecy};
 
 /// A replica writes this file to its directory.
 pub const DAMAGES_FILE: &str = "disk-damages.json";

@@ -22,8 +22,8 @@ use smr_replica::{KeyChange, Member, Secrets};
 use smr_transport::tls::ChannelKey;
 use zeroize::Zeroizing;
 
-use crate::files::{self, FileError, Secrecy};
-use crate::sealing::{SealingKey, Unsealable};
+use crate::dir::files::{self, FileError, Secrecy};
+use crate::dir::sealing::{SealingKey, Unsealable};
 
 /// The files of the seeds that every replica has, in their order in a backup.
 const SEED_FILES: [&str; 4] = ["identity.seed", "channel.seed", "decryption.seed", "dealing.seed"];
@@ -285,7 +285,7 @@ mod tests {
         for void in [KeyChange::MakeNext, KeyChange::EraseBefore(first.decryption.public())] {
             assert_eq!(keys(&change_keys(&dir, &both, void).unwrap()), keys(&both), "{void:?}");
         }
-        let backup = crate::sealing::OpeningKey::random();
+        let backup = crate::dir::sealing::OpeningKey::random();
         let seeds = backup.open(&sealed_seeds(&dir, backup.sealing()).unwrap()).unwrap();
         assert_eq!(keys(&write_seeds(&copy, &seeds).unwrap().secrets()), keys(&both));
 

@@ -10,7 +10,7 @@ use smr_app::state::Chunk;
 use smr_replica::Genesis;
 use smr_replica::initial_state::InitialState;
 
-use crate::files::{self, FileError};
+use crate::dir::files::{self, FileError};
 
 const INITIAL_FILE: &str = "initial.state";
 
@@ -69,7 +69,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::outside::genesis;
+    use crate::fuzzers::genesis;
     use smr_replica::{FirstConfiguration, Version};
 
     #[test]

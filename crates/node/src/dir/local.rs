@@ -13,7 +13,7 @@ use smr_crypto::PublicKey;
 use smr_replica::Settings;
 use smr_wire::ClientId;
 
-use crate::files::{self, FileError, Secrecy};
+use crate::dir::files::{self, FileError, Secrecy};
 
 /// In the directory of a replica.
 const CLIENTS_FILE: &str = "clients.json";
@@ -67,7 +67,7 @@ impl From<Strategy> for Checkpoints {
 
 impl Local {
     /// Writes the values for the replica in `dir`, which reads them at its start. A running replica needs
-    /// [`crate::operator::Client::adapt`] as well.
+    /// [`crate::admin::operator::Client::adapt`] as well.
     ///
     /// # Errors
     /// A file cannot be written.

@@ -6,8 +6,8 @@ use std::path::Path;
 use smr_crypto::PublicKey;
 use smr_replica::{Genesis, Member, Reconfiguration};
 
-use crate::administrator;
-use crate::files::{self, FileError, Secrecy};
+use crate::dir::administrator;
+use crate::dir::files::{self, FileError, Secrecy};
 
 const MEMBERS_FILE: &str = "members.bin";
 

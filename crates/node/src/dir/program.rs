@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_replica::programs::{Right, Running};
 
-use crate::files::{FileError, Secrecy, is_gone, write_atomically};
+use crate::dir::files::{FileError, Secrecy, is_gone, write_atomically};
 
 /// The file that this process runs, even if its name belongs to a later build by now.
 const THIS: &str = "/proc/self/exe";

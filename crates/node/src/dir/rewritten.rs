@@ -15,8 +15,8 @@ use std::path::Path;
 
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 
-use crate::files::{self, FileError, Secrecy, check_secret, is_at, read_open, sync_names};
-use crate::locks::lock;
+use crate::dir::files::{self, FileError, Secrecy, check_secret, is_at, read_open, sync_names};
+use crate::dir::locks::lock;
 
 /// A version that is larger than the current one by up to this many bytes also fits on a full disk.
 const GROWTH_BYTES: u64 = 8 << 10;
@@ -91,7 +91,7 @@ fn open_spare(spare: &Path) -> Result<File, FileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::read_secret;
+    use crate::dir::files::read_secret;
     use std::os::unix::fs::MetadataExt;
 
     #[test]

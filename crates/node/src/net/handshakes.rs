@@ -22,7 +22,7 @@ use smr_transport::address::Address;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::sharing::{Holder, gives_way, network};
+use crate::net::fair_share::{Holder, gives_way, network};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RoomLimits {

@@ -15,8 +15,8 @@ use smr_replica::Event;
 use smr_wire::ReplicaId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::limits::{Limits, Weights};
-use crate::outbox::OutboxLimits;
+use crate::net::limits::{Limits, Weights};
+use crate::net::outbox::OutboxLimits;
 
 /// The receiving ends of all queues.
 pub(crate) struct Inbox {

@@ -6,9 +6,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use smr_replica::Config;
 use smr_replica::sessions::room::ACTIVE_MS;
 
-use crate::budget::BudgetLimits;
-use crate::handshakes::{HandshakeLimits, RoomLimits};
-use crate::outbox::OutboxLimits;
+use crate::net::budget::BudgetLimits;
+use crate::net::handshakes::{HandshakeLimits, RoomLimits};
+use crate::net::outbox::OutboxLimits;
 
 /// Limits of queues, connections and waiting times. Larger queues tolerate longer delays, and cost memory.
 #[derive(Clone, PartialEq, Eq, Debug)]

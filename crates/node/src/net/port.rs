@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::channel::{Dialer, Role};
+use crate::net::channel::{Dialer, Role};
 
 /// The lowest port that a new replica prefers, because well-known services use lower ones.
 const LOWEST: u16 = 10_000;
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
     use smr_replica::Version;
 
-    use crate::channel::{Acceptor, Arrived};
+    use crate::net::channel::{Acceptor, Arrived};
     use std::net::Ipv4Addr;
 
     const SOON: Duration = Duration::from_millis(1);

@@ -26,15 +26,19 @@ use smr_transport::address::BadAddress;
 use smr_transport::untrusted::one_line;
 use tracing::{info, warn};
 
-use crate::applications::Applications;
-use crate::atomicity::{self, Declared};
-use crate::exit_report::{self, ExitReport};
-use crate::log::{self, LOG_FILE};
-use crate::monitoring::MonitoringAddress;
-use crate::serve::{Listen, NodeError, NodeOptions, Stopped, run};
+use crate::run::applications::Applications;
+use crate::process::atomicity::{self, Declared};
+use crate::process::exit_report::{self, ExitReport};
+use crate::process::log::{self, LOG_FILE};
+use crate::admin::monitoring::MonitoringAddress;
+use crate::process::serve::{Listen, NodeError, NodeOptions, Stopped, run};
 use crate::trusted::inside;
 use crate::trusted::{Backing, CoreOptions, Program};
-use crate::{alarm, dumps, rehearsal, replay, running};
+use crate::alarm;
+use crate::process::core_dumps;
+use crate::process::rehearsal;
+use crate::process::replay;
+use crate::process::running;
 
 /// Exit code for wrong arguments.
 const USAGE: u8 = 2;
@@ -90,8 +94,8 @@ pub fn replica_with(
             return ExitCode::from(USAGE);
         }
     };
-    let dumps = dumps::forbid();
-    crate::allocator::avoid_huge_pages();
+    let dumps = core_dumps::forbid();
+    crate::run::allocator::avoid_huge_pages();
     log::begin(&options.dir.join(LOG_FILE));
     alarm::log_panics();
     if let Err(error) = dumps {
@@ -175,7 +179,7 @@ pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<NodeOption
             "--tpm" => core.tpm = Some(read(&name, &value()?, "a path such as /dev/tpmrm0", parsed)?),
             #[cfg(feature = "misbehave")]
             "--misbehave" => {
-                misbehaviour = Some(read(&name, &value()?, crate::misbehave::NAMES, parsed)?);
+                misbehaviour = Some(read(&name, &value()?, crate::run::misbehave::NAMES, parsed)?);
             }
             _ => return Err(BadArguments::Unknown(name)),
         }

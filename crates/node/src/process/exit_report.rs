@@ -17,9 +17,9 @@ use smr_store::{OpenError, StoreError};
 use smr_transport::untrusted::one_line;
 
 use crate::alarm::Ended;
-use crate::files::{self, FileError, nofollow, private_dir};
-use crate::node::StartError;
-use crate::serve::{NodeError, Stopped};
+use crate::dir::files::{self, FileError, nofollow, private_dir};
+use crate::run::node::StartError;
+use crate::process::serve::{NodeError, Stopped};
 use crate::store::opening::DiskError;
 
 /// The replica writes this file when it ends. If it could not, the process that started it does.

@@ -21,7 +21,7 @@ use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::debug_fn;
 
-use crate::files::nofollow;
+use crate::dir::files::nofollow;
 
 use format::Json;
 pub use format::{BadFormat, LogFormat};

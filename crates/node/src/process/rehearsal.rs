@@ -23,10 +23,10 @@ use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
 use smr_wire::Slot;
 
-use crate::applications::Applications;
+use crate::run::applications::Applications;
 use crate::clock::clock;
-use crate::dumps;
-use crate::serve::{GENESIS_FILE, NodeError, read_genesis};
+use crate::process::core_dumps;
+use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
 use crate::store::opening::DiskError;
 use crate::store::reading::read_newest_state;
 
@@ -60,7 +60,7 @@ pub fn run_with(
         return ended(USAGE, "name the directory of a replica, and nothing else");
     };
     // The memory contains the data of clients.
-    let _ = dumps::forbid();
+    let _ = core_dumps::forbid();
     // A panic of a timed command has no other effect that the host reports.
     panic::set_hook(Box::new(|panic| {
         ended(FAILED, &panic.to_string());

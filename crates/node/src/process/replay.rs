@@ -35,16 +35,19 @@ use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::applications::Applications;
+use crate::run::applications::Applications;
 use crate::clock::clock;
-use crate::files::{self, Secrecy};
-use crate::identity::Identity;
-use crate::node::hosts::event_of;
-use crate::serve::{GENESIS_FILE, read_genesis};
+use crate::dir::files::{self, Secrecy};
+use crate::dir::identity::Identity;
+use crate::run::node::hosts::event_of;
+use crate::process::serve::{GENESIS_FILE, read_genesis};
 use crate::store::opening::{self, DiskError, Opened};
 use crate::store::reading::read_newest_state;
 use crate::store::restoring::{create_with, keep};
-use crate::{dumps, initial_state, members, program};
+use crate::process::core_dumps;
+use crate::dir::initial_state;
+use crate::dir::members;
+use crate::dir::program;
 
 /// The first argument.
 pub const VERB: &str = "replay";
@@ -172,7 +175,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applica
         return ended(USAGE, "a replica is a number");
     };
     // The memory contains the data of clients.
-    let _ = dumps::forbid();
+    let _ = core_dumps::forbid();
     match replay(Path::new(dir), me, Path::new(keys), applications) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Differs(difference)) => ended(DIFFERS, &difference.to_string()),

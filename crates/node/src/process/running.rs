@@ -5,8 +5,9 @@
 use std::fs::File;
 use std::path::Path;
 
-use crate::files::{FileError, private_dir};
-use crate::{locks, store};
+use crate::dir::files::{FileError, private_dir};
+use crate::dir::locks;
+use crate::store;
 
 const LOCK_FILE: &str = "lock";
 

@@ -14,45 +14,38 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use smr_replica::genesis::BadGenesis;
 use smr_replica::{CannotGoOn, Genesis, Incarnations, Member, Version};
 use smr_transport::address::Advertised;
 use smr_wire::ReplicaId;
-use smr_wire::client::FaultModel;
 use tokio::io::{AsyncReadExt, Stdin, stdin};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::addresses::Addresses;
+use crate::dir::RAN_FILE;
+use crate::dir::addresses::Addresses;
 use crate::alarm::Ended;
-use crate::applications::Applications;
-use crate::files::{self, FileError, Secrecy};
-use crate::identity::{Identity, IdentityError, Public};
-use crate::limits::{Limits, raise_open_files};
-use crate::local::Local;
-use crate::monitoring::{Endpoint, MonitoringAddress, ReplicaMonitor};
-use crate::node::{Disk, Node, Parts, StartError};
+use crate::run::applications::Applications;
+use crate::dir::files::{self, FileError, Secrecy};
+use crate::dir::identity::{Identity, IdentityError, Public};
+use crate::net::limits::{Limits, raise_open_files};
+use crate::dir::local::Local;
+use crate::admin::monitoring::{Endpoint, MonitoringAddress, ReplicaMonitor};
+use crate::run::node::{Disk, Node, Parts, StartError};
 use crate::store::opening::{self, DiskError};
 use crate::trusted::boots::{self, BOOTS_FILE, BadBoots};
 use crate::trusted::{Born, CoreError, CoreOptions};
-use crate::{administrator, initial_state, members, port, program, rewritten, store};
+use crate::dir::administrator;
+use crate::dir::initial_state;
+use crate::dir::members;
+use crate::net::port;
+use crate::dir::program;
+use crate::store;
 
-/// The replica writes this file into its directory. It contains public keys, address and process id.
-pub const PUBLIC_FILE: &str = "public.json";
-
-/// `up` writes this file into the directory of each replica. It contains the first configuration of the
-/// service.
-pub const GENESIS_FILE: &str = "genesis.bin";
-
-/// This file shows that the replica has run before. If its store is missing, its votes are lost.
-pub(crate) const RAN_FILE: &str = "ran";
-
-pub const GENESIS_BYTES_MAX: usize = 1 << 20;
-
-pub const PUBLIC_BYTES_MAX: usize = 64 << 10;
+pub use crate::dir::public_file::{PUBLIC_BYTES_MAX, PUBLIC_FILE, PublicFile};
+pub use crate::dir::{GENESIS_BYTES_MAX, GENESIS_FILE};
 
 /// Time limit for the genesis. The process that started the replica may have ended before it wrote one.
 const GENESIS_PATIENCE: Duration = Duration::from_secs(600);
@@ -76,7 +69,7 @@ pub struct NodeOptions {
     pub monitoring: MonitoringAddress,
     /// A fault for tests of the other replicas.
     #[cfg(feature = "misbehave")]
-    pub misbehaviour: Option<crate::misbehave::Misbehaviour>,
+    pub misbehaviour: Option<crate::run::misbehave::Misbehaviour>,
 }
 
 impl NodeOptions {
@@ -109,52 +102,6 @@ pub struct Listen {
 impl From<SocketAddr> for Listen {
     fn from(at: SocketAddr) -> Listen {
         Listen { at, advertised: None }
-    }
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct PublicFile {
-    pub replica: Public,
-    /// Both incarnations; `replica.incarnation` is the one on which the present protocol counts. Earlier
-    /// releases do not tell them, nor does a replica that waits for its genesis.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub incarnations: Option<Incarnations>,
-    pub pid: u32,
-    /// Where the replica answers questions of monitoring. Earlier releases do not.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metrics: Option<SocketAddr>,
-    /// The latest version at which a service of this program can begin. Releases 0.1.0 and 0.2.0 do not tell
-    /// it, and their agents do not pass it on. They read no genesis that names a version.
-    #[serde(default)]
-    pub begins: Version,
-}
-
-impl PublicFile {
-    /// Reads the file in a replica's directory. `None` if there is none yet.
-    ///
-    /// # Errors
-    /// The file cannot be read, or has another format.
-    pub fn read(dir: &Path) -> Result<Option<PublicFile>, FileError> {
-        let path = dir.join(PUBLIC_FILE);
-        let Some(bytes) = rewritten::read(&path, PUBLIC_BYTES_MAX, Secrecy::Public)? else { return Ok(None) };
-        files::parse_json(&path, &bytes).map(Some)
-    }
-
-    fn write(&self, dir: &Path) -> Result<(), FileError> {
-        let json = serde_json::to_vec_pretty(self).expect("plain data with text keys");
-        rewritten::write(&dir.join(PUBLIC_FILE), &json, Secrecy::Public)
-    }
-
-    /// Names the incarnation on which protocols of this kind count, in the file of the replica in `dir` too.
-    pub(crate) fn count_under(&mut self, model: FaultModel, dir: &Path) -> Result<(), FileError> {
-        let now = self.incarnations.map(|incarnations| incarnations.under(model));
-        match now.filter(|now| *now != self.replica.incarnation) {
-            None => Ok(()),
-            Some(now) => {
-                self.replica.incarnation = now;
-                self.write(dir)
-            }
-        }
     }
 }
 
@@ -500,7 +447,7 @@ pub enum NodeError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outside::runtime;
+    use crate::fuzzers::runtime;
 
     #[tokio::test]
     async fn a_program_of_an_earlier_release_begins_at_the_first_version() {

@@ -2,14 +2,6 @@
 //! sends requests and gets replies. It signs each request, or if replicas do not lie, once for the channel.
 //! Only requests that passed all checks reach the event loop.
 
-mod admission;
-pub(crate) mod checking;
-pub(crate) mod clients;
-mod openings;
-mod receiving;
-mod sending;
-mod socket;
-
 use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -27,13 +19,13 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
 
-use crate::channel::Hears;
-use crate::outbox::Put;
+use crate::net::channel::Hears;
+use crate::net::outbox::Put;
 use crate::runtime::{Published, Runtime};
-use crate::sharing::network;
-use clients::{Opened, TurnedAway};
-use sending::Sending;
-use socket::{Ended, SocketId};
+use crate::net::fair_share::network;
+use crate::clients::connections::{Opened, TurnedAway};
+use crate::clients::outgoing::Sending;
+use crate::clients::socket::{Ended, SocketId};
 
 struct Connection<'a> {
     runtime: &'a Runtime,
@@ -350,12 +342,12 @@ mod tests {
     use smr_wire::SessionId;
 
     use super::*;
-    use crate::outside;
+    use crate::fuzzers;
 
     #[tokio::test]
     async fn requests_without_a_reply_take_no_room_from_others() {
         const CLOSES: u64 = 33;
-        let (runtime, mut queues) = outside::runtime();
+        let (runtime, mut queues) = fuzzers::runtime();
         let (mut client, contact) = tokio::io::duplex(1 << 16);
         tokio::spawn(serve(runtime.clone(), contact, IpAddr::V4(Ipv4Addr::LOCALHOST), Hears::Usual));
         let closes = (1..=CLOSES).map(|session| Call::Close { session: SessionId(session) });
@@ -379,7 +371,7 @@ mod tests {
     #[tokio::test]
     async fn only_clients_that_understand_it_hear_where_the_replicas_are_now() {
         for hears in [Hears::Usual, Hears::Addresses] {
-            let (mut runtime, _queues) = outside::runtime();
+            let (mut runtime, _queues) = fuzzers::runtime();
             Arc::get_mut(&mut runtime).unwrap().addresses.own = "replica-1.example.org:7000".to_owned();
             let hello = ToContact::Hello { service: runtime.service, version: WIRE_VERSION };
             let (mut client, contact) = tokio::io::duplex(1 << 16);

@@ -13,11 +13,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
-use crate::channel::{Accepted, Acceptor, Arrived, Role};
-use crate::handshakes::{Pass, Room};
-use crate::peers::{self, Incomings};
+use crate::net::channel::{Accepted, Acceptor, Arrived, Role};
+use crate::net::handshakes::{Pass, Room};
+use crate::run::peers::{self, Incomings};
 use crate::runtime::Runtime;
-use crate::{gateway, operator};
+use crate::run::client_connection;
+use crate::admin::operator;
 
 /// Pause after a failed `accept`, mostly because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -82,7 +83,7 @@ impl Listener {
         match role {
             Role::Client => {
                 drop(pass);
-                gateway::serve(runtime, stream, address, hears).await;
+                client_connection::serve(runtime, stream, address, hears).await;
             }
             Role::Peer => match key.and_then(|key| Some((runtime.member_with_channel(&key)?, key))) {
                 Some((from, key)) if from != runtime.me => {

@@ -2,8 +2,6 @@
 //! events are changed before the replica sees them, and effects before they are performed. Needs the feature
 //! `misbehave`.
 
-pub mod attempt;
-
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -13,8 +11,10 @@ use smr_consensus::{Batch, Message as Ordering, pbft};
 use smr_replica::{Effect, Event, Message};
 use smr_wire::Outcome;
 
-use crate::peers::Peers;
+use crate::run::peers::Peers;
 use crate::runtime::Runtime;
+
+pub use crate::trusted::attempt;
 
 /// A kind of fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

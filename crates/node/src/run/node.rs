@@ -6,13 +6,13 @@
 //!   timers, host, jobs -/                     \--- host, jobs, timers
 //! ```
 
-mod care;
+mod system_commands;
 mod event_loop;
 mod execution;
 pub mod finished;
 pub(crate) mod hosts;
 mod jobs;
-mod overtime;
+mod endless_commands;
 mod timers;
 
 use std::io;
@@ -31,21 +31,21 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::addresses::Addresses;
+use crate::dir::addresses::Addresses;
 use crate::alarm::{Alarm, Ended};
-use crate::applications::Applications;
-use crate::channel::Acceptor;
-use crate::identity::Identity;
-use crate::limits::Limits;
-use crate::local::Local;
+use crate::run::applications::Applications;
+use crate::net::channel::Acceptor;
+use crate::dir::identity::Identity;
+use crate::net::limits::Limits;
+use crate::dir::local::Local;
 #[cfg(feature = "misbehave")]
-use crate::misbehave::{Liar, Misbehaviour};
-use crate::operator::{self, NodeStatus};
-use crate::peers::Peers;
-use crate::questions::Questions;
+use crate::run::misbehave::{Liar, Misbehaviour};
+use crate::admin::operator::{self, NodeStatus};
+use crate::run::peers::Peers;
+use crate::run::peer_questions::Questions;
 use crate::runtime::{Control, Own, Runtime};
-use crate::serve::PublicFile;
-use crate::stall::Silence;
+use crate::dir::public_file::PublicFile;
+use crate::trusted::stall::Silence;
 use crate::store;
 use crate::store::keeper::Keeper;
 use crate::store::opening::Opened;
@@ -184,7 +184,7 @@ impl Node {
             leaves_by: None,
             runtime: runtime.clone(),
         };
-        let accepting = crate::listener::listen(runtime.clone(), listener, Acceptor::new(identity.channel()));
+        let accepting = crate::run::listener::listen(runtime.clone(), listener, Acceptor::new(identity.channel()));
         Ok(Node {
             core: Some(tokio::spawn(event_loop.run(queues, Ends { lost, raised, durable, dir }))),
             listener: tokio::spawn(accepting),

@@ -12,8 +12,8 @@ use std::time::Duration;
 use smr_wire::ReplicaId;
 use tokio::time::Instant;
 
-use crate::budget::Budget;
-use crate::limits::Limits;
+use crate::net::budget::Budget;
+use crate::net::limits::Limits;
 
 /// Maximum number of waiting questions of one peer. A correct peer has fewer in progress.
 const WAITING_MAX: usize = 64;
@@ -127,7 +127,7 @@ impl<Q> Peer<Q> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::BudgetLimits;
+    use crate::net::budget::BudgetLimits;
 
     const ONE: ReplicaId = ReplicaId(1);
     const TWO: ReplicaId = ReplicaId(2);

@@ -26,9 +26,9 @@ use tokio::task::{AbortHandle, JoinSet, spawn_blocking, yield_now};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
-use crate::channel::{Dialer, Role};
+use crate::net::channel::{Dialer, Role};
 use crate::metrics::RefusalKind;
-use crate::outbox::Outbox;
+use crate::net::outbox::Outbox;
 use crate::runtime::Runtime;
 
 /// The outgoing links.

@@ -14,8 +14,8 @@ use rustix::fs::{AtFlags, renameat, statat};
 use smr_crypto::Digest;
 use smr_store::{Disk, FileEntry, last_record};
 
-use crate::files::{FileError, private_dir};
-use crate::locks;
+use crate::dir::files::{FileError, private_dir};
+use crate::dir::locks;
 
 /// Locked while the directory is in use. The system releases the lock when the process ends, even by a crash.
 const LOCK: &str = "lock";

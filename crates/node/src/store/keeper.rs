@@ -14,8 +14,8 @@ use tracing::warn;
 use super::files::Files;
 use super::writer::{Report, Writer};
 use crate::alarm::{Alarm, Ended};
-use crate::damages::Damages;
-use crate::inbox::Results;
+use crate::dir::damages::Damages;
+use crate::net::inbox::Results;
 
 /// The disk of a running replica. Dropping this writes everything in the queues; then `durable` closes.
 #[derive(Debug)]
@@ -99,8 +99,8 @@ impl Chunks for State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inbox::Inbox;
-    use crate::limits::Limits;
+    use crate::net::inbox::Inbox;
+    use crate::net::limits::Limits;
     use smr_app::state::{Chunk, Section};
     use smr_consensus::checkpoint::Checkpoint;
     use smr_store::StoreConfig;

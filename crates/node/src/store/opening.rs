@@ -18,8 +18,8 @@ use tracing::{info, warn};
 
 use super::files::Files;
 use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, put_aside, remove};
-use crate::damages::Damages;
-use crate::files::{FileError, Secrecy, read, write_atomically};
+use crate::dir::damages::Damages;
+use crate::dir::files::{FileError, Secrecy, read, write_atomically};
 
 /// Minimum size of a log segment in bytes. Each segment has room for at least two records of the maximum
 /// size.
@@ -277,7 +277,7 @@ fn newest_state(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outside::genesis;
+    use crate::fuzzers::genesis;
     use crate::store::{begin_anew, stored_bytes};
     use smr_app::state::Section;
     use smr_consensus::ProtocolName;

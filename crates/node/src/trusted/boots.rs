@@ -10,7 +10,7 @@ use smr_replica::Genesis;
 use smr_wire::ReplicaId;
 
 use super::tpm::statement;
-use crate::files::{self, FileError};
+use crate::dir::files::{self, FileError};
 
 /// The deployment writes this file: TPM evidence for each member's core, ordered by member.
 pub const BOOTS_FILE: &str = "boots.json";

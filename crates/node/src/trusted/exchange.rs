@@ -13,7 +13,7 @@ use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId};
 
 use super::precautions::Precautions;
-use crate::identity::{IdentityError, fresh_seed};
+use crate::dir::identity::{IdentityError, fresh_seed};
 
 /// Maximum size of a packet in bytes. The largest ones contain the precautions, or a dealing for the largest
 /// group. A vote for the maximum number of slots has less than 1 KiB.

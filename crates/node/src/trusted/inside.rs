@@ -11,7 +11,7 @@ use smr_consensus::trusted_core::SoftwareCore;
 
 use super::exchange::{Ask, CoreSecrets, Misuse, PACKET_BYTES_MAX, Said};
 use super::precautions::{self, Precaution, Precautions};
-use crate::identity::IdentityError;
+use crate::dir::identity::IdentityError;
 
 /// The subcommand that runs a trusted core. Only a replica uses it.
 pub const VERB: &str = "trusted-core";
@@ -21,7 +21,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut arguments = arguments.into_iter().map(|word| word.to_string_lossy().into_owned()).peekable();
     #[cfg(feature = "misbehave")]
     if arguments.peek().is_some() {
-        return match crate::misbehave::attempt::parse(arguments) {
+        return match crate::trusted::attempt::parse(arguments) {
             Some((without, attempt)) => serve(&without, || attempt.make()),
             None => ExitCode::from(USAGE),
         };

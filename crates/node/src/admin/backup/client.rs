@@ -5,7 +5,7 @@ use smr_crypto::{Digest, merkle};
 use smr_wire::Slot;
 
 use super::{Held, Part, Question};
-use crate::operator::{Client, OperatorError};
+use crate::admin::operator::{Client, OperatorError};
 
 impl Client {
     /// Asks for the certified snapshot after `slot`, or else the newest one. The replica keeps it for this

@@ -11,12 +11,13 @@ use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 use smr_wire::ReplicaId;
 
-use crate::files::{self, FileError, Secrecy};
-use crate::identity::{Identity, IdentityError, write_seeds};
-use crate::serve::{GENESIS_FILE, RAN_FILE};
+use crate::dir::files::{self, FileError, Secrecy};
+use crate::dir::identity::{Identity, IdentityError, write_seeds};
+use crate::dir::{GENESIS_FILE, RAN_FILE};
 use crate::store::opening::DiskError;
 use crate::store::restoring::create;
-use crate::{administrator, members};
+use crate::dir::administrator;
+use crate::dir::members;
 
 /// A certified state with which replicas continue.
 #[derive(Debug)]

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::Monitored;
 
 /// Most connections at once. Further ones wait in the queue of the system. The reserve of open files in
-/// [`crate::limits`] has room for them.
+/// [`crate::net::limits`] has room for them.
 const CONNECTIONS_MAX: usize = 8;
 
 /// Longest head of a request. Bodies are not read.
@@ -86,7 +86,7 @@ fn page(status: StatusCode, content: &'static str, text: String) -> Response<Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitoring::Exposition;
+    use crate::admin::monitoring::Exposition;
     use std::net::SocketAddr;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Exposition, Monitored, process};
-use crate::command_times::{CommandTimes, LATENCY_BOUNDS_US, VerbTimes};
+use crate::metrics::command_times::{CommandTimes, LATENCY_BOUNDS_US, VerbTimes};
 use crate::metrics::{Metrics, PeerReport};
-use crate::operator::{self, NodePhase, NodeStatus};
+use crate::admin::operator::{self, NodePhase, NodeStatus};
 use crate::runtime::Runtime;
 use crate::trusted::CoreStatus;
 
@@ -217,7 +217,7 @@ fn of_metrics(page: &mut Exposition, metrics: &Metrics) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outside::runtime;
+    use crate::fuzzers::runtime;
 
     #[tokio::test]
     async fn a_replica_without_a_service_is_starting_and_a_silent_one_still_shows_its_counters() {

@@ -16,11 +16,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::{Answer, Ask, LaterAsk, NodeStatus, Order};
-use crate::backup::Question;
-use crate::channel::{Dialer, Role};
-use crate::local::Local;
-use crate::statement::SignedServiceStatement;
-use crate::tuned::Tuned;
+use crate::admin::backup::Question;
+use crate::net::channel::{Dialer, Role};
+use crate::dir::local::Local;
+use crate::admin::statement::SignedServiceStatement;
+use crate::admin::tuned::Tuned;
 
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
@@ -137,7 +137,7 @@ impl Client {
     ///
     /// # Errors
     /// The connection fails, or the replica refuses. Replicas of earlier releases do not know the question
-    /// ([`OperatorError::is_unknown`]); they read only the file of [`crate::addresses::tell`].
+    /// ([`OperatorError::is_unknown`]); they read only the file of [`crate::dir::addresses::tell`].
     pub async fn addresses(&mut self, addresses: Vec<String>) -> Result<(), OperatorError> {
         self.tell(Ask::Addresses(addresses), &Answer::Ordered).await
     }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_wire::Slot;
 
-use crate::files::{FileError, Secrecy, read_json, write_atomically};
+use crate::dir::files::{FileError, Secrecy, read_json, write_atomically};
 use crate::store::stamp;
 
 /// In the directory of a replica.

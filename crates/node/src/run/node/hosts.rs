@@ -9,8 +9,8 @@ use smr_replica::{Event, Genesis, Scheduling};
 
 use super::StartError;
 use super::execution::HOST_QUEUE_MAX;
-use crate::applications::Applications;
-use crate::inbox::Results;
+use crate::run::applications::Applications;
+use crate::net::inbox::Results;
 
 /// Starts hosts of one application.
 pub(super) struct Hosts {

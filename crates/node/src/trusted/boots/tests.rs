@@ -3,7 +3,7 @@ use smr_mutate::{Dice, runs, text};
 use smr_replica::{FirstConfiguration, Member, Version};
 
 use super::*;
-use crate::files::{Secrecy, write_atomically};
+use crate::dir::files::{Secrecy, write_atomically};
 
 /// Recorded from a software TPM, for a replica whose key consists of ones, and cores whose keys consist of 0,
 /// 1 and 2.

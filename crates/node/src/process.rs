@@ -1,0 +1,13 @@
+//! The process of a replica: its command line, its lifetime and its log. Also the work on the directory of a
+//! stopped replica.
+
+pub mod atomicity;
+pub(crate) mod core_dumps;
+pub mod entry;
+pub mod exit_report;
+pub mod log;
+pub mod rehearsal;
+pub mod replay;
+pub mod running;
+pub mod serve;
+pub mod survivor;

@@ -1,0 +1,11 @@
+//! A running replica: its event loop, its listener, and the tasks that serve peers and clients.
+
+pub(crate) mod allocator;
+pub mod applications;
+pub(crate) mod client_connection;
+pub(crate) mod listener;
+#[cfg(feature = "misbehave")]
+pub mod misbehave;
+pub mod node;
+pub(crate) mod peer_questions;
+pub(crate) mod peers;
