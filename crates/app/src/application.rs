@@ -10,13 +10,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
-use smr_wire::{ClientId, Slot, Timestamp};
+use smr_wire::{ClientId, Timestamp};
 
-use crate::host::{Committed, JsonNumbers};
 use crate::state::{Chunk, Cut, Further, State, Transaction};
 
+pub use crate::place::Place;
 pub use crate::state::RestoreError;
 
 /// A deterministic application. Every replica runs it on the same commands in the same order.
@@ -174,6 +173,20 @@ pub(crate) trait Surroundings: Send + Sync {
 
     /// Starts a command when the agreed time reaches `due`.
     fn after(&self, due: Timestamp, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_>;
+}
+
+/// Whether a command has committed. Its task holds the lock until that is decided.
+pub(crate) type Committed = Arc<smr_uds::Mutex<bool>>;
+
+/// How the host of an application in another language stores the numbers of a JSON value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum JsonNumbers {
+    /// As integers or floats of 64 bits, up to release 0.2.0.
+    #[default]
+    Rounded,
+    /// With all their digits.
+    Exact,
 }
 
 /// The result of a request for a further command.
@@ -352,20 +365,6 @@ impl Context {
         let seed = Digest::of_value("SMRCLOUD-APP-RNG-V1", &(&self.place, number));
         Rng { seed, block: 0, left: Vec::new() }
     }
-}
-
-/// The position of a command in the history of its service. No two commands share one.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
-pub struct Place {
-    /// The slot that decided the command, or the command from which it descends.
-    pub slot: Slot,
-    /// The index of the command in its slot, from 0.
-    pub position: u32,
-    /// Empty for a client's command. Each command that another one started adds its index among the commands
-    /// started there.
-    pub path: Vec<u32>,
-    /// Digest of the history up to the slot.
-    pub history: Digest,
 }
 
 /// A random number generator: SHA-256 in counter mode. Block `i` is the tagged digest of the seed and `i`,

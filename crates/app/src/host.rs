@@ -22,18 +22,18 @@ use smr_crypto::Digest;
 use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use crate::application::{Application, Asked, Context, Place, RestoreError, Surroundings, Unavailable};
+use crate::application::{Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable};
+pub use crate::application::JsonNumbers;
 use crate::state::{Chunk, Damaged, State, Taken};
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
-pub(crate) use atomic::Committed;
 use kept::Kept;
 pub use kept::without_waiting;
 pub use meter::{Measured, Meter};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
-pub use rulings::{Correction, JsonNumbers, Rulings, SlotRules};
+pub use rulings::{Correction, Rulings, SlotRules};
 use timers::Timers;
 pub use times::Deadlines;
 

@@ -44,6 +44,7 @@
 pub mod application;
 pub mod builtin;
 pub mod host;
+mod place;
 pub mod reply_room;
 pub mod state;
 pub mod text;

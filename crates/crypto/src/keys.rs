@@ -1,21 +1,19 @@
 //! Ed25519 identity keys of replicas, clients and administrators.
 //!
 //! Source: RFC 8032. A check of one signature with the key alone uses `verify_strict` of ed25519-dalek.
-//! Replicas check many at once; see [`Verifier`].
-
-use std::sync::Arc;
+//! Replicas check many at once; see [`crate::Verifier`].
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use ed25519_dalek::Signer;
 
-use crate::verifier::simulated;
-use crate::{Digest, Verifier};
+use crate::Digest;
 
 /// A secret signing key. Wiped when dropped, never printed or encoded.
 pub struct IdentityKey {
     key: ed25519_dalek::SigningKey,
     public: PublicKey,
-    known_to: Option<Arc<Verifier>>,
+    /// Set in a simulation only.
+    pub(crate) secret: Option<[u8; 32]>,
 }
 
 impl IdentityKey {
@@ -24,13 +22,7 @@ impl IdentityKey {
     pub fn from_seed(seed: &[u8; 32]) -> IdentityKey {
         let key = ed25519_dalek::SigningKey::from_bytes(seed);
         let public = PublicKey(key.verifying_key().to_bytes());
-        IdentityKey { key, public, known_to: None }
-    }
-
-    /// The same key for a simulation, where it signs for `verifier`; see [`Verifier::simulated`].
-    #[must_use]
-    pub fn known_to(self, verifier: Arc<Verifier>) -> IdentityKey {
-        IdentityKey { known_to: Some(verifier), ..self }
+        IdentityKey { key, public, secret: None }
     }
 
     #[must_use]
@@ -41,7 +33,7 @@ impl IdentityKey {
     /// Signs a statement by its digest. The tag of the digest identifies the kind of statement. About 14 us.
     #[must_use]
     pub fn sign(&self, statement: &Digest) -> Signature {
-        match self.known_to.as_ref().and_then(|verifier| verifier.secret()) {
+        match self.secret {
             Some(secret) => simulated(&secret, &self.public, statement),
             None => Signature(self.key.sign(&statement.0).to_bytes()),
         }
@@ -73,6 +65,13 @@ crate::hex::hex_bytes!(PublicKey, 32);
 pub struct Signature(pub [u8; 64]);
 
 crate::hex::hex_bytes!(Signature, 64);
+
+pub(crate) fn simulated(secret: &[u8; 32], key: &PublicKey, statement: &Digest) -> Signature {
+    let hash = Digest::plain(&[secret, &key.0, &statement.0]);
+    let mut bytes = [0; 64];
+    bytes.chunks_mut(32).for_each(|half| half.copy_from_slice(&hash.0));
+    Signature(bytes)
+}
 
 #[cfg(test)]
 mod tests {

@@ -7,14 +7,15 @@
 //! ([`Verifier::verify_together`]).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chacha20::ChaCha20Rng;
 use chacha20::rand_core::SeedableRng;
 use ed25519_zebra::{VerificationKey, VerificationKeyBytes, batch};
 
-use crate::{Digest, PublicKey, Signature};
+use crate::keys::simulated;
+use crate::{Digest, IdentityKey, PublicKey, Signature};
 
 /// A signature to verify.
 #[derive(Clone, Copy, Debug)]
@@ -61,10 +62,6 @@ impl Verifier {
     #[must_use]
     pub fn simulated(secret: [u8; 32]) -> Verifier {
         Verifier { secret: Some(secret), ..Verifier::new(0) }
-    }
-
-    pub(crate) fn secret(&self) -> Option<[u8; 32]> {
-        self.secret
     }
 
     /// Uses the rule for many signatures from now on, since all replicas know it.
@@ -166,15 +163,17 @@ impl Verifier {
     }
 }
 
-fn memo(of: &Claim) -> Digest {
-    Digest::plain(&[&of.key.0, &of.statement.0, &of.signature.0])
+impl IdentityKey {
+    /// The same key for a simulation, where it signs for `verifier`; see [`Verifier::simulated`].
+    #[must_use]
+    pub fn known_to(mut self, verifier: Arc<Verifier>) -> IdentityKey {
+        self.secret = verifier.secret;
+        self
+    }
 }
 
-pub(crate) fn simulated(secret: &[u8; 32], key: &PublicKey, statement: &Digest) -> Signature {
-    let hash = Digest::plain(&[secret, &key.0, &statement.0]);
-    let mut bytes = [0; 64];
-    bytes.chunks_mut(32).for_each(|half| half.copy_from_slice(&hash.0));
-    Signature(bytes)
+fn memo(of: &Claim) -> Digest {
+    Digest::plain(&[&of.key.0, &of.statement.0, &of.signature.0])
 }
 
 #[cfg(test)]

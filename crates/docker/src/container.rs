@@ -1,5 +1,6 @@
 //! A container as it is asked for, and as its engine describes it.
 
+use std::fmt;
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
 
@@ -8,7 +9,6 @@ use bollard::models::{
     HostConfigLogConfig, Mount, MountType, PortBinding, RestartPolicy, RestartPolicyNameEnum,
 };
 
-use crate::engine::ImageId;
 use crate::image::DATA;
 
 /// Label with the service to which a container or volume belongs.
@@ -184,6 +184,16 @@ impl From<ContainerState> for State {
             }
             _ => State::Exited(exit),
         }
+    }
+}
+
+/// Identifies an image of an engine. The image never changes, while its name may pass to another one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct ImageId(pub String);
+
+impl fmt::Display for ImageId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
     }
 }
 

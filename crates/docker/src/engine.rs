@@ -36,16 +36,6 @@ pub struct Engine {
     machine: String,
 }
 
-/// Identifies an image of an engine. The image never changes, while its name may pass to another one.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct ImageId(pub String);
-
-impl fmt::Display for ImageId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 impl Engine {
     /// Finds the engine at an address such as `unix:///var/run/docker.sock`, `tcp://host:2376` or
     /// `ssh://user@host`. Other machines are only spoken to over TLS or SSH.

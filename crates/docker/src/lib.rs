@@ -16,8 +16,8 @@ mod tls;
 mod version;
 
 pub use address::{Address, BadAddress, Host};
-pub use container::{Container, Exit, Network, REPLICA_LABEL, SERVICE_LABEL, State};
+pub use container::{ImageId, Container, Exit, Network, REPLICA_LABEL, SERVICE_LABEL, State};
 pub use context::{Context, VARIABLES};
-pub use engine::{Engine, ImageId, LOGS_BYTES_MAX};
+pub use engine::{Engine, LOGS_BYTES_MAX};
 pub use error::EngineError;
 pub use image::{DATA, IMAGE_BYTES_MAX, ImageError, PROGRAM, Recipe, USER};

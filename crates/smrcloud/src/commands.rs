@@ -8,6 +8,7 @@ mod backup;
 mod bench;
 mod call;
 mod change_words;
+pub(crate) mod command_line;
 mod command_times;
 mod completion;
 mod deployment_words;

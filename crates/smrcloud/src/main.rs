@@ -15,7 +15,7 @@ mod services;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use arguments::Arguments;
+use commands::command_line::{self, Arguments};
 use output::Output;
 
 fn main() -> ExitCode {
@@ -25,7 +25,7 @@ fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
     let Arguments { json, verb } = match Arguments::read(&words) {
         Ok(arguments) => arguments,
-        Err(error) => return arguments::show(error, &words),
+        Err(error) => return command_line::show(error, &words),
     };
     let output = Output { json };
     match verb.run(&output) {

@@ -15,7 +15,7 @@ mod request;
 mod rwlock;
 mod semaphore;
 mod task;
-pub(crate) mod time;
+mod time;
 
 use std::sync::TryLockError;
 

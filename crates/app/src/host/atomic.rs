@@ -23,11 +23,8 @@ use super::Correction;
 use super::activity::{Activity, watched};
 use super::pending::PendingCommand;
 use super::timers::Timers;
-use crate::application::{Application, Context, Unavailable};
+use crate::application::{Application, Committed, Context, Unavailable};
 use crate::state::{Effects, Further, Interrupt, Transaction, lock_key};
-
-/// Whether a command has committed. Its task holds the lock until that is decided.
-pub(crate) type Committed = Arc<Mutex<bool>>;
 
 /// What the commands of an atomic application share.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use smr_wire::Slot;
 
 use super::times::Deadlines;
-use crate::application::Place;
+use crate::application::{JsonNumbers, Place};
 
 /// Decisions that take effect in a slot.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -42,17 +42,6 @@ impl SlotRules {
     pub fn new(json_numbers: JsonNumbers) -> SlotRules {
         SlotRules { over_limit: BTreeSet::new(), json_numbers }
     }
-}
-
-/// How the host of an application in another language stores the numbers of a JSON value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
-pub enum JsonNumbers {
-    /// As integers or floats of 64 bits, up to release 0.2.0.
-    #[default]
-    Rounded,
-    /// With all their digits.
-    Exact,
 }
 
 /// An entry that a command wrote differently on the replicas. It changes only where that write was the last.

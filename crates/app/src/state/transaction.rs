@@ -19,7 +19,7 @@ use super::stripes::Stripes;
 use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, fits};
 use super::view::KeyRange;
-use crate::application::Place;
+use crate::place::Place;
 use crate::writes::Write;
 
 /// Most ranges that a command locks in one table. For a further one it locks the whole table, since the

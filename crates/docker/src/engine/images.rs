@@ -6,7 +6,8 @@ use bollard::body_stream;
 use bollard::query_parameters::ImportImageOptions;
 use futures_util::{TryStreamExt, stream};
 
-use super::{CALL_MAX, Engine, ImageId};
+use super::{CALL_MAX, Engine};
+use crate::container::ImageId;
 use crate::error::EngineError;
 use crate::image::Recipe;
 

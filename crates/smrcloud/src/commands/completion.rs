@@ -6,7 +6,8 @@ use clap::{Args, Command, CommandFactory, ValueEnum};
 use clap_complete::aot::{self, generate};
 use serde::Serialize;
 
-use crate::arguments::{Arguments, NAME};
+use super::command_line::Arguments;
+use crate::arguments::NAME;
 use crate::output::{Output, Trouble};
 
 #[derive(Args)]

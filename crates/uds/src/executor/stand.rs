@@ -6,7 +6,6 @@ use std::task::{Poll, Waker};
 use crate::core::{KeyRequest, LockId, Op, Share, TaskId, Then};
 use crate::executor::away::Away;
 use crate::executor::returned::Returned;
-use crate::sync::time::Times;
 use crate::task::{Fault, Panicked, Polled, WokenBy, Work, guarded};
 
 /// The waker with which tasks are polled. It does nothing, since the core decides which tasks go on. It is
@@ -267,3 +266,14 @@ fn admissible(stand: &mut Stand, op: Op) -> Result<Op, Fault> {
         op => Ok(op),
     }
 }
+
+/// The times of a task.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Times {
+    pub(crate) now: u64,
+    /// The end of all waits.
+    pub(crate) until: u64,
+    /// The end of the current wait.
+    pub(crate) limit: u64,
+}
+

@@ -3,6 +3,7 @@
 use super::request::request;
 use crate::core::Op;
 use crate::executor::current;
+use crate::executor::stand::Times;
 
 /// Tells the agreed time at which the current task runs, in any unit. Each of its waits on a
 /// [`Condvar`](crate::Condvar) ends at `until`, once a task calls [`wake_due`] at that time or later;
@@ -25,16 +26,6 @@ pub fn set_time(now: u64, until: u64) {
 /// If it is polled outside of a task.
 pub async fn wake_due() {
     request(|_| Ok(Op::WakeDue)).await;
-}
-
-/// The times of a task.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Times {
-    pub(crate) now: u64,
-    /// The end of all waits.
-    pub(crate) until: u64,
-    /// The end of the current wait.
-    pub(crate) limit: u64,
 }
 
 /// Whether the time of the current task has reached `limit`.
