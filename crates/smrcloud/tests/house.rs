@@ -1,9 +1,13 @@
-//! Checks the architecture: crates import only from lower floors, and some names occur only in certain
-//! crates.
+//! Checks the architecture: crates import only from lower floors, the modules of a crate form no circle, and
+//! some names occur only in certain crates.
+
+mod imports;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use imports::Imports;
 
 /// Floor of each crate; a crate may depend on lower floors only.
 const FLOORS: &[(&str, u32)] = &[
@@ -32,6 +36,16 @@ const FLOORS: &[(&str, u32)] = &[
     ("smrcloud", 7),
     ("xtask", 7),
 ];
+
+/// The top-level modules of the large crates, in layers from the top. A module imports only from later layers.
+const LAYERS: &[(&str, &[&[&str]])] = &[
+    ("cloud", &[&["recovery"], &["commands"], &["supervisor"], &["steps"], &["inventory"], &["state"], &["provider"], &["pack"]]),
+    ("replica", &[&["replica"], &["replies"], &["snapshots"], &["state"], &["orders"], &["genesis"]]),
+    ("node", &[&["process"], &["run"], &["admin"], &["runtime"], &["clients", "store"], &["alarm"], &["trusted"], &["net", "metrics"], &["dir"], &["clock"]]),
+];
+
+/// Crates whose modules still form circles.
+const UNTANGLED_LATER: &[&str] = &["cloud", "consensus", "replica", "sim"];
 
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
 /// tests.
@@ -100,6 +114,26 @@ fn every_crate_stands_on_a_floor_and_imports_point_down() {
         seen += 1;
     }
     assert_eq!(seen, FLOORS.len(), "a crate of the plan is missing");
+}
+
+#[test]
+fn the_modules_of_a_crate_form_no_circle() {
+    for (name, _) in FLOORS.iter().filter(|(name, _)| !UNTANGLED_LATER.contains(name)) {
+        let imports = Imports::of(&crates().join(name).join("src"));
+        let circles = imports.in_circles();
+        assert!(circles.is_empty(), "in {name}, these imports form a circle:\n{}", circles.join("\n"));
+    }
+}
+
+#[test]
+fn the_modules_of_the_large_crates_import_only_from_lower_layers() {
+    for (name, layers) in LAYERS.iter().filter(|(name, _)| !UNTANGLED_LATER.contains(name)) {
+        let imports = Imports::of(&crates().join(name).join("src"));
+        let listed = layers.concat().into_iter().map(str::to_owned).collect();
+        assert_eq!(imports.modules, listed, "the modules of {name}, and those in its layers");
+        let upwards = imports.against(layers);
+        assert!(upwards.is_empty(), "in {name}, these imports do not point down:\n{}", upwards.join("\n"));
+    }
 }
 
 #[test]
