@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Verifies replies of an SMRCloud service with a standard BLS12-381 library, and so tells authors of clients in other
+"""Verifies replies of an SMRCloud service with a standard BLS12-381 library, and so shows authors of clients in other
 languages what a reply proof is.
 
     python3 -m pip install blspy==2.0.3          or py_ecc, which needs no compiled code and is slower

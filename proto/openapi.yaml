@@ -46,7 +46,7 @@ paths:
   /v1/health:
     get:
       operationId: health
-      summary: Tell whether the gateway runs, without asking the service.
+      summary: Report whether the gateway runs, without asking the service.
       responses:
         "200":
           description: The gateway runs. HEAD is answered too.

@@ -41,7 +41,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "one more failure stops {{ $labels.service }}"
-          description: "`smrcloud status {{ $labels.service }}` tells which replicas are missing."
+          description: "`smrcloud status {{ $labels.service }}` shows which replicas are missing."
 
       - alert: SmrcloudReplicaDown
         expr: up{job="smrcloud", component="replica"} == 0
@@ -60,14 +60,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "replica {{ $labels.replica }} of {{ $labels.service }} runs, but serves no clients"
-          description: "Its page `/readyz` tells why."
+          description: "Its page `/readyz` shows why."
 
       - alert: SmrcloudReplicaRestartsOften
         expr: increase(smrcloud_service_restarts_total{job="smrcloud"}[1h]) > 3
         labels: { severity: warning }
         annotations:
           summary: "replica {{ $labels.replica }} of {{ $labels.service }} ends again and again"
-          description: "`smrcloud logs {{ $labels.service }} {{ $labels.replica }}` tells why."
+          description: "`smrcloud logs {{ $labels.service }} {{ $labels.replica }}` shows why."
 
       - alert: SmrcloudStateWasWrong
         expr: increase(smrcloud_state_repairs_total{job="smrcloud"}[1d]) > 0

@@ -62,7 +62,7 @@ func TestAnAbortUnwindsAHandlerThatRecoversAndSendsNothing(t *testing.T) {
 			defer func() { recover() }()
 			counter.Add(ctx, 1)
 		}()
-		t.Error("the handler went on")
+		t.Error("the handler continued")
 	}, func(*Context) {})
 	h.turn(`start {}`, `operations {count: 1}`)
 	h.send(`turns {abort {}}`)

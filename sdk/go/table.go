@@ -17,7 +17,7 @@ type Table[V any] struct {
 }
 
 // NewTable declares a table whose values are stored as JSON, by [encoding/json]. A value must not be null,
-// which other languages cannot tell from a missing one. A nil slice or map is stored as an empty one.
+// which other languages cannot distinguish from a missing one. A nil slice or map is stored as an empty one.
 func NewTable[V any](app *Application, name string) *Table[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
 	return &Table[V]{app.addContainer(declared), newJSONCodec[V](name)}

@@ -19,7 +19,7 @@ use smr_uds::{Mutex, Scheduler, Seeded, TaskEnd, preset};
 /// The key and the value, 16 bytes each.
 fn entry(number: u64) -> (Vec<u8>, Vec<u8>) {
     let key = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let bytes = |of: u64| [of.to_be_bytes(), number.to_be_bytes()].concat();
+    let bytes = |first: u64| [first.to_be_bytes(), number.to_be_bytes()].concat();
     (bytes(key), bytes(!key))
 }
 

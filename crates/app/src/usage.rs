@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn text_at_the_end_is_told_from_words() {
+    fn text_at_the_end_is_distinguished_from_words() {
         let usages = builtin::find("kv").expect("a builtin").usages;
         for command in ["put k v", "put k \r", "put  \"a b\" v", "cas k v w", "cas k \"\" w"] {
             assert!(super::ends_with_text(command.as_bytes(), usages), "{command:?}");

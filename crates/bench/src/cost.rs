@@ -104,8 +104,8 @@ mod tests {
             cost.render()
         );
 
-        let anew = Counts { messages: 7, ..grown };
-        for changed in [None, Some(anew)] {
+        let restarted = Counts { messages: 7, ..grown };
+        for changed in [None, Some(restarted)] {
             let after = Counted(vec![Some(grown), changed, Some(grown)]);
             let cost = Cost::between(&before, &after, 10).expect("two of them");
             assert_eq!(cost, Cost { replicas: 2, of: 3, messages: 12.0, bytes: 600.0, cpu_ms: 4.0 });

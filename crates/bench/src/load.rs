@@ -97,7 +97,7 @@ impl Worker {
         if let Until::Measured { end: Some(end), .. } = until {
             self.waits_until = Some(end + LAST_ANSWERS);
         }
-        while self.goes_on(until)
+        while self.continues(until)
             && !self.tally.is_hopeless()
             && Instant::now() < self.load.answers.deadline()
         {
@@ -115,7 +115,7 @@ impl Worker {
         self.tally
     }
 
-    fn goes_on(&self, until: Until) -> bool {
+    fn continues(&self, until: Until) -> bool {
         match until {
             Until::Loaded => true,
             Until::Measured { operations, end } => {

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_property_tells_where_it_stands() {
+    fn a_property_shows_where_it_stands() {
         let text = "#\n  key = a\\tb  \n";
         let property = &read(text)[0];
         assert_eq!(&text[property.key_span.clone()], "key");

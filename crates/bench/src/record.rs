@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_told_from_other_values_and_gives_its_fields() {
+    fn a_record_is_distinguished_from_other_values_and_gives_its_fields() {
         let fixed = Layout { fields: 3, field_bytes_max: 2, is_fixed: true };
         let varying = Layout { is_fixed: false, ..fixed };
         assert_eq!(fixed.split(b"aabbcc"), Some(vec![0..2, 2..4, 4..6]));

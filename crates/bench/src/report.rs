@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_distinct_things_that_went_wrong_are_told_with_their_counts() {
+    fn the_first_distinct_things_that_went_wrong_are_reported_with_their_counts() {
         let mut tally = Tally::default();
         tally.wrong("a put was answered no".to_owned());
         let mut other = Tally::default();
@@ -273,8 +273,8 @@ mod tests {
         other.unanswered("no answer in time".to_owned());
         (0..REMEMBERED_MAX).for_each(|n| other.wrong(format!("strange {n}")));
         tally.merge(&other);
-        let told = tally.errors().text;
-        let lines: Vec<_> = told.lines().collect();
+        let text = tally.errors().text;
+        let lines: Vec<_> = text.lines().collect();
         assert_eq!(lines[0], "certified answers that were not the expected ones: 7; commands without one: 1");
         assert_eq!(lines[1], "  2 x a put was answered no");
         assert_eq!(lines[2], "  1 x no answer in time");
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn only_answers_that_came_are_told_as_verified_and_only_wrong_ones_are_alarming() {
+    fn only_answers_that_came_count_as_verified_and_only_wrong_ones_are_alarming() {
         let report = |tally: &Tally| Report::new(tally, Duration::from_secs(1), 1, "w", &[]);
         let mut tally = Tally::default();
         tally.unanswered("no answer in time".to_owned());

@@ -84,8 +84,8 @@ impl Client {
         let settings = config.clone();
         let invocation = Invocation::new(config, descriptor.service, key, judge, &seed)?;
         let (mail, mailbox) = mpsc::channel(MAIL_MAX);
-        let (told, stats) = watch::channel(Stats::default());
-        let engine = Engine::new(invocation, descriptor, &settings, proofs, told);
+        let (sender, stats) = watch::channel(Stats::default());
+        let engine = Engine::new(invocation, descriptor, &settings, proofs, sender);
         tokio::spawn(engine.run(mailbox));
         Ok(Client { mail, stats, limit: Duration::from_millis(settings.deadline_ms) })
     }
@@ -94,7 +94,7 @@ impl Client {
     /// does not cancel the command.
     ///
     /// # Errors
-    /// The reason why there is no answer. [`Failure::may_have_executed`] tells what to conclude.
+    /// The reason why there is no answer. [`Failure::may_have_executed`] shows what to conclude.
     pub async fn call(&self, command: Vec<u8>) -> Result<Certified, Failure> {
         self.call_proven(command).await.map(Certified::from)
     }

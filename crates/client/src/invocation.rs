@@ -225,12 +225,12 @@ impl Invocation {
         }
         self.give_up_late();
         // A faulty contact may claim to belong to another service, so most contacts have to. Meanwhile the
-        // client goes on trying to open a session.
+        // client keeps trying to open a session.
         if self.contacts.are_mostly_strangers() {
             self.fail_waiting(&Failure::Strangers { last: self.last.clone() });
         }
         self.number_waiting();
-        self.go_on();
+        self.proceed();
         self.arm();
         effects.append(&mut self.effects);
     }

@@ -46,7 +46,7 @@ impl From<Proven> for Certified {
     }
 }
 
-/// Reason why a call has no answer. [`Failure::may_have_executed`] tells what a caller may conclude.
+/// Reason why a call has no answer. [`Failure::may_have_executed`] shows what a caller may conclude.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {
     /// Certified: the service did not execute the command at its slot. With [`Refusal::SessionGone`] and
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_tells_whether_the_command_may_have_been_executed() {
+    fn a_failure_shows_whether_the_command_may_have_been_executed() {
         let unknown =
             Unknown { session: SessionId(1), number: RequestNumber(2), command: vec![], last: None };
         assert!(Failure::Unknown(Box::new(unknown)).may_have_executed());
@@ -260,8 +260,8 @@ mod tests {
             Failure::Unreachable { last: Some(hint) },
             Failure::Strangers { last: Some(Trouble::Channel(said)) },
         ] {
-            let told = failure.to_string();
-            assert!(told.ends_with(r"two lines \u001b[2J"), "{told}");
+            let shown = failure.to_string();
+            assert!(shown.ends_with(r"two lines \u001b[2J"), "{shown}");
         }
     }
 

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! The signature does not prove that the key belongs to a genuine TPM. For that, the key must be compared
-//! with one that the manufacturer or an earlier inspection of the machine has told.
+//! with one that the manufacturer or an earlier inspection of the machine has given.
 //!
 //! Source: Trusted Platform Module Library, family 2.0, part 2 (structures) and part 3 (TPM2_NV_Certify).
 

@@ -90,7 +90,7 @@ impl Verifier {
     #[must_use]
     pub fn verify_all(&self, claims: &[Claim]) -> bool {
         if let Some(secret) = self.secret {
-            let is_good = |of: &Claim| of.signature == simulated(&secret, &of.key, &of.statement);
+            let is_good = |claim: &Claim| claim.signature == simulated(&secret, &claim.key, &claim.statement);
             return claims.iter().all(is_good);
         }
         let memos = claims.iter().map(memo);
@@ -101,7 +101,7 @@ impl Verifier {
         let is_good = if self.together.load(Ordering::Relaxed) {
             self.are_valid(&new)
         } else {
-            new.iter().all(|(of, _)| of.key.verify(&of.statement, &of.signature))
+            new.iter().all(|(claim, _)| claim.key.verify(&claim.statement, &claim.signature))
         };
         if is_good {
             new.into_iter().for_each(|(_, memo)| self.remember(memo));
@@ -127,14 +127,14 @@ impl Verifier {
         if claims.is_empty() {
             return true;
         }
-        let keys: Option<Vec<VerificationKey>> = claims.iter().map(|(of, _)| self.decoded(&of.key)).collect();
+        let keys: Option<Vec<VerificationKey>> = claims.iter().map(|(claim, _)| self.decoded(&claim.key)).collect();
         let Some(keys) = keys else { return false };
-        if let ([(of, _)], [key]) = (claims, &keys[..]) {
-            return key.verify(&of.signature.0.into(), &of.statement.0).is_ok();
+        if let ([(claim, _)], [key]) = (claims, &keys[..]) {
+            return key.verify(&claim.signature.0.into(), &claim.statement.0).is_ok();
         }
         let mut all = batch::Verifier::new();
-        for (of, _) in claims {
-            all.queue((VerificationKeyBytes::from(of.key.0), of.signature.0.into(), &of.statement.0));
+        for (claim, _) in claims {
+            all.queue((VerificationKeyBytes::from(claim.key.0), claim.signature.0.into(), &claim.statement.0));
         }
         // An author of signatures thereby chooses the factors, too, but cannot aim at any.
         let memos: Vec<&[u8]> = claims.iter().map(|(_, memo)| &memo.0[..]).collect();
@@ -172,8 +172,8 @@ impl IdentityKey {
     }
 }
 
-fn memo(of: &Claim) -> Digest {
-    Digest::plain(&[&of.key.0, &of.statement.0, &of.signature.0])
+fn memo(claim: &Claim) -> Digest {
+    Digest::plain(&[&claim.key.0, &claim.statement.0, &claim.signature.0])
 }
 
 #[cfg(test)]

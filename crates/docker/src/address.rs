@@ -20,7 +20,7 @@ pub enum Address {
 }
 
 /// A name or an IP address. Contains no characters that a program could take for an option or a command. It
-/// keeps its letter case, by which `ssh` tells the hosts of its configuration apart.
+/// keeps its letter case, by which `ssh` distinguishes the hosts of its configuration.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Host(String);
 

@@ -47,7 +47,7 @@ impl Engine {
         let route = Arc::new(route(&address)?);
         // Only the question for the version can name none.
         let mut engine = Engine { docker: client(route.clone(), None), address, machine: String::new() };
-        let version = engine.call("tell its version", CALL_MAX, engine.docker.version()).await?;
+        let version = engine.call("report its version", CALL_MAX, engine.docker.version()).await?;
         let found = version.api_version.unwrap_or_default();
         let Some(named) = ApiVersion::negotiate(&found, version.min_api_version.as_deref()) else {
             let needed = ApiVersion::MIN.to_string();

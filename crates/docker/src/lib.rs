@@ -3,7 +3,7 @@
 //! Begin at [`Engine::connect`]. An engine gets an image from a [`Recipe`] and runs it as a [`Container`].
 //! What is made here carries labels, and nothing else is ever stopped or removed.
 
-#![allow(missing_docs, reason = "internal to the project: a comment tells what a name does not")]
+#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod address;
 mod connection;

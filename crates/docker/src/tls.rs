@@ -69,9 +69,9 @@ mod tests {
     #[test]
     fn the_file_that_is_missing_or_wrong_is_named() {
         let dir = tempfile::tempdir().unwrap();
-        let told = || config(dir.path()).expect_err("unusable files");
-        assert!(told().file.ends_with("ca.pem"));
+        let error = || config(dir.path()).expect_err("unusable files");
+        assert!(error().file.ends_with("ca.pem"));
         std::fs::write(dir.path().join("ca.pem"), "text").unwrap();
-        assert_eq!(told().why, "it has no such part in PEM format");
+        assert_eq!(error().why, "it has no such part in PEM format");
     }
 }

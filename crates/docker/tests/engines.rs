@@ -161,7 +161,7 @@ async fn what_others_made_is_left_alone() {
 
 #[tokio::test]
 #[ignore = "needs root and Docker; .ci/run runs it"]
-async fn a_taken_port_is_told_and_both_kinds_of_addresses_reach_a_container() {
+async fn a_taken_port_is_reported_and_both_kinds_of_addresses_reach_a_container() {
     let network = Network::new();
     let dir = tempfile::tempdir().expect("a directory");
     let (server, client) = (network.host("server"), network.host("client"));
@@ -182,7 +182,7 @@ async fn a_taken_port_is_told_and_both_kinds_of_addresses_reach_a_container() {
 
 #[tokio::test]
 #[ignore = "needs root and Docker; .ci/run runs it"]
-async fn the_end_of_a_program_tells_its_reason() {
+async fn the_end_of_a_program_shows_its_reason() {
     let network = Network::new();
     let dir = tempfile::tempdir().expect("a directory");
     let dockerd = network.host("a").engine(&[]);

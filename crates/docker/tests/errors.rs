@@ -1,4 +1,4 @@
-//! What a user is told when an engine is missing, too old or silent. Sockets of the test stand for engines.
+//! What a user reads when an engine is missing, too old or silent. Sockets of the test stand for engines.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use smr_docker::{Engine, EngineError};
 
 /// Far less than a person waits, and enough for a slow machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Has `serve` speak with the first client.
+/// Passes the first client to `serve`.
 fn engine<T: Send + 'static>(socket: &Path, serve: impl FnOnce(UnixStream) -> T + Send + 'static) -> String {
     let listener = UnixListener::bind(socket).expect("a socket");
     std::thread::spawn(move || serve(listener.accept().expect("a client").0));
@@ -48,7 +48,7 @@ async fn requests_name_the_version_of_the_engine_and_a_rootless_one_shares_no_ne
 }
 
 #[tokio::test]
-async fn a_missing_engine_and_one_that_has_ended_are_told_with_their_address() {
+async fn a_missing_engine_and_one_that_has_ended_are_reported_with_their_address() {
     let dir = tempfile::tempdir().expect("a directory");
     let socket = dir.path().join("socket");
     let address = format!("unix://{}", socket.display());
@@ -64,7 +64,7 @@ async fn a_missing_engine_and_one_that_has_ended_are_told_with_their_address() {
 }
 
 #[tokio::test]
-async fn an_old_engine_is_told_what_it_lacks() {
+async fn an_old_engine_is_reported_with_what_it_lacks() {
     let dir = tempfile::tempdir().expect("a directory");
     let version = r#"{"ApiVersion": "1.39", "Arch": "amd64"}"#;
     let address = engine(&dir.path().join("old"), move |client| answer(client, "200 OK", version));
@@ -94,5 +94,5 @@ async fn a_silent_engine_is_given_up_within_seconds() {
     let began = Instant::now();
     let error = Engine::connect(&address).await.expect_err("no answer");
     assert!(matches!(error, EngineError::Silent { .. }), "{error:?}");
-    assert!(began.elapsed() < PATIENCE, "{:?}", began.elapsed());
+    assert!(began.elapsed() < TIMEOUT, "{:?}", began.elapsed());
 }

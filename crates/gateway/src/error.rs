@@ -63,7 +63,7 @@ impl From<&Failure> for Error {
             Failure::Refused(Refusal::SessionGone | Refusal::Stale) => {
                 return Code::Unknown.because(
                     "the command may have run, and the service no longer has its outcome; a repeat will \
-                     not tell more, so ask the service what it holds",
+                     not know more, so ask the service what it holds",
                 );
             }
             Failure::Refused(Refusal::TooLarge) => {

@@ -92,9 +92,9 @@ impl Gateway {
         }
         let (command, began) = (self.bytes_of(call.command)?, Instant::now());
         self.check_size(command.len(), call.key).await?;
-        let proven = match self.admit(command, call.key, call.deadline)? {
-            Admitted::Began(attempt) => attempt.answer().await?,
-            Admitted::Joined(attempt) => timeout(call.deadline, attempt.answer()).await.map_err(|_| {
+        let proven = match self.begin_or_join(command, call.key, call.deadline)? {
+            Accepted::Began(attempt) => attempt.answer().await?,
+            Accepted::Joined(attempt) => timeout(call.deadline, attempt.answer()).await.map_err(|_| {
                 Code::Unknown.because("an earlier call with this idempotency key still runs")
             })??,
         };
@@ -149,19 +149,19 @@ impl Gateway {
     }
 
     /// Finds or begins the attempt that answers a call. One lock covers both, so a key has one at a time.
-    fn admit(
+    fn begin_or_join(
         self: &Arc<Self>,
         command: Vec<u8>,
         key: Option<Key>,
         limit: Duration,
-    ) -> Result<Admitted, Error> {
+    ) -> Result<Accepted, Error> {
         let keyed = key.map(|key| (key, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
         let mut state = self.state();
         let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?;
         let (session, work) = if let Some(earlier) = earlier {
             match &*earlier.outcome.borrow() {
                 Some(Err(Failure::Unknown(unknown))) => (earlier.session, Work::Again((**unknown).clone())),
-                _ => return Ok(Admitted::Joined(earlier.clone())),
+                _ => return Ok(Accepted::Joined(earlier.clone())),
             }
         } else {
             let full = || Code::Busy.because("commands in progress leave no room for this one; call later");
@@ -175,7 +175,7 @@ impl Gateway {
         }
         let gateway = Arc::clone(self);
         tokio::spawn(async move { gateway.conclude(key, gateway.ask(session, work, limit).await, &done) });
-        Ok(Admitted::Began(attempt))
+        Ok(Accepted::Began(attempt))
     }
 
     async fn ask(&self, session: usize, work: Work, limit: Duration) -> Outcome {
@@ -258,7 +258,7 @@ struct State {
 
 type Outcome = Result<Proven, Failure>;
 
-enum Admitted {
+enum Accepted {
     /// The attempt ends by the caller's deadline.
     Began(Attempt),
     /// The attempt has the deadline of an earlier caller, or has ended.

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_that_wait_fill_their_share_and_others_go_on() {
+    fn commands_that_wait_fill_their_share_and_others_continue() {
         let mut windows = Windows::default();
         while windows.take(b"pay ann bob 5").is_some() {
             for _ in 0..3 {

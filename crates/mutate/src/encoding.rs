@@ -56,7 +56,7 @@ impl Encoding {
     /// - a bit of a string flips;
     /// - an element of a list is removed or repeated.
     ///
-    /// `reads` tells whether bytes still decode. Returns `None` if no such change was found.
+    /// `reads` indicates whether bytes still decode. Returns `None` if no such change was found.
     pub fn small(
         &self,
         others: &[Encoding],

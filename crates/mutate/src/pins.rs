@@ -51,7 +51,7 @@ impl Pins {
         assert!(
             gone.is_empty() && new.is_empty(),
             "encodings differ from {}:\n  was {gone:#?}\n  is  {new:#?}\n\
-             If that is meant, replicas and clients of before do not understand it: raise the version, and record it \
+             If that is meant, older replicas and clients do not understand it: raise the version, and record it \
              with RECORD=1",
             file.display()
         );

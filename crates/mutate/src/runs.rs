@@ -19,7 +19,7 @@ pub fn executions(usual: u64) -> u64 {
 /// # Panics
 /// If the variable is not a number.
 #[must_use]
-#[expect(clippy::disallowed_methods, reason = "tests alone ask, and print what they were told")]
+#[expect(clippy::disallowed_methods, reason = "tests alone ask, and print the answer")]
 pub fn seed() -> u64 {
     match std::env::var("SMRCLOUD_FUZZ_SEED") {
         Ok(seed) => seed.parse().expect("SMRCLOUD_FUZZ_SEED is a number"),

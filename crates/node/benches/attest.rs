@@ -2,7 +2,7 @@
 //! time, and with as many in progress as a busy window has. This program also runs as the core's process.
 //!
 //! `cargo bench -p smr-node --bench attest`
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on ends, as a test does")]
+#![allow(clippy::unwrap_used, reason = "a bench that cannot continue ends, as a test does")]
 
 use std::process::ExitCode;
 use std::sync::Arc;

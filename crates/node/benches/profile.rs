@@ -4,7 +4,7 @@
 //! Everything else shares the cores of the machine.
 //!
 //! `cargo bench -p smr-node --bench profile`; words after `--` select the lines that contain one of them.
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on ends, as a test does")]
+#![allow(clippy::unwrap_used, reason = "a bench that cannot continue ends, as a test does")]
 
 #[path = "../tests/common/mod.rs"]
 mod common;

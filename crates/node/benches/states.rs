@@ -8,7 +8,7 @@
 //! - how long a replica without state takes to catch up, beside the time to hash as many bytes on one
 //!   processor core;
 //! - the throughput of the other replicas meanwhile, beside their undisturbed throughput.
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on ends, as a test does")]
+#![allow(clippy::unwrap_used, reason = "a bench that cannot continue ends, as a test does")]
 
 #[path = "../tests/common/mod.rs"]
 mod common;

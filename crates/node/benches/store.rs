@@ -3,7 +3,7 @@
 //!
 //! `cargo bench -p smr-node --bench store [-- DIRECTORY] [records|states]`; the directory selects the disk.
 //! The default is the temporary directory of the system.
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on ends, as a test does")]
+#![allow(clippy::unwrap_used, reason = "a bench that cannot continue ends, as a test does")]
 
 #[path = "store/states.rs"]
 mod states;
@@ -231,14 +231,14 @@ impl ByThreads {
         let (send, durable) = channel();
         let under_way = Arc::new(AtomicBool::new(false));
         let ends = under_way.clone();
-        let tell = Arc::new(move |report| match report {
+        let on_report = Arc::new(move |report| match report {
             Report::Durable(ticket) => drop(send.send(ticket)),
             Report::Failed(error) => panic!("{error}"),
             Report::Panicked(what) => panic!("{what}"),
             Report::Kept(_) | Report::NotKept { .. } => ends.store(false, Ordering::Relaxed),
             Report::Pruned(_) => {}
         });
-        let writer = Writer::start(store, disk, tell).unwrap();
+        let writer = Writer::start(store, disk, on_report).unwrap();
         let mut way = ByThreads { writer, keeps, under_way, durable, slot: 0 };
         while way.slot < WARM_UP_SLOTS {
             way.commit(1024);

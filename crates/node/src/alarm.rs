@@ -27,7 +27,7 @@ pub enum Ended {
     WithCore(#[from] CoreError),
     /// Promises cannot be written to disk.
     #[error(
-        "the replica ended because it cannot write its votes to disk: {0}. Its earlier votes are safe. Mend the disk, then \
+        "the replica ended because it cannot write its votes to disk: {0}. Its earlier votes are safe. Repair the disk, then \
          start the replica again"
     )]
     Disk(#[source] StoreError),
@@ -42,11 +42,11 @@ pub enum Ended {
         "{0}. The state on its disk is correct: start the replica again, and have the memory of its machine tested"
     )]
     Flawed(Halt),
-    /// The others go on in a way that this program does not know.
+    /// The others continue in a way that this program does not know.
     #[error(transparent)]
     Outdated(#[from] Outdated),
-    /// A command does not end, and the system starts no threads to go on without it.
-    #[error("{0}. A command of the application does not end, and there is no other way to go on without it")]
+    /// A command does not end, and the system starts no threads to continue without it.
+    #[error("{0}. A command of the application does not end, and there is no other way to continue without it")]
     NoHost(String),
     /// The disk was set back, so votes are lost.
     #[error("{0}")]

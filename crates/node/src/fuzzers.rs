@@ -214,7 +214,7 @@ async fn changed_frames_of_clients_end_the_connection_and_only_checked_requests_
     let (runtime, mut queues) = runtime();
     let corpus: Arc<Vec<Encoding>> = Arc::new(requests(runtime.service).iter().map(Encoding::of).collect());
     let mut dice = Dice::new(runs::seed());
-    let mut counted = runs::Counted::new("rounds of connections to the gateway");
+    let mut counted = runs::Counted::new("rounds of connections of clients");
     let (mut frames, mut events, mut answers) = (0u64, 0u64, 0u64);
     // A rejected connection stays open until its last answer is read, so many run at once.
     while counted.executions() * AT_ONCE < runs::executions(CONNECTIONS) {
@@ -232,7 +232,7 @@ async fn changed_frames_of_clients_end_the_connection_and_only_checked_requests_
             other => matches!(other, Event::Closed(_) | Event::Relies(_)),
         });
     }
-    println!("gateway: {frames} frames, {answers} answers, {events} events for the core");
+    println!("clients: {frames} frames, {answers} answers, {events} events for the core");
     assert_eq!(runtime.clients.count(), 0, "nobody is connected any more");
     assert!(events > 0 && answers > frames / 10);
 }

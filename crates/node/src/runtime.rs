@@ -210,7 +210,7 @@ impl Runtime {
         if before.administrator != known.administrator
             && let Err(error) = administrator::write(&self.addresses.dir, &known.administrator)
         {
-            warn!(%error, "cannot store the administrator's key of now");
+            warn!(%error, "cannot store the current key of the administrator");
         }
     }
 

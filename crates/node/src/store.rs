@@ -5,9 +5,9 @@
 //!              --Keep-----> chores thread: snapshots, beside the log --> Event::Kept
 //! ```
 //!
-//! `opening` finds the last state and votes, or begins anew. `reading` only reads the last state. [`files`]
-//! implements the disk of `smr-store` for a directory, [`writer`] contains the threads, and `keeper` connects
-//! them to the event loop.
+//! `opening` finds the last state and votes, or begins an empty store. `reading` only reads the last state.
+//! [`files`] implements the disk of `smr-store` for a directory, [`writer`] contains the threads, and
+//! `keeper` connects them to the event loop.
 
 pub mod files;
 pub(crate) mod keeper;
@@ -95,11 +95,14 @@ pub(crate) async fn watch_over(lock: PathBuf, alarm: Alarm) {
     }
 }
 
+/// The name of [`discard`] in release 0.2.0.
+pub use self::discard as begin_anew;
+
 /// Puts the store of a replica aside. On its next start, the replica fetches the state from the others.
 ///
 /// # Errors
 /// An IO error.
-pub fn begin_anew(dir: &Path) -> Result<(), FileError> {
+pub fn discard(dir: &Path) -> Result<(), FileError> {
     put_aside(dir)?;
     let store = dir.join(STORE_DIR);
     Files::open(&store)?;

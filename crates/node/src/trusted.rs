@@ -288,15 +288,15 @@ impl TrustedCore {
     /// Notes that an answer has arrived, and sends the next waiting requests.
     pub fn answered(&mut self) {
         self.under_way = self.under_way.saturating_sub(1);
-        self.go_on();
+        self.proceed();
     }
 
     fn put(&mut self, ask: Ask) {
         self.waiting.push_back(ask);
-        self.go_on();
+        self.proceed();
     }
 
-    fn go_on(&mut self) {
+    fn proceed(&mut self) {
         let Behind::Process(process) = &self.core else { return };
         while self.under_way < UNDER_WAY_MAX
             && let Some(ask) = self.waiting.pop_front()
@@ -313,7 +313,7 @@ pub const ENVIRONMENT: [(&str, &str); 1] = [("MIMALLOC_DISALLOW_ARENA_ALLOC", "1
 
 /// How long the process may take to start, and to accept its place. It locks its memory, which may have to be
 /// read from disk first.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why a trusted core does not start, or has ended.
 #[derive(Debug, thiserror::Error)]

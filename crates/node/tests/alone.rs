@@ -37,7 +37,7 @@ impl Application for Counter {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_replica_without_others_ends_when_its_state_is_wrong_and_goes_on_from_its_disk() {
+async fn a_replica_without_others_ends_when_its_state_is_wrong_and_continues_from_its_disk() {
     let has_failed = Arc::new(AtomicBool::new(false));
     let memory = has_failed.clone();
     let applications =

@@ -27,7 +27,7 @@ use tokio::time::timeout;
 const ALL: &[usize] = &[0, 1, 2, 3];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_service_makes_its_key_answers_and_goes_on_without_one_of_its_replicas() {
+async fn a_service_makes_its_key_answers_and_continues_without_one_of_its_replicas() {
     let mut service = Service::start(|_| {}).await;
     let client = service.client(ALL).await;
     assert_eq!(call(&client, "put a one").await, "ok");
@@ -272,7 +272,7 @@ async fn a_replica_joins_only_a_genesis_that_names_it_as_it_is_and_does_not_come
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_peer_that_asks_for_more_than_it_may_is_counted_and_the_service_goes_on() {
+async fn a_peer_that_asks_for_more_than_it_may_is_counted_and_the_service_continues() {
     let nothing = BudgetLimits { bytes_per_second: 0, burst_bytes: 0 };
     let service = Service::start(|parts| parts.limits.answers = nothing).await;
     let client = service.client(ALL).await;

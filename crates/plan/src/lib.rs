@@ -14,7 +14,7 @@
 //! - [`units`]: durations and sizes as people type them;
 //! - [`words`]: text for people: wrapping, quoting, spelling suggestions.
 
-#![allow(missing_docs, reason = "internal to the project: a comment tells what a name does not")]
+#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 pub mod blueprint;
 pub mod description;

@@ -300,7 +300,7 @@ fn replicas(blueprint: &Blueprint, protocol: &ProtocolFact) -> Choice {
     let s = if faults == 1 { "s" } else { "" };
     let because = match protocol.model {
         FaultModel::Byzantine => format!(
-            "{per_fault}f+1 with f = {faults}: even where {faults} cannot be heard, those that tell the truth \
+            "{per_fault}f+1 with f = {faults}: even where {faults} cannot be heard, those that are correct \
              outnumber the liars"
         ),
         FaultModel::Hybrid => format!(
@@ -375,13 +375,13 @@ fn checkpoints(blueprint: &Blueprint) -> Choice {
         CheckpointStrategy::Quiescent => choice(
             "checkpoints",
             format!("quiescent, each {} slots", blueprint.checkpoint_slots),
-            "replicas finish what runs, write down what has changed and go on: takes no memory beside the state, and all \
+            "replicas finish what runs, write down what has changed and resume: takes no memory beside the state, and all \
              commands wait meanwhile",
         ),
         CheckpointStrategy::Rolling => choice(
             "checkpoints",
             format!("rolling, each {} slots", blueprint.checkpoint_slots),
-            "replicas finish what runs and go on at once, while what has changed is hashed and written: logs stay short and \
+            "replicas finish what runs and resume at once, while what has changed is hashed and written: logs stay short and \
              a replica that fell behind can catch up, and no command waits long; takes memory for what is written meanwhile",
         ),
     }
@@ -392,13 +392,13 @@ fn durability(blueprint: &Blueprint, protocol: &ProtocolFact) -> Choice {
         Durability::Disk if protocol.model == FaultModel::Hybrid => choice(
             "durability",
             "disk",
-            "what is decided is on disk before a reply leaves; so all replicas may stop at once, and go on with everything \
+            "what is decided is on disk before a reply leaves; so all replicas may stop at once, and continue with everything \
              that was acknowledged, once each has been asked where it is",
         ),
         Durability::Disk => choice(
             "durability",
             "disk",
-            "a promise is on disk before it is said; so all replicas may stop at once, and go on with everything that was \
+            "a promise is on disk before it is said; so all replicas may stop at once, and continue with everything that was \
              acknowledged",
         ),
         Durability::Memory => choice(
@@ -500,7 +500,7 @@ fn warnings(
     if protocol.model == FaultModel::Crash {
         warnings.push(
             "Only machines that stop are survived: one that is taken over, or whose memory rots, can give wrong answers, \
-             and clients cannot tell. Against that, say against = \"byzantine\"."
+             unnoticed by clients. Against that, say against = \"byzantine\"."
                 .to_owned(),
         );
     }

@@ -110,9 +110,9 @@ struct Hosted {
 
 impl Hosted {
     fn new(start: impl FnOnce(HostConfig, EventSink) -> Box<dyn AnyHost>) -> Hosted {
-        let (tell, events) = mpsc::channel();
+        let (sender, events) = mpsc::channel();
         let scheduler = preset::by_name(&std::env::var("SCHEDULER").unwrap_or("mat".into()), 16).unwrap();
-        let host = start(HostConfig::new(scheduler), Arc::new(move |event| drop(tell.send(event))));
+        let host = start(HostConfig::new(scheduler), Arc::new(move |event| drop(sender.send(event))));
         let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN).unwrap();
         let mut hosted = Hosted { host, events, slot: Slot(0), _workers: workers };
         hosted.execute((0..TOGETHER).map(|key| format!("append {key} {}", "x".repeat(100))));

@@ -26,7 +26,7 @@ use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, FromHost, Nothing, Step};
 
 use crate::declaration::Keeper;
-use crate::limits::{ALONE_MAX, CRASHES_MAX, PATIENCE, SILENCE_MAX, TURNS_MAX};
+use crate::limits::{ALONE_MAX, CRASHES_MAX, ANSWER_TIMEOUT, SILENCE_MAX, TURNS_MAX};
 use journal::{Journal, Record, Then};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -108,7 +108,7 @@ impl Dispatcher {
     /// Ends a run that waits for a result.
     pub(crate) fn abort(&mut self, run: RunId) {
         self.diverged.remove(&run);
-        if self.journal.has_told(run) {
+        if self.journal.has_sent(run) {
             self.aborted.push(run);
         }
         // A command may wait only if it has changed nothing.
@@ -133,7 +133,7 @@ impl Dispatcher {
     pub(crate) fn next(&mut self) -> Option<FromHost> {
         let mut message = FromHost::default();
         while self.alone.is_none() {
-            if let Some(record) = self.journal.next_untold() {
+            if let Some(record) = self.journal.next_unsent() {
                 self.repeat(record, &mut message);
             } else if let Some((run, mut pending)) = self.suspects.pop_first() {
                 message.turns.push(self.send(run, &mut pending));
@@ -198,7 +198,7 @@ impl Dispatcher {
             None if self.sent.is_empty() => return Ok(()),
             None => SILENCE_MAX,
             Some(Alone::Suspect(..)) => ALONE_MAX,
-            Some(_) => PATIENCE,
+            Some(_) => ANSWER_TIMEOUT,
         };
         self.sent.values_mut().for_each(|pending| pending.waited += passed);
         self.silence += passed;

@@ -13,7 +13,7 @@ use smr_wire::{Slot, Timestamp};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::link::{Link, Recipe};
-use crate::note::{self, Note, Tell};
+use crate::note::{self, Note, OnNote};
 use crate::process::{GRACE, Launch, Process, StartError};
 use crate::relay::Relay;
 
@@ -32,14 +32,14 @@ impl Remote {
     /// # Errors
     /// The reason, with the last output of the process.
     pub fn start(launch: Launch) -> Result<Remote, StartError> {
-        Remote::telling(launch, note::log)
+        Remote::with_notes(launch, note::log)
     }
 
-    pub(crate) fn telling(launch: Launch, tell: Tell) -> Result<Remote, StartError> {
+    pub(crate) fn with_notes(launch: Launch, on_note: OnNote) -> Result<Remote, StartError> {
         let (runtime, (answer, answered), first) = (runtime()?, mpsc::channel(), launch.clone());
-        runtime.spawn(async move { drop(answer.send(Process::start(&first, tell).await)) });
+        runtime.spawn(async move { drop(answer.send(Process::start(&first, on_note).await)) });
         let (process, declared) = answered.recv().expect("the runtime never ends")?;
-        let recipe = Recipe { launch, declared: Arc::new(declared), tell };
+        let recipe = Recipe { launch, declared: Arc::new(declared), on_note };
         Ok(Remote { recipe, runtime, first: Mutex::new(Some(process)), failure: Arc::default() })
     }
 
@@ -94,9 +94,9 @@ impl RemoteHost {
     pub(crate) fn new(of: &Remote, config: HostConfig, sink: EventSink) -> Result<RemoteHost, BadHostConfig> {
         let process = of.first.lock().unwrap_or_else(PoisonError::into_inner).take();
         let link = Arc::new(Link::start(of.runtime, of.recipe.clone(), process));
-        let (tell, first) = (of.recipe.tell, Arc::clone(&of.failure));
+        let (on_note, first) = (of.recipe.on_note, Arc::clone(&of.failure));
         let failed = Box::new(move |why: String| {
-            tell(Note::Failure(&why));
+            on_note(Note::Failure(&why));
             first.get_or_init(|| why);
         });
         let relay = Relay::new(Arc::clone(&of.recipe.declared), Arc::clone(&link), failed);

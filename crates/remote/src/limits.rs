@@ -41,4 +41,4 @@ pub const ALONE_MAX: Duration = Duration::from_millis(ENDLESS_MS + 500);
 pub const CRASHES_MAX: u32 = 2;
 
 /// Time for a process to start, to take a snapshot, or to restore one.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);

@@ -17,8 +17,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::declaration::Declared;
 use crate::dispatcher::RunId;
-use crate::limits::PATIENCE;
-use crate::note::Tell;
+use crate::limits::ANSWER_TIMEOUT;
+use crate::note::OnNote;
 use crate::process::{Launch, Process};
 use driver::{Driver, Input, Look};
 
@@ -30,7 +30,7 @@ const LOOK_AGE_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Recipe {
     pub(crate) launch: Launch,
     pub(crate) declared: Arc<Declared>,
-    pub(crate) tell: Tell,
+    pub(crate) on_note: OnNote,
 }
 
 pub(crate) struct Link {
@@ -58,11 +58,11 @@ impl Link {
         let (answer, answered) = blocking::channel();
         self.send(Input::Ask(question, answer));
         // A process may have to start first.
-        let patience = 2 * PATIENCE;
-        answered.recv_timeout(patience).unwrap_or_else(|_| {
+        let time_limit = 2 * ANSWER_TIMEOUT;
+        answered.recv_timeout(time_limit).unwrap_or_else(|_| {
             // A late answer would be taken for that to the next question.
             self.close(Duration::ZERO);
-            Outcome::Failure(format!("no process has answered within {patience:?}; start the replica again"))
+            Outcome::Failure(format!("no process has answered within {time_limit:?}; start the replica again"))
         })
     }
 
@@ -86,10 +86,10 @@ impl Link {
         self.send(Input::KillAfter(steps));
     }
 
-    /// Ends the process for good. The result tells whether it ended by itself within `patience`.
-    pub(crate) fn close(&self, patience: Duration) -> blocking::Receiver<bool> {
+    /// Ends the process for good. The result indicates whether it ended by itself within `time_limit`.
+    pub(crate) fn close(&self, time_limit: Duration) -> blocking::Receiver<bool> {
         let (answer, answered) = blocking::channel();
-        self.send(Input::Close(patience, answer));
+        self.send(Input::Close(time_limit, answer));
         answered
     }
 

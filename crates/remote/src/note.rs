@@ -14,7 +14,7 @@ pub enum Note<'a> {
 }
 
 /// Receives notes.
-pub(crate) type Tell = fn(Note<'_>);
+pub(crate) type OnNote = fn(Note<'_>);
 
 /// Lines of a failure that reach the log.
 const LINES_MAX: usize = 100;

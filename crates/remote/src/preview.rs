@@ -26,7 +26,7 @@ impl Previewed {
             let is_safe = match operation.operation {
                 Some(Kind::Unlock(_) | Kind::Notify(_) | Kind::Spawn(_)) => true,
                 // Any other write takes a lock, and may end in a deadlock.
-                Some(Kind::Write(_)) => run.holds(operation.container),
+                Some(Kind::Write(_)) => run.has_locked(operation.container),
                 _ => false,
             };
             if !is_safe || self.broken.is_some() {

@@ -14,8 +14,8 @@ use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
 use crate::declaration::Declared;
-use crate::limits::PATIENCE;
-use crate::note::Tell;
+use crate::limits::ANSWER_TIMEOUT;
+use crate::note::OnNote;
 pub(crate) use group::GRACE;
 use group::Group;
 use socket::{Socket, Stream};
@@ -69,15 +69,15 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub(crate) async fn start(launch: &Launch, tell: Tell) -> Result<(Process, Declared), StartError> {
+    pub(crate) async fn start(launch: &Launch, on_note: OnNote) -> Result<(Process, Declared), StartError> {
         let no_socket = |error| format!("there is no socket for it ({error}); check TMPDIR");
         let socket =
             Socket::open(launch.transport).await.map_err(|error| StartError::new(no_socket(error)))?;
-        let mut group = spawn(launch, &socket, tell).map_err(StartError::new)?;
+        let mut group = spawn(launch, &socket, on_note).map_err(StartError::new)?;
         let attached = tokio::select! {
             attached = socket.attached() => attached.map_err(no_socket),
             ended = group.ended() => Err(format!("{} before it called `run` of its SDK", end(ended))),
-            () = sleep(PATIENCE) => Err(format!("it has not called `run` of its SDK within {PATIENCE:?}")),
+            () = sleep(ANSWER_TIMEOUT) => Err(format!("it has not called `run` of its SDK within {ANSWER_TIMEOUT:?}")),
         };
         match attached.and_then(|(declaration, stream)| Ok((Declared::new(declaration)?, stream))) {
             Ok((declared, stream)) => Ok((Process { group, stream }, declared)),
@@ -85,7 +85,7 @@ impl Process {
         }
     }
 
-    /// If the stream has ended, [`Process::receive`] tells.
+    /// If the stream has ended, [`Process::receive`] reports that.
     pub(crate) fn send(&self, message: FromHost) {
         let _ = self.stream.outgoing.send(Ok(message));
     }
@@ -96,21 +96,21 @@ impl Process {
     }
 
     /// Cuts the connection, and gives the process this time to end by itself. Returns how it did.
-    pub(crate) async fn leave(self, patience: Duration) -> Option<String> {
+    pub(crate) async fn leave(self, time_limit: Duration) -> Option<String> {
         let Process { mut group, stream } = self;
         drop(stream);
-        let ended = timeout(patience, group.ended()).await;
+        let ended = timeout(time_limit, group.ended()).await;
         group.last_output().await;
         ended.ok().map(end)
     }
 }
 
-fn spawn(launch: &Launch, socket: &Socket, tell: Tell) -> Result<Group, String> {
+fn spawn(launch: &Launch, socket: &Socket, on_note: OnNote) -> Result<Group, String> {
     let (program, arguments) = launch.command.split_first().ok_or("its command is empty")?;
     let mut command = Command::new(program);
     command.args(arguments).current_dir(&launch.dir);
     command.env("SMRCLOUD_HOST", &socket.address).env("SMRCLOUD_TOKEN", &socket.token);
-    Group::start(command, tell).map_err(|error| format!("cannot run `{}`: {error}", program.display()))
+    Group::start(command, on_note).map_err(|error| format!("cannot run `{}`: {error}", program.display()))
 }
 
 fn end(ended: io::Result<ExitStatus>) -> String {

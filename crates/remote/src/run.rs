@@ -124,7 +124,7 @@ impl<'a> Run<'a> {
     }
 
     /// Whether it holds a lock of the container with this index.
-    pub(crate) fn holds(&self, container: u32) -> bool {
+    pub(crate) fn has_locked(&self, container: u32) -> bool {
         let container = self.containers.get(container as usize);
         matches!(container, Some(Container::Entries(of)) if self.held.contains_key(of.name()))
     }

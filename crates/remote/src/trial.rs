@@ -26,7 +26,7 @@ use replica::{Executed, Replica};
 use scratch::{Spares, SparesOf};
 
 /// Time for a process to notice that its host is gone, on a busy machine.
-const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Most slots of delayed commands in one [`Trial::pass`]. A command may delay itself without end.
 const TIMED_SLOTS_MAX: u32 = 100_000;
@@ -78,7 +78,7 @@ impl Tried {
     }
 }
 
-/// Why a trial cannot go on.
+/// Why a trial cannot continue.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum TrialError {
     /// The application does not start.
@@ -90,12 +90,12 @@ pub enum TrialError {
 }
 
 impl Trial {
-    /// Starts two processes. `tell` gets the notes of the first.
+    /// Starts two processes. `on_note` gets the notes of the first.
     ///
     /// # Errors
     /// [`TrialError`].
-    pub fn start(launch: Launch, tell: fn(Note<'_>)) -> Result<Trial, TrialError> {
-        let remotes = [Remote::telling(launch.clone(), tell)?, Remote::telling(launch, |_| ())?];
+    pub fn start(launch: Launch, on_note: fn(Note<'_>)) -> Result<Trial, TrialError> {
+        let remotes = [Remote::with_notes(launch.clone(), on_note)?, Remote::with_notes(launch, |_| ())?];
         let replicas = replicas_of(&remotes)?;
         let (slot, now) = (Slot(0), Timestamp(0));
         let checkpoint = (slot, replicas[0].checkpoint(slot)?);
@@ -183,7 +183,7 @@ impl Trial {
         self.checker.interleave();
     }
 
-    /// Has the commands of the next slot run as if the state exceeded `state_bytes_max`.
+    /// Runs the commands of the next slot as if the state exceeded `state_bytes_max`.
     pub fn exceed_limit(&mut self) {
         self.is_full = true;
     }
@@ -199,8 +199,8 @@ impl Trial {
     /// [`TrialError`], also if a process does not end by itself.
     pub fn restore(&mut self) -> Result<Tried, TrialError> {
         let differences = self.compare_states()?.into_iter().collect();
-        if !self.close(LEAVING_PATIENCE) {
-            return Err(TrialError::Failed("the application goes on although its host is gone".to_owned()));
+        if !self.close(EXIT_TIMEOUT) {
+            return Err(TrialError::Failed("the application continues although its host is gone".to_owned()));
         }
         self.begin_again()?;
         Ok(Tried { differences, ..Tried::default() })
@@ -278,8 +278,8 @@ impl Trial {
     }
 
     /// Whether both processes end by themselves. One that had not started yet is killed.
-    fn close(&self, patience: Duration) -> bool {
-        let closed = self.replicas.each_ref().map(|replica| replica.host.link.close(patience));
+    fn close(&self, time_limit: Duration) -> bool {
+        let closed = self.replicas.each_ref().map(|replica| replica.host.link.close(time_limit));
         !closed.map(|closed| closed.recv()).contains(&Ok(false))
     }
 }

@@ -174,8 +174,9 @@ fn check_together(search: &mut Search<'_>, commands: &[HostCommand]) -> Findings
     whole
 }
 
-/// Checks spawned and delayed commands, unless the slot has the result of the sequential scheduler. Their order
-/// in the slot cannot be chosen, so they run as commands of clients, on the state that their parents leave.
+/// Checks spawned and delayed commands, unless the slot has the result of the sequential scheduler. Their
+/// order in the slot cannot be chosen, so they run as commands of clients, on the state that their parents
+/// leave.
 fn blame_started(search: &mut Search<'_>, started: &Started, commands: &[HostCommand]) -> Result<Vec<Anomaly>, String> {
     if search.slot_is_sequential()? {
         return Ok(Vec::new());

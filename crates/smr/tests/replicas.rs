@@ -13,7 +13,7 @@ struct Forgetful(AtomicU64);
 
 impl Application for Forgetful {
     async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
-        assert!(command != b"panic", "as told");
+        assert!(command != b"panic", "on purpose");
         self.0.fetch_add(1, Ordering::Relaxed).to_string().into_bytes()
     }
 
@@ -26,7 +26,7 @@ impl Application for Forgetful {
     }
 }
 
-/// Replies with a number that each of its instances draws anew.
+/// Replies with a number that each of its instances draws for itself.
 struct Individual(u64);
 
 impl Application for Individual {

@@ -15,7 +15,7 @@ use smr_wire::Descriptor;
 
 use crate::input;
 use crate::output::Trouble;
-use crate::services::{self, ASK_PATIENCE};
+use crate::services::{self, ASK_TIMEOUT};
 
 const DESCRIPTOR_BYTES_MAX: usize = 1 << 20;
 
@@ -45,7 +45,7 @@ impl Callee {
         let (dir, record) = services::service(name_or_file)?;
         let callee = Callee::deployed(&record)?;
         let provider = services::places()?;
-        let looked = needs_help(&dir, &record, &provider, ASK_PATIENCE);
+        let looked = needs_help(&dir, &record, &provider, ASK_TIMEOUT);
         match services::runtime()?.block_on(looked) {
             // The administrator's key may be offline, and a client does not need it.
             Ok(None) | Err(ServiceError::Provider(ProviderError::NoKey { .. })) => Ok(callee),
@@ -96,9 +96,9 @@ impl Callee {
     }
 }
 
-fn if_known<'de, D: Deserializer<'de>>(told: D) -> Result<Option<Application>, D::Error> {
-    let told = serde_json::Value::deserialize(told)?;
-    Ok(serde_json::from_value(told).ok())
+fn if_known<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Application>, D::Error> {
+    let value = serde_json::Value::deserialize(input)?;
+    Ok(serde_json::from_value(value).ok())
 }
 
 fn usual_command_bytes_max() -> u32 {

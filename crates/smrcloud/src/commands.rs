@@ -150,7 +150,7 @@ verbs! {
     "Back up and recover" {
         /// Write the state of a running service into one file.
         ///
-        /// The file has everything that was acknowledged before the command began. The service goes on.
+        /// The file has everything that was acknowledged before the command began. The service keeps running.
         Backup: backup;
         /// Make a service from a backup, and start it in the background.
         Restore: restore;

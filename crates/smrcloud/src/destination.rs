@@ -98,7 +98,7 @@ impl Destination {
         Ok(self)
     }
 
-    /// Has `write` produce all bytes, and finishes.
+    /// Calls `write` for all bytes, and finishes.
     pub(crate) fn fill(mut self, write: impl FnOnce(&mut File) -> io::Result<()>) -> Result<(), Trouble> {
         write(&mut self.file).map_err(|error| failed(&self.name, error))?;
         self.finish()

@@ -41,9 +41,9 @@ impl Output {
         match channel {
             Channel::Stdout => return self.result(value, text),
             Channel::Stderr if self.json => {
-                tell(&serde_json::to_string(value).expect("results are plain data"));
+                to_stderr(&serde_json::to_string(value).expect("results are plain data"));
             }
-            Channel::Stderr => tell(&text(value)),
+            Channel::Stderr => to_stderr(&text(value)),
         }
         Ok(())
     }
@@ -69,7 +69,7 @@ impl Output {
     /// Adds a remark for people on standard error. Programs find the same facts in the result.
     pub(crate) fn note(self, text: &str) {
         if !self.json {
-            tell(text);
+            to_stderr(text);
         }
     }
 
@@ -80,7 +80,7 @@ impl Output {
             true => serde_json::json!({ "warning": text }).to_string(),
             false => fitted(&format!("warning: {text}")),
         };
-        tell(&text);
+        to_stderr(&text);
     }
 
     /// Whether a progress bar makes sense.
@@ -91,7 +91,7 @@ impl Output {
     /// Prints an error and returns its exit code.
     pub(crate) fn trouble(self, trouble: &Trouble) -> ExitCode {
         if self.json {
-            tell(&trouble.json().to_string());
+            to_stderr(&trouble.json().to_string());
         } else {
             complain(&trouble.to_string());
         }
@@ -113,9 +113,9 @@ pub(crate) fn fitted(text: &str) -> String {
         if line.chars().count() <= WIDTH {
             return line.to_owned();
         }
-        let (before, told) = line.split_at(beginning(line));
+        let (before, rest) = line.split_at(beginning(line));
         let indent = before.chars().count();
-        let lines = wrap(told, WIDTH.saturating_sub(indent));
+        let lines = wrap(rest, WIDTH.saturating_sub(indent));
         format!("{before}{}", lines.join(&format!("\n{:indent$}", "")))
     };
     text.lines().map(fitted).collect::<Vec<_>>().join("\n")
@@ -136,7 +136,7 @@ pub(crate) fn print(text: &str) -> Result<(), Unwritten> {
     Unwritten::unless(write(stdout(), text, "\n"))
 }
 
-/// As [`print()`], for a command that goes on printing. Breaks if the reader has closed the pipe.
+/// As [`print()`], for a command that keeps printing. Breaks if the reader has closed the pipe.
 pub(crate) fn stream(text: &str) -> Result<ControlFlow<()>, Unwritten> {
     match write(stdout(), text, "\n") {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(ControlFlow::Break(())),
@@ -145,13 +145,13 @@ pub(crate) fn stream(text: &str) -> Result<ControlFlow<()>, Unwritten> {
 }
 
 /// Prints a text to standard error. An error is ignored, since the exit code still shows the result.
-pub(crate) fn tell(text: &str) {
+pub(crate) fn to_stderr(text: &str) {
     let _ = write(stderr(), text, "\n");
 }
 
 /// Prints the text of an error. Files, and programs that search for words, get long sentences in one line.
 pub(crate) fn complain(text: &str) {
-    if stderr().is_terminal() { tell(&fitted(text)) } else { tell(text) }
+    if stderr().is_terminal() { to_stderr(&fitted(text)) } else { to_stderr(text) }
 }
 
 /// Prints a question to standard error. The user types the answer after it.
@@ -342,7 +342,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_in_a_file_are_told_to_programs_by_their_places() {
+    fn mistakes_in_a_file_are_reported_to_programs_with_their_places() {
         let problem = Problem::at("kv.toml", "name = \"kv\"\nfaults = one\n", 21..24, "no number", "say 1");
         let trouble = Trouble::in_file(problem.into());
         let expected = serde_json::json!({
@@ -362,11 +362,11 @@ mod tests {
     #[test]
     fn long_lines_are_wrapped_with_a_hanging_indent() {
         let (words, ten) = ("word ".repeat(20), "word ".repeat(10));
-        let told = |before: &str| fitted(&format!("{before}{words}"));
+        let shown = |before: &str| fitted(&format!("{before}{words}"));
         let indented = |columns: usize| format!("\n{:columns$}word", "");
-        assert!(told("error: ").contains(&indented(7)) && told("  a <B>   ").contains(&indented(10)));
-        assert!(told("    ").contains(&indented(4)) && told("").contains(&indented(0)));
-        assert!(told("  --a  ").lines().all(|line| line.chars().count() <= WIDTH));
+        assert!(shown("error: ").contains(&indented(7)) && shown("  a <B>   ").contains(&indented(10)));
+        assert!(shown("    ").contains(&indented(4)) && shown("").contains(&indented(0)));
+        assert!(shown("  --a  ").lines().all(|line| line.chars().count() <= WIDTH));
         assert_eq!(fitted(&format!("{ten}\n\n  a")), format!("{ten}\n\n  a"));
     }
 }

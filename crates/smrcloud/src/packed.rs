@@ -39,7 +39,7 @@ pub(crate) fn main() -> Option<ExitCode> {
         Err(error) => Err(format!("cannot read the application in this executable: {error}")),
     };
     Some(ran.unwrap_or_else(|why| {
-        output::tell(&why);
+        output::to_stderr(&why);
         ExitCode::FAILURE
     }))
 }

@@ -16,7 +16,7 @@ use crate::output::Trouble;
 use crate::runtime::Runtime;
 
 /// Time limit for the status of a replica.
-pub(crate) const ASK_PATIENCE: Duration = Duration::from_secs(3);
+pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The directory of this user's services.
 pub(crate) fn home() -> Result<Home, Trouble> {

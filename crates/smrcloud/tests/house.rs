@@ -37,7 +37,8 @@ const FLOORS: &[(&str, u32)] = &[
     ("xtask", 7),
 ];
 
-/// The top-level modules of the large crates, in layers from the top. A module imports only from later layers.
+/// The top-level modules of the large crates, in layers from the top. A module imports only from later
+/// layers.
 const LAYERS: &[(&str, &[&[&str]])] = &[
     ("cloud", &[&["recovery"], &["commands"], &["supervisor"], &["steps"], &["inventory"], &["state"], &["provider"], &["pack"]]),
     ("replica", &[&["replica"], &["replies"], &["snapshots"], &["state"], &["orders"], &["genesis"]]),

@@ -129,7 +129,7 @@ async fn ten_releases_change_no_acknowledged_booking() {
             async move { answer(&client, &format!("queue desk patient-{release}")).await }
         });
         call(&format!("later timed-{release} patient-{release}")).await;
-        load.goes_on().await;
+        load.continues().await;
         site.build(version);
         let victim = release % REPLICAS;
         match release % 5 {
@@ -140,7 +140,7 @@ async fn ten_releases_change_no_acknowledged_booking() {
             _ => {}
         }
         site.up();
-        load.goes_on().await;
+        load.continues().await;
         assert!(gone.await.unwrap().is_err(), "the desk is taken");
         call("cancel desk").await;
         assert_eq!(waiting.await.unwrap(), format!("version {version}"), "release {release}");
@@ -200,7 +200,7 @@ impl Load {
     }
 
     /// Waits until further commands were answered.
-    async fn goes_on(&self) {
+    async fn continues(&self) {
         let (began, before) = (Instant::now(), self.answered.load(Relaxed));
         while self.answered.load(Relaxed) < before + 30 {
             assert!(began.elapsed() < DEADLINE, "the service does not answer");

@@ -156,8 +156,8 @@ fn serves_and_survives_the_loss_of_a_core(service: Deployed, protocol: &str) {
     signal(Signal::STOP, core);
     until("the core is seen to stand still", || {
         let status = service.status();
-        let told = &status["replicas"][0];
-        (told["core_stall"]["why"] == "stopped" && told["state"] == "core stopped").then_some(())
+        let reported = &status["replicas"][0];
+        (reported["core_stall"]["why"] == "stopped" && reported["state"] == "core stopped").then_some(())
     });
     let status = service.status();
     assert_eq!((number(&status["group"]["up"]), &status["group"]["verdict"]), (2, &"degraded".into()));
@@ -178,8 +178,8 @@ fn serves_and_survives_the_loss_of_a_core(service: Deployed, protocol: &str) {
     kill(core);
     until("the replica ends with its core", || is_gone(replica).then_some(()));
     let log = fs::read_to_string(service.replica_dir(0).join("replica.log")).expect("a log");
-    let told = format!("the trusted core (process {core}) is gone: signal 9 ended it");
-    assert!(log.contains(&told), "{log}");
+    let reported = format!("the trusted core (process {core}) is gone: signal 9 ended it");
+    assert!(log.contains(&reported), "{log}");
     assert_eq!(service.call(&["put", "a", "two"]), "ok");
     assert_eq!(service.call(&["get", "a"]), "two");
     let status = service.status();
@@ -397,12 +397,12 @@ fn cores_behind_their_filters_deal_a_key_among_their_votes_and_once_in_an_attemp
 }
 
 #[test]
-fn a_core_that_is_lost_is_told_with_how_it_ended() {
+fn a_core_that_is_lost_is_reported_with_how_it_ended() {
     let born = Born::start(&Backing::Process(program(&[]))).expect("a core");
     let pid = born.status().pid.expect("a process");
     let (_core, lost) = born.join(place(), std::sync::Arc::new(|_| ())).expect("it takes its place");
     kill(pid.into());
-    let gone = lost.blocking_recv().expect("it is told");
+    let gone = lost.blocking_recv().expect("it is reported");
     assert!(matches!(&gone, CoreError::Gone { how, .. } if how == "signal 9 ended it"), "{gone}");
 
     let mut early = Born::start(&Backing::Process(program(&[]))).expect("a core");

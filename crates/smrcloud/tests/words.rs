@@ -1,4 +1,4 @@
-//! Checks that comments and the manual use plain words. The limits below may only fall: lower them with each
+//! Checks that names, comments and the manual use plain words. The limits below may only fall: lower them with each
 //! text that is improved.
 
 use std::collections::BTreeSet;
@@ -24,6 +24,92 @@ fn comments_and_pages_name_their_subjects() {
         words.any(|word| VAGUE.contains(&word.to_lowercase().as_str()))
     };
     at_most(VAGUE_MAX, &texts.filter(is_vague).collect::<Vec<_>>());
+}
+
+/// Private words, also as parts of names, each with the term of the field that replaces it.
+const DIALECT: &[(&[&str], &str)] = &[
+    (&["patience"], "timeout"),
+    (&["fn holds"], "verify"),
+    (&["fn mind"], "tick"),
+    (&["tell", "tells", "telling", "told", "untold"], "report, send, configure"),
+    (&["anew"], "again, replaced"),
+    (&["mend", "mends", "mended"], "fix, repair"),
+    (&["go on", "goes on", "went on"], "continue, resume"),
+    (&["of now", "of before"], "current, previous"),
+];
+
+/// Names that releases have published. They stay, beside the new ones where there can be two.
+const RELEASED: &[&str] = &[
+    "patience_ms",
+    "::Told",
+    "Told,",
+    "\"told\"",
+    "`not_told`",
+    "told: usize",
+    "told: addresses",
+    "{told} addresses",
+    "`mend`",
+    "mended`",
+    "write as tell",
+    "as Tell",
+    "as begin_anew",
+];
+
+/// Folders and files that still have the dialect, or quote texts that do.
+const PLAIN_LATER: &[&str] = &[
+    "crates/cloud",
+    "crates/consensus",
+    "crates/replica",
+    "crates/sim",
+    "crates/smrcloud/src/commands/apply.rs",
+    "crates/smrcloud/src/commands/backup.rs",
+    "crates/smrcloud/src/commands/deployment_words.rs",
+    "crates/smrcloud/src/commands/down.rs",
+    "crates/smrcloud/src/commands/replace.rs",
+    "crates/smrcloud/src/commands/rescue.rs",
+    "crates/smrcloud/src/commands/rescue_words.rs",
+    "crates/smrcloud/src/commands/restore.rs",
+    "crates/smrcloud/src/commands/supervise.rs",
+    "crates/smrcloud/src/commands/up.rs",
+    "crates/smrcloud/src/commands/zone.rs",
+    "crates/smrcloud/tests/processes/access.rs",
+    "crates/smrcloud/tests/torture/service.rs",
+    "crates/smrcloud/tests/trusted_core.rs",
+    "docs/limits.md",
+    "docs/operations",
+    "bugs",
+];
+
+#[test]
+fn sources_and_pages_use_the_words_of_the_field() {
+    let texts = [".rs", ".md", ".py", ".ts", ".go", ".java"].into_iter().flat_map(lines);
+    let is_exempt = |line: &Line| {
+        let is_later = |folder: &std::path::Path| PLAIN_LATER.iter().any(|later| folder.ends_with(later));
+        line.file.ancestors().any(is_later) || ["tests/words.rs", "CHANGELOG.md"].iter().any(|own| line.file.ends_with(own))
+    };
+    let advised = |line: Line| Some(Line { text: format!("write {}: {}", remedy(&line.text)?, line.text.trim()), ..line });
+    at_most(0, &texts.filter(|line| !is_exempt(line)).filter_map(advised).collect::<Vec<_>>());
+}
+
+#[test]
+fn the_dialect_is_found_in_sentences_and_names_but_not_in_released_names() {
+    for text in ["// Tells the core.", "const ASK_PATIENCE: u8", "fn a_call_goes_on()", "all(|of| of.is_up)"] {
+        assert!(remedy(text).is_some(), "{text}");
+    }
+    for text in ["`patience_ms` is a timeout", "Cause::Told", "recommends a cargo online", "the lock holds"] {
+        assert_eq!(remedy(text), None, "{text}");
+    }
+}
+
+/// What to write in place of the first private word in `text`.
+fn remedy(text: &str) -> Option<&'static str> {
+    if text.contains("|of|") || text.contains("|of:") {
+        return Some("a noun for the parameter");
+    }
+    let text = RELEASED.iter().fold(text.to_owned(), |text, name| text.replace(name, ""));
+    let words = format!(" {} ", text.to_lowercase().replace(|c: char| !c.is_alphanumeric(), " "));
+    let has = |word: &&str| words.contains(word) && words.contains(&format!(" {word} "));
+    DIALECT.iter().find(|(private, _)| private.iter().any(has)).map(|(_, term)| *term)
 }
 
 #[test]

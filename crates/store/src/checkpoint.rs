@@ -20,8 +20,8 @@
 //! times while its next checkpoint is written.
 //!
 //! Each checkpoint also verifies one file of its chain, in turn. If the file is damaged, its live chunks are
-//! written again ([`Kept::mended`]). So damage is found within two passes over the files of a chain, even if
-//! the replica never restarts.
+//! written again ([`Kept::repaired`]). So damage is found within two passes over the files of a chain, even
+//! if the replica never restarts.
 //!
 //! # Order
 //! ```text
@@ -100,7 +100,7 @@ pub struct Kept {
     /// Bytes of new chunks.
     pub written_bytes: u64,
     /// Damage in the base checkpoint. The damaged part was written again.
-    pub mended: Option<Damage>,
+    pub repaired: Option<Damage>,
 }
 
 /// Writes checkpoints beside the log, possibly on another thread.
@@ -171,7 +171,7 @@ impl<D: Disk> CheckpointWriter<D> {
         self.kept.drain(..self.kept.len().saturating_sub(stay));
         self.remove_others()?;
         let prune_to = (self.kept.len() >= stay).then(|| self.kept[0].slot);
-        Ok(Kept { slot, prune_to, written_bytes, mended: base.damage.or(damage) })
+        Ok(Kept { slot, prune_to, written_bytes, repaired: base.damage.or(damage) })
     }
 
     fn check(&self, header: &[u8], chunks: &dyn Chunks) -> Result<(), StoreError> {

@@ -40,7 +40,7 @@
 //! A torn write changes no byte outside of its range, even in the same sector. A synced file keeps its bytes
 //! unless it is damaged. Names are durable once their directory is synced.
 
-#![allow(missing_docs, reason = "internal to the project: a comment tells what a name does not")]
+#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 pub mod checkpoint;
 pub mod config;

@@ -1,4 +1,4 @@
-//! A sheet: the header sector of a file, with a checksum. It tells the kind of the file and its properties.
+//! A sheet: the header sector of a file, with a checksum. It names the kind of the file and its properties.
 //!
 //! ```text
 //!   magic (8) | crc (4) | version (4) | length (4) | body, borsh | zeros up to 512
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_told_from_damage() {
+    fn another_version_is_distinguished_from_damage() {
         let mut sheet = encode(&Note(7));
         sheet[12..16].copy_from_slice(&9_u32.to_le_bytes());
         let crc = checksum(&sheet);

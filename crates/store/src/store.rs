@@ -99,19 +99,19 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// The disk fails. Any of the unsynced records may be lost then.
     pub fn sync(&mut self) -> Result<u64, StoreError> {
-        let last = self.sync_and_tell(|| {})?;
+        let last = self.sync_and_notify(|| {})?;
         self.mark();
         Ok(last)
     }
 
-    /// As [`Store::sync`], and calls `tell` as soon as the records are durable. It leaves [`Store::mark`] to
-    /// the caller, because that takes about as much processor time as the sync.
+    /// As [`Store::sync`], and calls `on_durable` as soon as the records are durable. It leaves
+    /// [`Store::mark`] to the caller, because that takes about as much processor time as the sync.
     ///
     /// # Errors
     /// As for [`Store::sync`].
-    pub fn sync_and_tell(&mut self, tell: impl FnOnce()) -> Result<u64, StoreError> {
+    pub fn sync_and_notify(&mut self, on_durable: impl FnOnce()) -> Result<u64, StoreError> {
         self.check_running()?;
-        let synced = self.commit(tell);
+        let synced = self.commit(on_durable);
         self.guard(synced)?;
         Ok(self.next - 1)
     }
@@ -210,14 +210,14 @@ impl<D: Disk> Store<D> {
         self.disk.sync(&name).map_err(|e| StoreError::io(&name, "syncing", e))
     }
 
-    fn commit(&mut self, tell: impl FnOnce()) -> Result<(), StoreError> {
+    fn commit(&mut self, on_durable: impl FnOnce()) -> Result<(), StoreError> {
         self.write_buffer()?;
         if self.unsynced_from == self.next {
-            tell();
+            on_durable();
             return Ok(());
         }
         self.sync_current()?;
-        tell();
+        on_durable();
         self.unsynced_from = self.next;
         self.unmarked = Some(self.next - 1);
         let (end, bytes) = (self.current.end, self.current.bytes);

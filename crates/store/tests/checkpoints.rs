@@ -50,7 +50,7 @@ fn begin() -> (Memory, CheckpointWriter<Memory>) {
 
 fn keep(writer: &mut CheckpointWriter<Memory>, slot: u64, state: &State) -> Kept {
     let kept = writer.keep(slot, &slot.to_le_bytes(), state).unwrap();
-    assert_eq!(kept.mended, None);
+    assert_eq!(kept.repaired, None);
     kept
 }
 
@@ -162,7 +162,7 @@ fn however_long_a_state_changes_its_files_are_bounded_and_so_is_what_is_written(
 }
 
 #[test]
-fn what_rots_while_nobody_starts_is_found_and_written_anew() {
+fn what_rots_between_starts_is_found_and_written_again() {
     let (disk, mut writer) = begin();
     let mut slot = 0;
     let mut next = |writer: &mut CheckpointWriter<Memory>| {
@@ -180,13 +180,13 @@ fn what_rots_while_nobody_starts_is_found_and_written_anew() {
         let mut rounds = 4 * names(&disk, "ck-").len();
         while names(&disk, "ck-").contains(&rotten) {
             let (_, kept, _) = next(&mut writer);
-            let told = kept.mended.is_none_or(|damage| damage.file == rotten);
-            assert!(told && rounds > 0, "{rotten} is still there");
+            let is_named = kept.repaired.is_none_or(|damage| damage.file == rotten);
+            assert!(is_named && rounds > 0, "{rotten} is still there");
             rounds -= 1;
         }
     }
     let (slot, kept, state) = next(&mut writer);
-    assert_eq!(kept.mended, None);
+    assert_eq!(kept.repaired, None);
     let (_, found) = open(&disk);
     assert_eq!(found.skipped, []);
     assert_is(&found, &disk, 0, slot, &state);
@@ -224,7 +224,7 @@ fn on_a_damaged_table_nothing_is_built() {
     let [first, _] = &names(&disk, "cp-")[..] else { panic!("two tables") };
     damage(&disk, first);
     let kept = writer.keep(3, &3_u64.to_le_bytes(), &whole).unwrap();
-    assert_eq!((kept.written_bytes, kept.mended.unwrap().file), (50 * CHUNK_BYTES as u64, first.clone()));
+    assert_eq!((kept.written_bytes, kept.repaired.unwrap().file), (50 * CHUNK_BYTES as u64, first.clone()));
     let (_, found) = open(&disk);
     assert_is(&found, &disk, 0, 3, &whole);
     assert_is(&found, &disk, 1, 2, &whole);

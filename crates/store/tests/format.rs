@@ -56,7 +56,7 @@ fn its_files_are_what_they_were() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_and_the_log_goes_on() {
+fn what_is_too_large_is_refused_and_the_log_continues() {
     let mut store = open();
     let refused = store.append(1, &[0; 1001]);
     assert!(matches!(refused, Err(StoreError::TooLarge { bytes: 1001, bytes_max: 1000, .. })));
@@ -76,7 +76,7 @@ fn what_is_too_large_is_refused_and_the_log_goes_on() {
 }
 
 #[test]
-fn a_log_that_is_not_pruned_ends_and_goes_on_once_it_is() {
+fn a_log_that_is_not_pruned_ends_and_continues_once_it_is() {
     let mut store = open();
     let mut slot = 0;
     let refused = loop {

@@ -16,7 +16,7 @@ pub fn stored(arguments: TokenStream, item: TokenStream) -> TokenStream {
             .parse()
             .expect("Rust code");
     }
-    // The derive macros look for `borsh` in the author's manifest unless they are told where it is.
+    // The derive macros look for `borsh` in the author's manifest unless an attribute names its path.
     let derives = "#[derive(::smr::borsh::BorshSerialize, ::smr::borsh::BorshDeserialize)]
                    #[borsh(crate = \"::smr::borsh\")]";
     let mut code: TokenStream = derives.parse().expect("Rust code");

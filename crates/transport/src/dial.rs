@@ -30,17 +30,17 @@ const IPS_MAX: usize = 16;
 /// from a full buffer. So a shorter time would end connections to programs that are merely busy.
 pub const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Connects to `address` within `patience`. `greet` proves that the right program answers. If it fails, as
+/// Connects to `address` within `time_limit`. `greet` proves that the right program answers. If it fails, as
 /// where two programs have the same port on different IP addresses of a machine, the next IP address follows.
 ///
 /// # Errors
 /// The text is no address, the name is unknown, or the last error of its IP addresses.
-pub async fn dial<T, E, F>(address: &str, patience: Duration, greet: impl Fn(TcpStream) -> F) -> Result<T, E>
+pub async fn dial<T, E, F>(address: &str, time_limit: Duration, greet: impl Fn(TcpStream) -> F) -> Result<T, E>
 where
     E: From<io::Error>,
     F: Future<Output = Result<T, E>>,
 {
-    let until = Instant::now() + patience;
+    let until = Instant::now() + time_limit;
     let ips = timeout_at(until, look_up(address)).await.map_err(|_| late())??;
     reach(ips, until, greet).await
 }
@@ -179,7 +179,7 @@ mod tests {
 
     const LOCALHOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test]
     async fn a_connection_through_which_nothing_comes_ends_soon() {
@@ -188,7 +188,7 @@ mod tests {
         let (_reads_nothing, _) = listener.accept().await.unwrap();
         prepare_for(&stream, Duration::from_millis(300)).unwrap();
         let write = async { while stream.write_all(&[0; 1 << 16]).await.is_ok() {} };
-        timeout(PATIENCE, write).await.unwrap();
+        timeout(TIMEOUT, write).await.unwrap();
     }
 
     #[tokio::test]
@@ -208,7 +208,7 @@ mod tests {
     async fn what_cannot_be_reached_is_named_with_the_reason() {
         let error = async |address: &str| {
             let greet = |stream| async { Ok::<TcpStream, io::Error>(stream) };
-            dial(address, PATIENCE, greet).await.unwrap_err().to_string()
+            dial(address, TIMEOUT, greet).await.unwrap_err().to_string()
         };
         assert!(error("here").await.contains("no port"));
         let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();

@@ -89,7 +89,7 @@ mod tests {
         let mut reader = &bytes[..];
         assert_eq!(read_frame(&mut reader, 5).await.unwrap(), Some(b"one".to_vec()));
         assert_eq!(read_frame(&mut reader, 5).await.unwrap(), Some(vec![]));
-        let mut frame = b"of before".to_vec();
+        let mut frame = b"previous".to_vec();
         for next in [&b"three"[..], b"four"] {
             assert!(read_frame_into(&mut frame, &mut reader, 5).await.unwrap());
             assert_eq!(frame, next);

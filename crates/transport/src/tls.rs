@@ -32,7 +32,7 @@ pub const ALPN_CLIENT: &str = "smr-client/1";
 /// As [`ALPN_CLIENT`], with deadlines for commands. A contact offers it once all replicas know them.
 pub const ALPN_CLIENT_TIMED: &str = "smr-client/2";
 
-/// As [`ALPN_CLIENT_TIMED`], and the contact also tells where the replicas are now.
+/// As [`ALPN_CLIENT_TIMED`], and the contact also reports where the replicas are now.
 pub const ALPN_CLIENT_ADDRESSES: &str = "smr-client/3";
 
 /// As [`ALPN_CLIENT_ADDRESSES`], and the contact knows a client by its channel, if the service tolerates only

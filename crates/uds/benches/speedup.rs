@@ -113,7 +113,7 @@ fn scheduled(config: Config, workers: u32, requests: u32, work: Work) -> Duratio
     scheduler.fill().expect("there is room");
     let begin = now();
     let workers = Workers::start(&scheduler, count_of(workers)).expect("the system has threads");
-    end.recv().expect("the last task tells");
+    end.recv().expect("the last task sends");
     let took = begin.elapsed();
     workers.stop();
     took

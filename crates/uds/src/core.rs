@@ -12,7 +12,7 @@
 //! - A request that was still queued when its round ended needs a new turn.
 //! - A round without progress makes the next one larger.
 //! - A blocked primary gives up its turns when no primary runs.
-//! - Fill markers are ordered like tasks. The tasks before a marker go on without newcomers.
+//! - Fill markers are ordered like tasks. The tasks before a marker continue without newcomers.
 //! - A cycle of waits ends its youngest task, or undoes it if it has only key locks.
 //! - Conditions, semaphores, barriers, key locks and spawned tasks are new.
 //!
@@ -156,7 +156,7 @@ impl Core {
         self.list.len() <= 4 * (self.size_max as usize).max(self.counts.live as usize)
     }
 
-    /// Whether live tasks exist, and none can go on until another task or a fill marker is admitted.
+    /// Whether live tasks exist, and none can continue until another task or a fill marker is admitted.
     #[must_use]
     pub fn is_starving(&self) -> bool {
         self.counts.live > 0 && self.round.running == 0 && !self.suspended && !self.round.is_full()
@@ -201,7 +201,7 @@ impl Core {
     ///
     /// Behind the marker the core acts like a new one with the settings announced last, except
     /// for waiting tasks. If the tasks before the marker need the help of tasks behind it, the
-    /// marker is dropped and all go on.
+    /// marker is dropped and all continue.
     pub fn fill(&mut self, effects: &mut Vec<Effect>) {
         self.mark(Marker::Fill, effects);
     }
@@ -536,7 +536,7 @@ pub enum Share {
 /// How a task continues when it is woken.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Then {
-    /// It asks for the mutex again, in a turn of its own, and goes on.
+    /// It asks for the mutex again, in a turn of its own, and continues.
     Relock,
     /// It begins from the top. It holds nothing while it waits.
     Restart,

@@ -166,8 +166,8 @@ impl Scheduler {
         self.0.admit(Admission::Config(config)).map(|_| ()).map_err(|_| Refused::Full(Full))
     }
 
-    /// Whether tasks have started, and none of them can go on without a newcomer or [`Scheduler::fill`]. The
-    /// answer differs between replicas: it may decide what a replica proposes, never what it executes.
+    /// Whether tasks have started, and none of them can continue without a newcomer or [`Scheduler::fill`].
+    /// The answer differs between replicas: it may decide what a replica proposes, never what it executes.
     #[must_use]
     pub fn is_starving(&self) -> bool {
         self.0.look(Core::is_starving)

@@ -74,7 +74,7 @@ pub const fn rounds(primaries: u32, steps: u32) -> Config {
 }
 
 /// Like [`rounds`], but each primary has all its turns in a row. So an older task never waits for a younger
-/// one. The last tasks of a burst need no fill marker to go on up to the end of their round.
+/// one. The last tasks of a burst need no fill marker to continue up to the end of their round.
 ///
 /// Source: UDS (SRDS 2016), where the total order is a parameter.
 #[must_use]

@@ -76,7 +76,7 @@ pub enum Fault {
 /// that in which the waits began and ended, which follows from the agreed order.
 pub trait Sink<O>: Send {
     /// The task waits on a condition. It has had no effect and will begin from the top. The call comes before
-    /// any poll of a task that this wait lets go on.
+    /// any poll of a task that this wait lets continue.
     fn waits(&mut self) {}
 
     /// The task no longer waits. The call comes before the next poll of this
@@ -121,11 +121,11 @@ pub(crate) trait Work: Send {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()>;
     /// Drops the future. Called inside the task, so that its guards unlock.
     fn abandon(&mut self);
-    /// Tells the sink that the task waits.
+    /// Reports to the sink that the task waits.
     fn waits(&mut self);
-    /// Tells the sink that the task no longer waits.
+    /// Reports to the sink that the task no longer waits.
     fn woken(&mut self, by: WokenBy);
-    /// Tells the sink how the task ended.
+    /// Reports to the sink how the task ended.
     fn report(self: Box<Self>, fault: Option<Fault>);
 }
 

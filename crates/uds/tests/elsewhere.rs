@@ -10,7 +10,7 @@ use std::time::Duration;
 use smr_uds::{Mutex, Scheduler, Seeded, TaskEnd, Workers, compute_elsewhere, preset};
 
 const TASKS: usize = 200;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Ends when the receiver has called the waker, or at once without a receiver.
 async fn computation(wakers: &Sender<Waker>) {
@@ -41,7 +41,7 @@ fn order(wakers: &Sender<Waker>, run: impl FnOnce(&Scheduler) -> Option<Workers>
     }
     scheduler.fill().unwrap();
     let _workers = run(&scheduler);
-    (0..TASKS).for_each(|_| assert_eq!(ends.recv_timeout(PATIENCE), Ok(TaskEnd::Done(()))));
+    (0..TASKS).for_each(|_| assert_eq!(ends.recv_timeout(TIMEOUT), Ok(TaskEnd::Done(()))));
     order.at_rest(std::mem::take).unwrap()
 }
 
@@ -55,7 +55,7 @@ fn a_computation_elsewhere_needs_no_worker_and_changes_no_order() {
     let (wakers, asked) = channel::<Waker>();
     let found = order(&wakers, |scheduler| {
         let workers = Workers::start(scheduler, NonZeroUsize::new(2).unwrap()).unwrap();
-        let mut next = std::iter::repeat_with(|| asked.recv_timeout(PATIENCE).unwrap());
+        let mut next = std::iter::repeat_with(|| asked.recv_timeout(TIMEOUT).unwrap());
         // All tasks are away at once, and come back in reverse order. A second wake has no effect.
         let first: Vec<Waker> = next.by_ref().take(TASKS).collect();
         for waker in first.into_iter().rev().chain(next.take(3 * TASKS)) {

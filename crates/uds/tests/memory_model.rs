@@ -48,10 +48,10 @@ impl Chores for Pieces {
     }
 }
 
-/// A worker that takes pieces until it is told to stop, like `workers::work`.
+/// A worker that takes pieces until it is asked to stop, like `workers::work`.
 /// Returns the number of its pieces.
-fn work(gate: &Gate<Pieces>, told: &AtomicBool) -> usize {
-    let gone = || told.load(Ordering::Relaxed);
+fn work(gate: &Gate<Pieces>, stopping: &AtomicBool) -> usize {
+    let gone = || stopping.load(Ordering::Relaxed);
     let mut got = 0;
     while !gone() {
         let mut inside = gate.enter();
@@ -85,15 +85,15 @@ fn work_wakes_a_sleeper_and_so_does_the_end() {
     builder.preemption_bound = Some(3);
     builder.check(|| {
         let gate = Arc::new(Gate::new(Pieces(0)));
-        let told = Arc::new(AtomicBool::new(false));
+        let stopping = Arc::new(AtomicBool::new(false));
         let workers = [(); 2].map(|()| {
-            let (gate, told) = (gate.clone(), told.clone());
-            thread::spawn(move || work(&gate, &told))
+            let (gate, stopping) = (gate.clone(), stopping.clone());
+            thread::spawn(move || work(&gate, &stopping))
         });
         bring(&gate, 1);
         bring(&gate, 1);
         all_taken(&gate);
-        told.store(true, Ordering::Relaxed);
+        stopping.store(true, Ordering::Relaxed);
         gate.wake_all();
         let got: usize = workers.map(|worker| worker.join().unwrap()).into_iter().sum();
         assert_eq!(got, 2);
@@ -106,24 +106,24 @@ fn a_worker_that_goes_passes_its_call_on() {
     builder.preemption_bound = Some(3);
     builder.check(|| {
         let gate = Arc::new(Gate::new(Pieces(0)));
-        let told = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
-        let [first, second] = told.clone().map(|told| {
+        let stopping = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+        let [first, second] = stopping.clone().map(|stopping| {
             let gate = gate.clone();
-            thread::spawn(move || work(&gate, &told))
+            thread::spawn(move || work(&gate, &stopping))
         });
-        told[0].store(true, Ordering::Relaxed);
+        stopping[0].store(true, Ordering::Relaxed);
         gate.wake_all();
         bring(&gate, 1);
         let got = first.join().unwrap();
         all_taken(&gate);
-        told[1].store(true, Ordering::Relaxed);
+        stopping[1].store(true, Ordering::Relaxed);
         gate.wake_all();
         assert_eq!(got + second.join().unwrap(), 1);
     });
 }
 
 #[test]
-fn the_owner_of_a_wanted_lock_is_told_once() {
+fn the_owner_of_a_wanted_lock_is_notified_once() {
     loom::model(|| {
         // Protected by the mutex: how often the core has learnt of the unlock.
         let heard = Arc::new(Mutex::new(0));

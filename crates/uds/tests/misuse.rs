@@ -1,4 +1,4 @@
-//! Misuse of the scheduler by tasks, and panics: each ends the task with its fault, and the others go on.
+//! Misuse of the scheduler by tasks, and panics: each ends the task with its fault, and the others continue.
 
 use std::future::{Future, pending, poll_fn};
 use std::num::NonZeroUsize;

@@ -61,7 +61,7 @@ fn b2_rounds_are_filled_by_ordered_markers_only() {
     let (_, ends) = nested(&scheduler, 3);
     Seeded::new(3).run(&scheduler);
     assert_eq!(ends.try_iter().count(), 3);
-    // Without a marker the task cannot go on, however often the scheduler is polled.
+    // Without a marker the task cannot continue, however often the scheduler is polled.
     let lock = Arc::new(Mutex::new(0));
     let task = async move {
         *lock.lock().await += 1;

@@ -156,7 +156,7 @@ fn a_semaphore_lets_as_many_in_as_it_has_permits() {
 }
 
 #[test]
-fn a_barrier_lets_all_go_on_when_the_last_has_come() {
+fn a_barrier_lets_all_continue_when_the_last_has_come() {
     for config in all_presets() {
         let (_, live, waiting, log) = always(config, |scheduler| {
             let log = Log::default();
@@ -277,7 +277,7 @@ fn a_restartable_task_begins_from_the_top_and_its_sink_hears_of_it_in_order() {
 }
 
 #[test]
-fn a_replica_restored_from_a_suspension_goes_on_like_the_others() {
+fn a_replica_restored_from_a_suspension_continues_like_the_others() {
     let config = preset::rounds(3, 2);
     let later = |scheduler: &Scheduler, gate: &Gate, log: &Log| {
         for _ in 0..2 {

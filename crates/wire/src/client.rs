@@ -9,7 +9,7 @@
 //!          <- FromContact::Reply ---            outcome, path to the block's root, signature of the service
 //! ```
 //!
-//! A client knows only the name, the id and the public key of the service. No message tells it the number of
+//! A client knows only the name, the id and the public key of the service. No message gives it the number of
 //! replicas, the protocol or the primary.
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -277,7 +277,7 @@ pub enum Outcome {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, thiserror::Error)]
 pub enum Refusal {
     /// The client never opened this session, or the service dropped it to make room for newer ones.
-    #[error("the session is gone; whether its unanswered commands were executed cannot be told any more")]
+    #[error("the session is gone; whether its unanswered commands were executed is no longer known")]
     SessionGone,
     /// The number lies below the window of the session. Its reply is no longer stored.
     #[error("the number is older than the session's window; its reply is no longer kept")]

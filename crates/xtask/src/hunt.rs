@@ -123,7 +123,7 @@ fn look<'a>(search: &Search<'a>, programs: &Programs, hints: &Hints) -> Result<O
     let (found, seconds) = timed(|| search.go(programs, hints.of(search)));
     let outcome =
         Outcome { bug: name, what, source, looked_for_in: ground.to_string(), found: found?, seconds };
-    eprintln!("{search}: {}", outcome.told());
+    eprintln!("{search}: {}", outcome.in_words());
     Ok(outcome)
 }
 
@@ -131,7 +131,7 @@ fn look<'a>(search: &Search<'a>, programs: &Programs, hints: &Hints) -> Result<O
 fn update_hints(hints: &Hints, outcomes: &[Outcome<'_>], bugs: &[Bug]) -> Result<(), Trouble> {
     let run = |search: &Search<'_>| {
         let name = (search.bug.name.as_str(), search.ground.to_string());
-        let outcome = outcomes.iter().find(|of| of.bug == name.0 && of.looked_for_in == name.1);
+        let outcome = outcomes.iter().find(|outcome| outcome.bug == name.0 && outcome.looked_for_in == name.1);
         outcome.and_then(|outcome| outcome.found.as_ref()?.run).unwrap_or_else(|| hints.of(search))
     };
     let current: Hints = Search::all(bugs).into_iter().map(|search| (search, run(&search))).collect();
@@ -159,7 +159,7 @@ fn print_slowest(outcomes: &[Outcome<'_>]) {
 }
 
 impl Outcome<'_> {
-    fn told(&self) -> String {
+    fn in_words(&self) -> String {
         self.found.as_ref().map_or_else(|| "NOT FOUND".to_owned(), Found::to_string)
     }
 }
@@ -167,7 +167,7 @@ impl Outcome<'_> {
 fn print_table(outcomes: &[Outcome<'_>]) {
     println!("| bug | looked for in | found |\n| --- | --- | --- |");
     for outcome in outcomes {
-        println!("| {} | {} | {} |", outcome.bug, outcome.looked_for_in, outcome.told());
+        println!("| {} | {} | {} |", outcome.bug, outcome.looked_for_in, outcome.in_words());
     }
 }
 

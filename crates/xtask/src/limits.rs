@@ -48,7 +48,7 @@ fn page() -> String {
     format!("{HEAD}{}", sections.concat())
 }
 
-/// The table of one struct of settings, which is declared in `file`. Without a `scope`, a column tells
+/// The table of one struct of settings, which is declared in `file`. Without a `scope`, a column shows
 /// which of them may change.
 fn section(title: &str, scope: &str, file: &str, settings: &impl Debug) -> String {
     let path = repository().join("crates").join(file);

@@ -93,7 +93,7 @@ fn check_case(tools: &Tools, case: &Case) -> Result<Outcome, Trouble> {
     Ok(Outcome {
         case: case.name.clone(),
         expected: case.expected.to_string(),
-        found: told(&case.expected, &verdict),
+        found: in_words(&case.expected, &verdict),
         as_expected,
         states,
         depth,
@@ -103,13 +103,13 @@ fn check_case(tools: &Tools, case: &Case) -> Result<Outcome, Trouble> {
 }
 
 /// The result of TLC in words.
-fn told(expected: &Expected, verdict: &Verdict) -> String {
+fn in_words(expected: &Expected, verdict: &Verdict) -> String {
     match (expected, verdict) {
         (Expected::Accepted | Expected::Refused, Verdict::Broken(what)) if what == cases::UNFINISHED => {
             "the trace was followed to its end".into()
         }
         (Expected::Accepted | Expected::Refused, Verdict::Holds) => {
-            "no behaviour goes on as the trace does".into()
+            "no behaviour continues as the trace does".into()
         }
         (_, Verdict::Holds) => "every state visited, no error".into(),
         (_, Verdict::Broken(invariant)) => format!("{invariant} does not hold"),

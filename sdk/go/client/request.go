@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// verdictTime is kept back from the deadline, so that the gateway can tell whether a late command ran.
+	// verdictTime is kept back from the deadline, so that the gateway can report whether a late command ran.
 	verdictTime = 2 * time.Second
 	// maxDeadline is the longest that a gateway accepts.
 	maxDeadline = time.Hour

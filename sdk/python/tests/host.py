@@ -10,7 +10,7 @@ from smrcloud import Application
 from smrcloud._generated import application_pb2 as pb
 
 # Only a failing test waits this long.
-PATIENCE_S = 60
+TIMEOUT_S = 60
 
 
 class Host:
@@ -35,7 +35,7 @@ class Host:
         self._outbox.put(message)
 
     def receive(self) -> pb.FromApplication:
-        return self._inbox.get(timeout=PATIENCE_S)
+        return self._inbox.get(timeout=TIMEOUT_S)
 
     def step(self, *turns: pb.Turn) -> pb.Step:
         """The one step that follows these turns."""

@@ -68,7 +68,7 @@ def test_an_abort_sends_nothing_even_if_the_handler_swallows_it(host: Host, app:
 
 
 @pytest.mark.parametrize(
-    ("mistake", "told"),
+    ("mistake", "expected"),
     [
         (lambda ctx, items: items.put(ctx, "key", math.nan), "ValueError"),
         (lambda ctx, items: items.put(ctx, "key", "\ud800"), "surrogates"),
@@ -91,14 +91,14 @@ def test_an_abort_sends_nothing_even_if_the_handler_swallows_it(host: Host, app:
     ],
 )
 def test_a_mistake_fails_only_its_command(
-    host: Host, app: Application, mistake: Callable[[Context, Table[Any]], None], told: str
+    host: Host, app: Application, mistake: Callable[[Context, Table[Any]], None], expected: str
 ) -> None:
     items = app.table("items")
     app.command("mistake")(lambda ctx: mistake(ctx, items))
     app.command("nothing")(lambda ctx: None)
     host.serve(app)
     failed = host.step(start(1))
-    assert told in failed.failure.splitlines()[-1]
+    assert expected in failed.failure.splitlines()[-1]
     assert not failed.operations
     assert host.step(start(2, command=1)).reply == b"ok"
 

@@ -2,7 +2,7 @@ import threading
 from unittest.mock import Mock
 
 import pytest
-from host import PATIENCE_S, Host, abort, result, start
+from host import TIMEOUT_S, Host, abort, result, start
 
 from smrcloud import Application, Context
 from smrcloud._generated import application_pb2 as pb
@@ -22,7 +22,7 @@ def replies(host: Host, count: int) -> dict[int, bytes]:
 
 def test_handlers_overlap_while_they_block(host: Host, app: Application) -> None:
     runs = range(32)
-    all_inside = threading.Barrier(len(runs), timeout=PATIENCE_S)
+    all_inside = threading.Barrier(len(runs), timeout=TIMEOUT_S)
 
     @app.command("meet")
     def meet(ctx: Context) -> None:
@@ -36,7 +36,7 @@ def test_handlers_overlap_while_they_block(host: Host, app: Application) -> None
 def test_a_blocked_handler_holds_back_no_turn_and_no_step_of_another(host: Host, app: Application) -> None:
     items = app.bytes_table("items")
     released = threading.Event()
-    app.command("block")(lambda ctx: str(released.wait(PATIENCE_S)))
+    app.command("block")(lambda ctx: str(released.wait(TIMEOUT_S)))
     app.command("get")(lambda ctx: items.get(ctx, "key"))
     host.serve(app)
 
@@ -70,4 +70,4 @@ def test_a_lack_of_threads_ends_the_application(
     lack = RuntimeError("can't start new thread")
     monkeypatch.setattr("smrcloud._overlap.threading", Mock(Thread=Mock(side_effect=lack)))
     host.send(pb.FromHost(turns=[start(2)]))
-    assert running.exception(PATIENCE_S) is lack
+    assert running.exception(TIMEOUT_S) is lack

@@ -4,7 +4,7 @@ import sys
 from collections.abc import Iterator
 
 import pytest
-from host import PATIENCE_S, Host, start
+from host import TIMEOUT_S, Host, start
 
 from smrcloud import Application
 from smrcloud._generated import application_pb2 as pb
@@ -46,7 +46,7 @@ def test_the_process_ends_cleanly_with_open_runs_and_unread_messages(
         host.send(pb.FromHost(turns=[start(run)]))
 
     {"end": host.end_stream, "break": host.stop, "signal": spinner.terminate}[cause]()
-    assert spinner.wait(PATIENCE_S) == 0
+    assert spinner.wait(TIMEOUT_S) == 0
     assert spinner.stdout.read() == "cleaned up\n"
 
 
@@ -60,7 +60,7 @@ def test_proxy_variables_are_ignored(host: Host, app: Application, monkeypatch: 
         assert host.step(start(1)).reply == b"ok"
 
 
-def test_without_a_host_it_tells_how_to_start(
+def test_without_a_host_it_explains_how_to_start(
     app: Application, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.delenv("SMRCLOUD_HOST", raising=False)

@@ -4,7 +4,7 @@ import threading
 from unittest.mock import Mock
 
 import pytest
-from host import PATIENCE_S, Host, result, start
+from host import TIMEOUT_S, Host, result, start
 
 from smrcloud import Application
 from smrcloud._generated import application_pb2 as pb
@@ -65,4 +65,4 @@ def test_a_lack_of_threads_ends_the_application_and_reaches_no_handler(
     lack = RuntimeError("can't start new thread")
     monkeypatch.setattr("smrcloud._relay.Relay._start_thread", Mock(side_effect=lack))
     host.send(pb.FromHost(turns=[start(2)]))
-    assert running.exception(PATIENCE_S) is lack
+    assert running.exception(TIMEOUT_S) is lack

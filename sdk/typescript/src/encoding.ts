@@ -9,7 +9,7 @@ export interface Codec<Value> {
 
 export const bytesCodec: Codec<Uint8Array> = { encode: copyBytes, decode: copyBytes };
 
-/** For tables: other languages cannot tell null from a missing value. */
+/** For tables: other languages cannot distinguish null from a missing value. */
 export function withoutNull<Value>(codec: Codec<Value>): Codec<Value> {
   return {
     ...codec,

@@ -7,7 +7,7 @@ import { Aborted, MisuseError } from "./errors.js";
 /** The time for the application's clean-up. After it, open timers and sockets no longer keep the process. */
 const CLEAN_UP_MS = 2000;
 
-/** Runs `serve`, which is told to stop on SIGTERM, and makes sure that the process ends afterwards. */
+/** Runs `serve`, which is asked to stop on SIGTERM, and makes sure that the process ends afterwards. */
 export async function liveFor(serve: (stop: AbortSignal) => Promise<void>): Promise<void> {
   const stop = new AbortController();
   process.once("SIGTERM", () => stop.abort());

@@ -3,7 +3,7 @@
 //   running --request--> asking --Result--> running --handler ends--> ended
 //                        asking --Abort---> aborted
 //
-// A handler that goes on while its run is asking (Promise.all, a forgotten await) fails its command, even if
+// A handler that continues while its run is asking (Promise.all, a forgotten await) fails its command, even if
 // it catches the error. This is the same on every replica: a request leaves the process only after all ready
 // promise callbacks have run, so its Result can never overtake them.
 
@@ -131,13 +131,13 @@ interface Asking {
   is: "asking";
   resolve(result: Result): void;
   reject(error: Error): void;
-  /** Set if the handler went on meanwhile. The failure has to wait for the run's next turn. */
+  /** Set if the handler continued meanwhile. The failure has to wait for the run's next turn. */
   overlap?: MisuseError;
 }
 
 function noteOverlap(asking: Asking): MisuseError {
   return (asking.overlap ??= new MisuseError(
-    "the command went on before its last request was answered: await each request before the next call, " +
+    "the command continued before its last request was answered: await each request before the next call, " +
       "write `return await` under a lock, and use lockEach in place of Promise.all",
   ));
 }

@@ -6,7 +6,7 @@ import { emptyResult, startHost } from "./host.js";
 const host = await startHost();
 after(() => host[Symbol.asyncDispose]());
 
-const OVERLAP = /went on before its last request was answered/;
+const OVERLAP = /continued before its last request was answered/;
 const MISTAKES: [verb: string, failure: RegExp, operations: string[]][] = [
   ["all", OVERLAP, ["read"]],
   ["all-settled", OVERLAP, ["read"]],

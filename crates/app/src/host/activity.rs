@@ -44,14 +44,14 @@ pub struct CommandResult {
 /// ends there, on every replica alike.
 pub(super) const OPERATIONS_MAX: u64 = 1 << 22;
 
-/// How long a command may go on.
+/// How long a command may run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum May {
     /// The log has ended it.
     NotBegin,
     /// Up to [`OPERATIONS_MAX`].
     LockOften,
-    GoOn,
+    Unlimited,
 }
 
 /// The progress of a command in one block.
@@ -81,7 +81,7 @@ impl Activity {
             polls_max: match may {
                 May::NotBegin => 0,
                 May::LockOften => OPERATIONS_MAX,
-                May::GoOn => u64::MAX,
+                May::Unlimited => u64::MAX,
             },
             writes: Writes::default(),
             outcome: AtomicU64::new(0),

@@ -149,7 +149,7 @@ impl ExecutionQueue {
         let block = running.block.expect("what runs is in a block");
         let index = self.open.partition_point(|open| open.slot < block);
         let open = &self.open[index];
-        // A command that waited and was woken in the same block goes on counting.
+        // A command that waited and was woken in the same block keeps its count.
         let known = running.activity.take().filter(|activity| activity.block() == block);
         let pending = &running.pending;
         let new = || {

@@ -29,7 +29,7 @@ impl State {
     /// just before. In an atomic application, the caller holds the lock of the key and that of commits.
     ///
     /// The boundaries of pages depend on the lengths of earlier values. So all replicas build the pages
-    /// anew, also those that had the agreed value.
+    /// again, also those that had the agreed value.
     pub(crate) async fn correct(
         &self,
         (table, key): (&str, &[u8]),

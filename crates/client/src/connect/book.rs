@@ -2,14 +2,14 @@
 //! know where other replicas are now.
 //!
 //! Each address of the descriptor and of the certificate names a contact. Replicas may have moved since, and
-//! no certificate says where to. So each contact may tell it, and the client tries the told addresses beside
-//! the old one. It does not wait until f+1 contacts agree, since perhaps only one is left where the
+//! no certificate says where to. So each contact may report it, and the client tries the reported addresses
+//! beside the old one. It does not wait until f+1 contacts agree, since perhaps only one is left where the
 //! descriptor looks for it. One lying replica can nevertheless lead no client away from the correct ones:
 //!
 //! - The old address of a contact stays, and is tried as well.
-//! - What one replica tells never replaces what another one told.
-//! - A told address leads to a known contact, never to a further one, and counts only if the certified key of
-//!   that replica answers there.
+//! - What one replica reports never replaces what another one reported.
+//! - A reported address leads to a known contact, never to a further one, and counts only if the certified
+//!   key of that replica answers there.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +27,8 @@ pub(super) struct AddressBook {
     members: Vec<Contact>,
     /// Epoch and time of issue of the newest certificate.
     newest: (Epoch, Timestamp),
-    /// What each replica last told, the newest last.
-    told: Vec<(PublicKey, Vec<Contact>)>,
+    /// What each replica last reported, the newest last.
+    reported: Vec<(PublicKey, Vec<Contact>)>,
     /// Ids of the addresses in use. An id is never reused for another address.
     names: BTreeMap<String, ContactId>,
     /// Number of ids used so far.
@@ -44,7 +44,7 @@ impl AddressBook {
             certified: Vec::new(),
             members: Vec::new(),
             newest: (Epoch(0), Timestamp(0)),
-            told: Vec::new(),
+            reported: Vec::new(),
             names: BTreeMap::new(),
             named: 0,
             keys: BTreeMap::new(),
@@ -68,7 +68,7 @@ impl AddressBook {
         let at_own = || self.members.iter().find(|member| member.address == *own).map(|member| member.key);
         let mut routes: Vec<Route> = Vec::new();
         if let Some(key) = self.keys.get(&contact).copied().or_else(at_own) {
-            for now in self.told.iter().rev().flat_map(|(_, now)| now).filter(|now| now.key == key) {
+            for now in self.reported.iter().rev().flat_map(|(_, now)| now).filter(|now| now.key == key) {
                 if now.address != *own && routes.iter().all(|route| route.address != now.address) {
                     routes.push(Route { address: now.address.clone(), key: Some(key) });
                 }
@@ -78,10 +78,11 @@ impl AddressBook {
         routes
     }
 
-    /// Takes the addresses that a connected contact told. Returns the contacts with other routes than before.
+    /// Takes the addresses that a connected contact reported. Returns the contacts with other routes than
+    /// before.
     pub(super) fn hear(&mut self, contact: ContactId, mut now: Vec<Contact>) -> Vec<ContactId> {
-        let Some(teller) = self.keys.get(&contact).copied() else { return Vec::new() };
-        // One address for each replica, so that a contact cannot tell more than there is.
+        let Some(reporter) = self.keys.get(&contact).copied() else { return Vec::new() };
+        // One address for each replica, so that a contact cannot report more than there is.
         let mut wanted: Vec<PublicKey> = self.members.iter().map(|member| member.key).collect();
         now.retain(|now| {
             let place = wanted.iter().position(|key| *key == now.key);
@@ -89,10 +90,10 @@ impl AddressBook {
         });
         let contacts = self.contacts();
         let before: Vec<_> = contacts.iter().map(|contact| self.routes(*contact)).collect();
-        self.told.retain(|(of, _)| *of != teller);
-        self.told.push((teller, now));
+        self.reported.retain(|(known, _)| *known != reporter);
+        self.reported.push((reporter, now));
         let changed = contacts.into_iter().zip(before);
-        changed.filter(|(contact, before)| self.routes(*contact) != *before).map(|(of, _)| of).collect()
+        changed.filter(|(contact, before)| self.routes(*contact) != *before).map(|(contact, _)| contact).collect()
     }
 
     /// Takes the addresses of a verified certificate. Returns whether the contacts changed.
@@ -111,7 +112,7 @@ impl AddressBook {
         }
         self.newest = (endpoints.epoch, endpoints.issued);
         self.members.clone_from(&endpoints.contacts);
-        self.told.retain(|(teller, _)| endpoints.contacts.iter().any(|member| member.key == *teller));
+        self.reported.retain(|(reporter, _)| endpoints.contacts.iter().any(|member| member.key == *reporter));
         let before = self.contacts();
         // Skip the certified address of a contact that already answered at an address of the descriptor. The
         // latter is known to be reachable from here.
@@ -180,8 +181,8 @@ mod tests {
     #[test]
     fn a_replica_is_looked_for_where_others_say_that_it_is_and_where_it_was() {
         let mut book = book();
-        let told = vec![contact(0, "a:1"), contact(2, "c:2"), contact(3, "d:1")];
-        assert_eq!(book.hear(ContactId(0), told), [ContactId(2)]);
+        let reported = vec![contact(0, "a:1"), contact(2, "c:2"), contact(3, "d:1")];
+        assert_eq!(book.hear(ContactId(0), reported), [ContactId(2)]);
         assert_eq!(addresses(&book, 2), ["c:2", "c:1"]);
         assert_eq!(book.routes(ContactId(2))[0].key, Some(PublicKey([2; 32])));
         assert_eq!(addresses(&book, 3), ["d:1"]);
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_hides_no_address_that_another_replica_told_and_adds_no_contact() {
+    fn a_liar_hides_no_address_that_another_replica_reported_and_adds_no_contact() {
         let mut book = book();
         book.hear(ContactId(0), vec![contact(2, "c:2")]);
         let before = book.contacts();

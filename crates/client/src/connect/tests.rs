@@ -26,9 +26,9 @@ enum Manner {
     Silent,
     /// Sends replies that the service never gave.
     Lying,
-    /// Has no certificate yet.
+    /// Lacks a certificate yet.
     NotReady,
-    /// Has a later protocol version.
+    /// Speaks a later protocol version.
     Newer,
     /// Shows a channel key that is not certified.
     Impostor,
@@ -38,8 +38,8 @@ enum Manner {
     Garbling,
     /// Answers each request with [`Hint::Busy`].
     Busy,
-    /// Tells where all contacts are now, and with each reply who they are.
-    Telling,
+    /// Announces where all contacts are now, and with each reply who they are.
+    Announcing,
 }
 
 struct Service {
@@ -147,7 +147,7 @@ async fn service(manners: &[Manner]) -> (Arc<Service>, Descriptor, Vec<tokio::ta
 }
 
 async fn listen(service: Arc<Service>, listener: TcpListener, key: ChannelKey, manner: Manner) {
-    let latest = if manner == Manner::Telling { ALPN_CLIENT_ADDRESSES } else { ALPN_CLIENT };
+    let latest = if manner == Manner::Announcing { ALPN_CLIENT_ADDRESSES } else { ALPN_CLIENT };
     let config = server_config(&key, &[latest, ALPN_CLIENT]);
     let mut conversations = tokio::task::JoinSet::new();
     loop {
@@ -176,7 +176,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
                 let version = if manner == Manner::Newer { WIRE_VERSION + 1 } else { WIRE_VERSION };
                 let certificate = Some(service.certificate()).filter(|_| manner != Manner::NotReady);
                 let now = FromContact::Addresses(service.now.lock().unwrap().clone());
-                let now = Some(now).filter(|_| manner == Manner::Telling);
+                let now = Some(now).filter(|_| manner == Manner::Announcing);
                 [FromContact::Welcome { version, certificate }].into_iter().chain(now).collect()
             }
             ToContact::Request(request) => {
@@ -190,7 +190,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
                     }
                     _ => service.replies(&request),
                 };
-                if manner == Manner::Telling {
+                if manner == Manner::Announcing {
                     let certificate = Some(service.certificate());
                     frames.insert(0, FromContact::Welcome { version: WIRE_VERSION, certificate });
                 }
@@ -256,12 +256,12 @@ async fn a_client_that_closes_gives_its_session_back() {
     let client = Client::connect(descriptor, key(1), quick()).unwrap();
     client.call(vec![]).await.unwrap();
     client.close().await;
-    let told = async {
+    let closed = async {
         while *service.closed.lock().unwrap() != [SessionId(5)] {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), told).await.expect("the service hears of it");
+    tokio::time::timeout(Duration::from_secs(30), closed).await.expect("the service hears of it");
 }
 
 #[tokio::test]
@@ -302,7 +302,7 @@ async fn every_kind_of_bad_contact_is_survived_by_asking_another() {
 }
 
 #[tokio::test]
-async fn a_program_learns_that_a_service_is_busy_while_its_call_goes_on() {
+async fn a_program_learns_that_a_service_is_busy_while_its_call_continues() {
     let (_service, descriptor, _tasks) = service(&[Manner::Busy]).await;
     let client = Client::connect(descriptor, key(2), quick()).unwrap();
     tokio::select! {
@@ -312,25 +312,25 @@ async fn a_program_learns_that_a_service_is_busy_while_its_call_goes_on() {
 }
 
 /// The failure of a call when the only contact has `manner`.
-async fn told(manner: Manner) -> Failure {
+async fn failure_with(manner: Manner) -> Failure {
     let (_service, descriptor, _tasks) = service(&[manner]).await;
     let config = Config { deadline_ms: 400, avoid_ms: 20, ..quick() };
     Client::connect(descriptor, key(3), config).unwrap().call(vec![1]).await.unwrap_err()
 }
 
 #[tokio::test]
-async fn a_failure_to_reach_the_service_tells_why() {
+async fn a_failure_to_reach_the_service_shows_why() {
     for (manner, reason) in [
         (Manner::Newer, "speaks version 2 of the protocol, this client version 1"),
         (Manner::NotReady, "not ready"),
         (Manner::Impostor, "not among the service's certified ones"),
         (Manner::Garbling, "malformed frame"),
     ] {
-        let failure = told(manner).await;
+        let failure = failure_with(manner).await;
         assert!(!failure.may_have_executed());
         assert!(failure.to_string().contains(reason), "{manner:?}: {failure}");
     }
-    let Failure::Unreachable { last: Some(Trouble::Lie(lie)) } = told(Manner::Lying).await else { panic!() };
+    let Failure::Unreachable { last: Some(Trouble::Lie(lie)) } = failure_with(Manner::Lying).await else { panic!() };
     assert_eq!(lie, Lie::Signature);
 }
 
@@ -347,7 +347,7 @@ async fn contacts_of_the_certificate_serve_when_those_of_the_descriptor_are_gone
 
 #[tokio::test]
 async fn a_client_with_an_old_descriptor_learns_where_the_others_are() {
-    let (service, mut descriptor, tasks) = service(&[Manner::Telling, Manner::Honest, Manner::Honest]).await;
+    let (service, mut descriptor, tasks) = service(&[Manner::Announcing, Manner::Honest, Manner::Honest]).await;
     *service.now.lock().unwrap() = service.contacts.lock().unwrap().clone();
     for (moved, old) in [(1, "127.0.0.1:1"), (2, "127.0.0.1:2")] {
         descriptor.endpoints[moved] = old.to_owned();
@@ -361,7 +361,7 @@ async fn a_client_with_an_old_descriptor_learns_where_the_others_are() {
 
 #[tokio::test]
 async fn a_connected_client_learns_of_new_members() {
-    let (service, mut descriptor, tasks) = service(&[Manner::Telling, Manner::Honest]).await;
+    let (service, mut descriptor, tasks) = service(&[Manner::Announcing, Manner::Honest]).await;
     descriptor.endpoints.truncate(1);
     let joins = service.contacts.lock().unwrap().pop().unwrap();
     let client = Client::connect(descriptor, key(4), quick()).unwrap();

@@ -56,7 +56,8 @@ pub(super) struct Exchange {
     pub(super) held: Held,
     /// Time at which the client asks another contact.
     pub(super) due: Timestamp,
-    /// Commands whose reply had a wrong signature, and the contacts that were told so. A second one is a lie.
+    /// Commands whose reply had a wrong signature, and the contacts that were notified of that. A second one
+    /// is a lie.
     pub(super) doubted: BTreeSet<(ContactId, CommandId)>,
     /// Whether the request was ever sent.
     pub(super) left: bool,
@@ -153,7 +154,7 @@ impl Exchange {
     }
 
     /// Wait for a silent contact in ms, before another one is asked. `usual_ms` is the usual reply time.
-    pub(super) fn patience_ms(&self, usual_ms: Option<u64>, config: &Config, chance: &mut Chance) -> u64 {
+    pub(super) fn timeout_ms(&self, usual_ms: Option<u64>, config: &Config, chance: &mut Chance) -> u64 {
         let first = config.retry_ms.max(usual_ms.unwrap_or(0).saturating_mul(3));
         // A contact that gave a hint was not silent.
         let silences = self.sends.saturating_sub(1).saturating_sub(self.hints);
@@ -163,7 +164,7 @@ impl Exchange {
 
     /// Wait for a channel in ms, before the client connects to another contact as well. Shorter than the wait
     /// for a reply, because the request then goes to whichever contact is ready first.
-    pub(super) fn connect_patience_ms(&mut self, config: &Config, chance: &mut Chance) -> u64 {
+    pub(super) fn connect_timeout_ms(&mut self, config: &Config, chance: &mut Chance) -> u64 {
         let wait = doubled((config.retry_ms / 4).max(1), self.connects, config.retry_max_ms);
         self.connects = self.connects.saturating_add(1);
         wait + chance.below(wait / 4 + 1)
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_signed_anew_when_commands_have_left_it() {
+    fn a_request_is_signed_again_when_commands_have_left_it() {
         let (key, service) = (IdentityKey::from_seed(&[1; 32]), ServiceId(Digest::default()));
         let mut exchange = Exchange::of_commands(SessionId(1), vec![command(1, 1), command(2, 1)]);
         let whole = exchange.send(&key, service, Timestamp(0), Form::Timed);
@@ -234,17 +235,17 @@ mod tests {
     }
 
     #[test]
-    fn patience_grows_with_each_sending_up_to_a_limit() {
+    fn the_timeout_grows_with_each_sending_up_to_a_limit() {
         let config = Config::default();
         let mut chance = Chance::new(&[1; 32]);
         let mut exchange = Exchange::of_commands(SessionId(1), vec![command(1, 1)]);
         let mut last = 0;
         for sends in 1..20 {
             exchange.sends = sends;
-            let patience = exchange.patience_ms(Some(10), &config, &mut chance);
-            assert!(patience <= config.retry_max_ms + config.retry_max_ms / 4);
-            assert!(patience >= last.min(config.retry_max_ms));
-            last = patience.min(config.retry_max_ms) / 5 * 4;
+            let timeout_ms = exchange.timeout_ms(Some(10), &config, &mut chance);
+            assert!(timeout_ms <= config.retry_max_ms + config.retry_max_ms / 4);
+            assert!(timeout_ms >= last.min(config.retry_max_ms));
+            last = timeout_ms.min(config.retry_max_ms) / 5 * 4;
         }
     }
 }

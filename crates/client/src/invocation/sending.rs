@@ -71,7 +71,7 @@ impl Invocation {
     }
 
     /// Hands every request that is due to a contact.
-    pub(super) fn go_on(&mut self) {
+    pub(super) fn proceed(&mut self) {
         let clock = self.clock;
         let is_due = |exchange: &Exchange| exchange.due <= clock;
         for id in self.exchanges_that(is_due) {
@@ -118,8 +118,8 @@ impl Invocation {
         }
         if let Some(exchange) = self.exchanges.get_mut(&id) {
             (exchange.contact, exchange.held) = (Some(contact), Held::Soon);
-            let patience_ms = exchange.connect_patience_ms(&self.config, &mut self.chance);
-            exchange.due = self.clock.plus_ms(patience_ms);
+            let timeout_ms = exchange.connect_timeout_ms(&self.config, &mut self.chance);
+            exchange.due = self.clock.plus_ms(timeout_ms);
         }
     }
 
@@ -130,8 +130,8 @@ impl Invocation {
         }
         exchange.contact = Some(contact);
         let request = exchange.send(&self.key, self.service, self.clock, self.contacts.form(contact));
-        let patience_ms = exchange.patience_ms(self.usual_ms, &self.config, &mut self.chance);
-        exchange.due = self.clock.plus_ms(patience_ms);
+        let timeout_ms = exchange.timeout_ms(self.usual_ms, &self.config, &mut self.chance);
+        exchange.due = self.clock.plus_ms(timeout_ms);
         self.effects.push(Effect::Send { contact, frame: ToContact::Request(request) });
     }
 

@@ -393,7 +393,7 @@ fn a_request_on_a_channel_that_breaks_goes_elsewhere_at_once() {
 }
 
 #[test]
-fn a_channel_that_was_silent_for_long_is_made_anew() {
+fn a_channel_that_was_silent_for_long_is_replaced() {
     let config = Config { silence_ms: 1000, ..Config::default() };
     let mut bench = Bench::open(config, 1);
     bench.step([call(1)]);
@@ -920,7 +920,7 @@ fn a_contact_that_knows_no_deadlines_gets_the_same_commands_without_them() {
 }
 
 #[test]
-fn a_certified_end_at_the_deadline_tells_that_the_command_was_not_executed() {
+fn a_certified_end_at_the_deadline_shows_that_the_command_was_not_executed() {
     let mut bench = Bench::timed(Config::default(), 1);
     bench.step([call(1)]);
     bench.pass(27_000);
@@ -943,15 +943,15 @@ fn a_command_that_expires_long_before_its_time_is_sent_in_a_new_session() {
 }
 
 #[test]
-fn a_call_without_an_answer_tells_after_which_time_the_outcome_is_certain() {
-    for (timed, told) in [(true, "known; 17 s from now, it has run or never will"), (false, "not known")] {
+fn a_call_without_an_answer_shows_after_which_time_the_outcome_is_certain() {
+    for (timed, ending) in [(true, "known; 17 s from now, it has run or never will"), (false, "not known")] {
         let mut bench =
             if timed { Bench::timed(Config::default(), 1) } else { Bench::open(Config::default(), 1) };
         bench.step([call(1)]);
         bench.pass(30_000);
         let done = bench.done();
         let [(1, Err(failure @ Failure::Unknown(_)))] = &done[..] else { panic!("{done:?}") };
-        assert!(failure.to_string().ends_with(told), "{failure}");
+        assert!(failure.to_string().ends_with(ending), "{failure}");
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 use smr_node::files::FileError;
 use smr_plan::{Application, Blueprint};
-use smr_remote::limits::PATIENCE as START_PATIENCE;
+use smr_remote::limits::ANSWER_TIMEOUT as START_PATIENCE;
 
 use super::deployment::Deployment;
 use crate::builds::{Builds, Program, Runs};

@@ -374,7 +374,7 @@ impl Ceremony {
         }
     }
 
-    /// Whether a correct participant proposes to close: all have confirmed, or enough have and `waited` tells
+    /// Whether a correct participant proposes to close: all have confirmed, or enough have and `waited` shows
     /// that the others had time to. Waiting lets more participants make sure that their share is good.
     #[must_use]
     pub fn may_close(&self, waited: bool) -> bool {

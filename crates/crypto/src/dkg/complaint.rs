@@ -47,7 +47,7 @@ impl Complaint {
             return false;
         };
         let pairs = [Pair { base: Point::generator(), image: key }, Pair { base: ephemeral, image: shared }];
-        self.proof.holds(&statement(route), &pairs) && dealing.open(route, &shared).is_none()
+        self.proof.verify(&statement(route), &pairs) && dealing.open(route, &shared).is_none()
     }
 }
 

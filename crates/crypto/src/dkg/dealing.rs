@@ -32,7 +32,7 @@ pub struct Dealing {
 pub struct DealingSeed(pub [u8; 32]);
 
 impl DealingSeed {
-    /// The seed from which the holder of `share` deals it anew. It is erased with the share. A seed that
+    /// The seed from which the holder of `share` deals it again. It is erased with the share. A seed that
     /// outlived the share would reveal it, together with one share of the dealing.
     #[must_use]
     pub fn of(share: &KeyShare) -> DealingSeed {
@@ -67,7 +67,7 @@ impl Dealing {
         Dealing::with_constant(setup, dealer, secret_seed, None)
     }
 
-    /// Makes the dealing of the participant with this share of a key, which shares the same key anew; see
+    /// Makes the dealing of the participant with this share of a key, which shares the same key again; see
     /// [`super::Resharing`].
     #[must_use]
     pub fn of_share(setup: &Setup, share: &KeyShare, secret_seed: &[u8; 32]) -> Dealing {
@@ -134,13 +134,13 @@ impl Dealing {
             return Err(BadDealing::Degree { coefficients: coefficients - 1, threshold });
         }
         let statement = statement(&setup.digest(), dealer, &self.commitment, &self.ephemeral);
-        let holds = |proof: &Proof, purpose: Purpose, image: Point| {
-            proof.holds(&purpose.of(&statement), &[Pair { base: Point::generator(), image }])
+        let verify = |proof: &Proof, purpose: Purpose, image: Point| {
+            proof.verify(&purpose.of(&statement), &[Pair { base: Point::generator(), image }])
         };
-        if !holds(&self.constant_proof, Purpose::Constant, *constant) {
+        if !verify(&self.constant_proof, Purpose::Constant, *constant) {
             return Err(BadDealing::ConstantProof);
         }
-        if !holds(&self.ephemeral_proof, Purpose::Ephemeral, ephemeral) {
+        if !verify(&self.ephemeral_proof, Purpose::Ephemeral, ephemeral) {
             return Err(BadDealing::EphemeralProof);
         }
         Ok(())

@@ -40,7 +40,7 @@ impl Proof {
     }
 
     /// Whether the prover knew the scalar and proved it for `statement`.
-    pub(super) fn holds(&self, statement: &Digest, pairs: &[Pair]) -> bool {
+    pub(super) fn verify(&self, statement: &Digest, pairs: &[Pair]) -> bool {
         let (Some(claimed), Some(response)) =
             (Scalar::from_bytes(&self.challenge), Scalar::from_bytes(&self.response))
         else {
@@ -81,12 +81,12 @@ mod tests {
         let (statement, g) = (Digest::of("TEST", &[]), Point::generator());
         let pairs = [pair(g, &secret), pair(g.times(&other), &secret)];
         let proof = Proof::make(&secret, &statement, &pairs);
-        assert!(proof.holds(&statement, &pairs));
-        assert!(!proof.holds(&Digest::default(), &pairs));
-        assert!(!proof.holds(&statement, &pairs[..1]));
-        assert!(!proof.holds(&statement, &[pairs[0], pair(g.times(&other), &other)]));
+        assert!(proof.verify(&statement, &pairs));
+        assert!(!proof.verify(&Digest::default(), &pairs));
+        assert!(!proof.verify(&statement, &pairs[..1]));
+        assert!(!proof.verify(&statement, &[pairs[0], pair(g.times(&other), &other)]));
         let unequal = [pairs[0], pair(g.times(&other), &other)];
-        assert!(!Proof::make(&secret, &statement, &unequal).holds(&statement, &unequal));
+        assert!(!Proof::make(&secret, &statement, &unequal).verify(&statement, &unequal));
     }
 
     #[test]
@@ -98,7 +98,7 @@ mod tests {
             let (mut first, mut second) = (proof, proof);
             first.challenge[byte] ^= 1;
             second.response[byte] ^= 0x80;
-            assert!(!first.holds(&statement, &pairs) && !second.holds(&statement, &pairs), "byte {byte}");
+            assert!(!first.verify(&statement, &pairs) && !second.verify(&statement, &pairs), "byte {byte}");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::Digest;
 use crate::threshold::{GroupKey, KeyShare};
 
 /// A ceremony that gives the participants of its setup shares of a present key. A participant keeps its index
-/// if it has a present share. [`crate::dkg`] tells the properties.
+/// if it has a present share. [`crate::dkg`] states the properties.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Resharing {
     present: GroupKey,
@@ -57,7 +57,7 @@ impl Resharing {
         &self.ceremony
     }
 
-    /// The key with the shares of before.
+    /// The key with the previous shares.
     #[must_use]
     pub fn present(&self) -> &GroupKey {
         &self.present
@@ -69,8 +69,8 @@ impl Resharing {
         Origin::Shares { of: &self.present, barred: &self.barred }.lets_deal(participant)
     }
 
-    /// The participants that cannot deal in the next attempt: those of now, and the dealers that this one has
-    /// proven faulty.
+    /// The participants that cannot deal in the next attempt: the current ones, and the dealers that this one
+    /// has proven faulty.
     #[must_use]
     pub fn barred_next(&self) -> BTreeSet<u16> {
         self.barred.iter().copied().chain(self.ceremony.excluded()).collect()

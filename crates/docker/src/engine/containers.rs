@@ -67,17 +67,17 @@ impl Engine {
         Ok(found.and_then(|found| found.state).map_or(State::Missing, State::from))
     }
 
-    /// Asks a program to end, and kills it when `patience` has passed. The engine does not start it again. A
+    /// Asks a program to end, and kills it when `grace` has passed. The engine does not start it again. A
     /// container that is missing or has ended is no error.
     ///
     /// # Errors
     /// The container is not one of ours, or the engine does not answer.
-    pub async fn stop(&self, name: &str, patience: Duration) -> Result<(), EngineError> {
+    pub async fn stop(&self, name: &str, grace: Duration) -> Result<(), EngineError> {
         let Some(id) = self.find_own(name).await? else { return Ok(()) };
-        let patience_s = i32::try_from(patience.as_secs()).unwrap_or(i32::MAX);
-        let options = StopContainerOptions { t: Some(patience_s), ..StopContainerOptions::default() };
+        let grace_s = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
+        let options = StopContainerOptions { t: Some(grace_s), ..StopContainerOptions::default() };
         let stopped = self.docker.stop_container(&id, Some(options));
-        self.call(&format!("stop {name}"), patience.saturating_add(CALL_MAX), stopped).await
+        self.call(&format!("stop {name}"), grace.saturating_add(CALL_MAX), stopped).await
     }
 
     /// Removes a container, and kills its program if it runs. A missing one is no error. Its volume stays.

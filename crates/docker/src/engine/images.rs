@@ -15,7 +15,7 @@ use crate::image::Recipe;
 const LOAD_MAX: Duration = Duration::from_secs(600);
 
 impl Engine {
-    /// Has the engine keep an image, if it does not have it yet.
+    /// Builds an image in the engine, if the engine does not have it yet.
     ///
     /// # Errors
     /// The program is made for another kind of machine, or the engine does not take the image.

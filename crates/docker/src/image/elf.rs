@@ -1,4 +1,4 @@
-//! What the header of a program tells about the machine and the loader that it needs. The format is that of
+//! What the header of a program says about the machine and the loader that it needs. The format is that of
 //! elf(5).
 
 /// What a program needs.
@@ -21,7 +21,7 @@ const LOADER: u32 = 3;
 const PATH_BYTES_MAX: usize = 4096;
 
 impl Elf {
-    /// Reads the header of a program, or tells why no container can run it.
+    /// Reads the header of a program, or explains why no container can run it.
     pub(super) fn read(program: &[u8]) -> Result<Elf, &'static str> {
         if !program.starts_with(b"\x7fELF") {
             return Err("it is not a program in ELF format, and a container has no interpreter for scripts");

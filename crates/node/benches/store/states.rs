@@ -150,7 +150,7 @@ impl Chunks for State {
 
 fn keep(writer: &mut CheckpointWriter<Files>, slot: u64, state: &State) -> u64 {
     let kept = writer.keep(slot, b"header", state).unwrap();
-    assert_eq!(kept.mended, None);
+    assert_eq!(kept.repaired, None);
     kept.written_bytes
 }
 

@@ -95,7 +95,7 @@ pub enum Order {
     /// Accepts no more commands and writes a checkpoint that covers the accepted ones. The service is about
     /// to continue with another program.
     Finish,
-    /// Takes a checkpoint soon that covers all commands that were acknowledged so far. The service goes on
+    /// Takes a checkpoint soon that covers all commands that were acknowledged so far. The service continues
     /// meanwhile.
     TakeCheckpoint,
     /// Allows a checkpoint before the next regular one, for [`Order::Finish`] and [`Order::TakeCheckpoint`].
@@ -111,7 +111,7 @@ pub enum Order {
     Schedule(NewScheduling),
     /// Proposes other rights of clients. They hold from their slot on.
     Rights(NewRights),
-    /// Proposes another group, or tells a replica that was away the members of now.
+    /// Proposes another group, or sends the current members to a replica that was away.
     Reconfigure(Box<Reconfiguration>),
     /// Proposes another key for the administrator.
     Administrator(Box<NewAdministrator>),
@@ -265,7 +265,7 @@ pub struct NodeStatus {
     /// The reason why the replica refused the last order to end this configuration.
     #[serde(default)]
     pub not_restarted: Option<String>,
-    /// Identity keys of the members, by number. Earlier releases do not tell them, and never change them.
+    /// Identity keys of the members, by number. Earlier releases do not report them, and never change them.
     #[serde(default)]
     pub members: Vec<PublicKey>,
     /// Name of the present protocol.
@@ -274,7 +274,8 @@ pub struct NodeStatus {
     /// The reason why the last order for other members cannot be followed now.
     #[serde(default)]
     pub not_reconfigured: Option<String>,
-    /// Key of the administrator that the replica obeys. Earlier releases do not tell it, and never change it.
+    /// Key of the administrator that the replica obeys. Earlier releases do not report it, and never change
+    /// it.
     #[serde(default)]
     pub administrator: Option<PublicKey>,
     /// Whether the members have yet to get their shares of the service key after a change.
@@ -298,10 +299,10 @@ pub struct NodeStatus {
     /// Commands that wait to be ordered.
     pub waiting: usize,
     pub sessions: usize,
-    /// Bytes of the application's state at the last checkpoint. Earlier releases do not tell it.
+    /// Bytes of the application's state at the last checkpoint. Earlier releases do not report it.
     #[serde(default)]
     pub state_bytes: Option<u64>,
-    /// Earlier releases do not tell it.
+    /// Earlier releases do not report it.
     #[serde(default)]
     pub memory: Option<Memory>,
     /// Number of connections.
@@ -346,7 +347,7 @@ pub struct NodeStatus {
     /// The agreed settings after the next change of configuration, if one is pending.
     #[serde(default)]
     pub agreed: AgreedSettings,
-    /// The scheduler of the application. Earlier releases do not tell it, and never change it.
+    /// The scheduler of the application. Earlier releases do not report it, and never change it.
     #[serde(default)]
     pub scheduling: Option<Scheduling>,
     /// Whether the application is atomic.
@@ -354,7 +355,7 @@ pub struct NodeStatus {
     pub atomic: bool,
     #[serde(default)]
     pub recent_slots: RecentSlots,
-    /// Earlier releases do not tell it, and never change it.
+    /// Earlier releases do not report it, and never change it.
     #[serde(default)]
     pub checkpoints: Option<Checkpoints>,
     /// What clients may do after the last admitted slot.
@@ -602,7 +603,7 @@ async fn answer_later(runtime: &Runtime, ask: LaterAsk) -> Option<Answer> {
 fn adapt(runtime: &Runtime, change: impl FnOnce(&mut Local)) {
     let local = runtime.local.change(change);
     if let Err(error) = local.write(&runtime.addresses.dir) {
-        warn!(%error, "cannot store the clients and settings of now; the next `smrcloud up` writes them again");
+        warn!(%error, "cannot store the current clients and settings; the next `smrcloud up` writes them again");
     }
 }
 

@@ -24,7 +24,7 @@ impl Tuned {
     /// number of any texts.
     pub(crate) fn sanitized(all: &[Tuned]) -> Vec<Tuned> {
         let sanitized =
-            |of: &Tuned| Tuned { setting: one_line(&of.setting), reason: one_line(&of.reason), ..*of };
+            |tuned: &Tuned| Tuned { setting: one_line(&tuned.setting), reason: one_line(&tuned.reason), ..*tuned };
         all.iter().take(smr_replica::settings::LOCAL.len()).map(sanitized).collect()
     }
 }

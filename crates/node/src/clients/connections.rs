@@ -91,7 +91,7 @@ impl Clients {
         self.table().sockets.len()
     }
 
-    /// Admits a connection from `address`. If there is no room, it replaces a quiet one; `None` if there is
+    /// Accepts a connection from `address`. If there is no room, it replaces a quiet one; `None` if there is
     /// none.
     pub(crate) fn open(&self, address: IpAddr, now: Instant) -> Option<Opened> {
         let (address, limits) = (network(address), &self.limits);
@@ -209,7 +209,7 @@ impl Clients {
             self.openings.answered(client, reply.about, &reply.outcome);
         }
         let askers = table.settle((client, reply.about));
-        table.tell(askers, FromContact::Reply(reply));
+        table.send(askers, FromContact::Reply(reply));
     }
 
     /// Sends a hint about a request, or about all requests of a client, to all connections that wait for the
@@ -224,7 +224,7 @@ impl Clients {
             Some(about) => table.take_back((client, about)),
             None => table.take_back_all(client),
         };
-        table.tell(askers, FromContact::Hint { about, hint });
+        table.send(askers, FromContact::Hint { about, hint });
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -320,7 +320,7 @@ impl Table {
     }
 
     /// Sends a message on these connections. If a queue is closed, the task of its connection notices that.
-    fn tell(&self, sockets: Vec<SocketId>, message: FromContact) {
+    fn send(&self, sockets: Vec<SocketId>, message: FromContact) {
         // The last connection, which usually is the only one, gets the message without a copy.
         for (message, id) in std::iter::repeat_n(message, sockets.len()).zip(sockets) {
             if let Some(socket) = self.sockets.get(&id) {
@@ -464,7 +464,7 @@ mod tests {
         let name = clients.begin(alice, ALICE, &abouts(7..=7), now).unwrap();
         assert_eq!(clients.begin(thief, ALICE, &abouts(7..=7), now), Ok(name));
         assert_eq!(clients.begin(third, ALICE, &abouts(7..=7), now), Ok(name));
-        assert_eq!(said(&his).await, [(false, Some(7))], "displaced, and told so");
+        assert_eq!(said(&his).await, [(false, Some(7))], "displaced, and notified");
         assert!(clients.close(third).is_empty(), "others speak for her");
         clients.reply(name, reply(7));
         assert_eq!((said(&hers).await, said(&his).await), (vec![(true, Some(7))], vec![]));

@@ -68,7 +68,7 @@ impl Receiving {
                 place.grow(more);
                 bytes.reserve_exact(more);
             }
-            let until = began + limits.patience(bytes.len());
+            let until = began + limits.timeout(bytes.len());
             let mut rest = (&mut *reader).take(missing as u64);
             let read = tokio::select! {
                 biased;
@@ -211,11 +211,11 @@ mod tests {
         write_frame(&mut ours, &[7; 100]).await.unwrap();
         receiving.frame(&mut theirs, IpAddr::from([10, 0, 0, 1])).await.unwrap();
         assert_eq!(stopped_ends.await, Ended::GaveWay);
-        assert!(timeout(Duration::ZERO, slow_ends).await.is_err(), "it goes on");
+        assert!(timeout(Duration::ZERO, slow_ends).await.is_err(), "it continues");
     }
 
     #[tokio::test]
-    async fn a_frame_that_does_not_go_on_is_given_up_however_long_the_connection_may_be_quiet() {
+    async fn a_frame_that_does_not_continue_is_given_up_however_long_the_connection_may_be_quiet() {
         let grace = Duration::from_millis(1);
         let receiving = Receiving::new(FrameLimits { grace, bytes_per_second_min: 1 << 30, ..LIMITS });
         for begun in [&[0][..], &[8, 0, 0, 0, 1, 2, 3]] {

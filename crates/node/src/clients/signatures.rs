@@ -47,9 +47,9 @@ impl Checking {
 
     /// Whether a signature is valid.
     async fn check(&self, claim: Claim) -> bool {
-        let (answer, told) = oneshot::channel();
+        let (answer, verdict) = oneshot::channel();
         // Both fail only if the replica ends.
-        self.0.send((claim, answer)).await.is_ok() && told.await.unwrap_or(false)
+        self.0.send((claim, answer)).await.is_ok() && verdict.await.unwrap_or(false)
     }
 }
 

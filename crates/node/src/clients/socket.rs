@@ -57,9 +57,9 @@ impl Socket {
     pub(crate) fn is_quiet(&self, now: Instant, limits: &Limits) -> bool {
         let silent = now.duration_since(self.asked.unwrap_or(self.opened));
         // An unread welcome does not keep the connection, and an unread reply keeps it only for a while.
-        let is_told =
+        let is_notified =
             self.asked.is_some() && silent < limits.client_in_flight_for && !self.outbox.is_written();
-        silent >= limits.client_quiet && !is_told && !self.is_waiting(now, limits)
+        silent >= limits.client_quiet && !is_notified && !self.is_waiting(now, limits)
     }
 }
 
@@ -77,6 +77,6 @@ pub(crate) enum Ended {
     GaveWay,
     /// The client does not read.
     Lagging,
-    /// The client violated the protocol, and was told how.
+    /// The client violated the protocol, and got a hint that says how.
     Refused,
 }

@@ -1,5 +1,5 @@
-//! Where members listen. The genesis, or the order for the members of now, contains their first addresses.
-//! After a member has moved, the administrator tells each replica the new addresses: over the operator
+//! Where members listen. The genesis, or the order for the current members, contains their first addresses.
+//! After a member has moved, the administrator sends each replica the new addresses: over the operator
 //! protocol, or in a file in the directory of the replica. An address is only a hint, because every link
 //! proves keys.
 //!
@@ -28,11 +28,14 @@ const BYTES_MAX: usize = 64 << 10;
 /// How often to read the file while a member is not reached.
 const POLL: Duration = Duration::from_millis(200);
 
+/// The name of [`write()`] in release 0.2.0.
+pub use self::write as tell;
+
 /// Writes the addresses of all members, ordered by id, to the directory `dir` of a replica.
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn tell(dir: &Path, addresses: &[String]) -> Result<(), FileError> {
+pub fn write(dir: &Path, addresses: &[String]) -> Result<(), FileError> {
     let json = serde_json::to_vec(addresses).expect("plain data");
     files::write_atomically(&dir.join(ADDRESSES_FILE), &json, Secrecy::Public)
 }
@@ -46,7 +49,7 @@ pub struct Addresses {
     pub(crate) dir: PathBuf,
     /// The first addresses and the channel keys.
     first: RwLock<Vec<Contact>>,
-    /// Those of now, as the file last had them.
+    /// The current ones, as the file last had them.
     now: watch::Sender<Vec<String>>,
 }
 
@@ -68,16 +71,16 @@ impl Addresses {
         self.now.borrow().get(member.index()).cloned().unwrap_or_default()
     }
 
-    /// Notes the members of now, with their addresses when the order for them was signed.
+    /// Notes the current members, with their addresses when the order for them was signed.
     pub(crate) fn regroup(&self, contacts: &[Contact]) -> Result<(), FileError> {
         if self.first() == contacts {
             return Ok(());
         }
         let now: Vec<String> = contacts.iter().map(|contact| contact.address.clone()).collect();
         *self.first.write().unwrap_or_else(PoisonError::into_inner) = contacts.to_vec();
-        let told = tell(&self.dir, &now);
+        let written = write(&self.dir, &now);
         self.read();
-        told
+        written
     }
 
     fn first(&self) -> Vec<Contact> {
@@ -102,25 +105,25 @@ impl Addresses {
             return Err(BadAddresses::Count { told: addresses.len(), members });
         }
         let checked = addresses.iter().map(|address| Ok(address.parse::<Address>()?.to_string()));
-        tell(&self.dir, &checked.collect::<Result<Vec<String>, BadAddress>>()?)?;
+        write(&self.dir, &checked.collect::<Result<Vec<String>, BadAddress>>()?)?;
         self.read();
         Ok(())
     }
 
-    /// Calls `tell` with the addresses of now, unless they are those of the genesis, and after each change.
-    /// Ends with the error of `tell`.
-    pub(crate) async fn follow<E>(&self, me: ReplicaId, tell: impl Fn(Vec<Contact>) -> Result<(), E>) -> E {
-        let mut told = self.first();
+    /// Calls `send` with the current addresses, unless they are those of the genesis, and after each change.
+    /// Ends with the error of `send`.
+    pub(crate) async fn follow<E>(&self, me: ReplicaId, send: impl Fn(Vec<Contact>) -> Result<(), E>) -> E {
+        let mut sent = self.first();
         let mut news = self.now.subscribe();
         loop {
             let mut now = self.first();
-            now.iter_mut().zip(&*news.borrow_and_update()).for_each(|(of, now)| of.address.clone_from(now));
+            now.iter_mut().zip(&*news.borrow_and_update()).for_each(|(contact, now)| contact.address.clone_from(now));
             now.get_mut(me.index()).iter_mut().for_each(|own| own.address.clone_from(&self.own));
-            if told != now {
-                if let Err(ended) = tell(now.clone()) {
+            if sent != now {
+                if let Err(ended) = send(now.clone()) {
                     return ended;
                 }
-                told = now;
+                sent = now;
             }
             // The sender lives as long as `self`.
             let _ = news.changed().await;
@@ -131,12 +134,12 @@ impl Addresses {
         // Reads within the lock, so that an older content never replaces a newer one.
         self.now.send_if_modified(|now| {
             let file = self.dir.join(ADDRESSES_FILE);
-            let told = files::read_json::<Vec<String>>(&file, BYTES_MAX).ok().flatten();
+            let given = files::read_json::<Vec<String>>(&file, BYTES_MAX).ok().flatten();
             let first = self.first();
-            let told = told.filter(|told| told.len() == first.len());
-            let told = told.unwrap_or_else(|| first.into_iter().map(|first| first.address).collect());
-            let is_new = *now != told;
-            *now = told;
+            let given = given.filter(|given| given.len() == first.len());
+            let given = given.unwrap_or_else(|| first.into_iter().map(|first| first.address).collect());
+            let is_new = *now != given;
+            *now = given;
             is_new
         });
     }
@@ -167,7 +170,7 @@ mod tests {
         assert_eq!(addresses.of(second), genesis.members[1].address);
         std::fs::write(dir.path().join(ADDRESSES_FILE), "[\"a:1\"]").unwrap();
         assert_eq!(addresses.of(second), genesis.members[1].address, "of another group");
-        tell(dir.path(), &["a:1", "b:1", "c:1", "d:1"].map(str::to_owned)).unwrap();
+        write(dir.path(), &["a:1", "b:1", "c:1", "d:1"].map(str::to_owned)).unwrap();
         addresses.moved(second, &genesis.members[1].address).await;
         assert_eq!(addresses.of(second), "b:1");
     }
@@ -177,7 +180,7 @@ mod tests {
         let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::fuzzers::genesis());
         let addresses = Addresses::new(dir.path(), &genesis.members, &genesis.members[0].address);
         let heard = RefCell::new(Vec::new());
-        let tell = |contacts: Vec<Contact>| {
+        let send = |contacts: Vec<Contact>| {
             heard.borrow_mut().push(contacts[1].address.clone());
             if heard.borrow().len() < 2 { Ok(()) } else { Err(()) }
         };
@@ -187,7 +190,7 @@ mod tests {
                 addresses.change(&["a:1", second, "c:1", "d:1"].map(str::to_owned)).unwrap();
             }
         };
-        tokio::join!(addresses.follow(ReplicaId(0), tell), change);
+        tokio::join!(addresses.follow(ReplicaId(0), send), change);
         assert_eq!(heard.into_inner(), ["b:1", "c:1"]);
     }
 
@@ -195,9 +198,9 @@ mod tests {
     fn wrong_addresses_are_refused_and_change_nothing() {
         let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::fuzzers::genesis());
         let addresses = Addresses::new(dir.path(), &genesis.members, "10.0.0.1:7000");
-        let refused = |told: &[&str]| {
-            let told: Vec<String> = told.iter().map(|&address| address.to_owned()).collect();
-            addresses.change(&told).unwrap_err().to_string()
+        let refused = |given: &[&str]| {
+            let given: Vec<String> = given.iter().map(|&address| address.to_owned()).collect();
+            addresses.change(&given).unwrap_err().to_string()
         };
         assert!(refused(&["a:1"]).contains("1 addresses for 4 members"));
         assert!(refused(&["a:1", "b", "c:1", "d:1"]).contains("`b` has no port"));

@@ -1,5 +1,5 @@
-//! The administrator's key of now, in the directory of a replica, unless it is that of the genesis. A replica
-//! without a state obeys this key.
+//! The current key of the administrator, in the directory of a replica, unless it is that of the genesis. A
+//! replica without a state obeys this key.
 
 use std::path::Path;
 

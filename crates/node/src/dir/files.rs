@@ -59,8 +59,8 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
     fs::rename(from, to).and_then(|()| sync_names(to)).map_err(|error| FileError::io(to, error))
 }
 
-/// Has `replace` put another file at `path`, and then overwrites the earlier one with zeros. If that one has
-/// another name as well, for example in a backup, it stays.
+/// Calls `replace` to put another file at `path`, and then overwrites the earlier one with zeros. If that one
+/// has another name as well, for example in a backup, it stays.
 pub(crate) fn erasing(path: &Path, replace: impl FnOnce() -> Result<(), FileError>) -> Result<(), FileError> {
     // A file that is missing, read-only or a symbolic link is only replaced.
     let earlier = nofollow().open(path).ok();

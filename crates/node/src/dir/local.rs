@@ -1,6 +1,6 @@
 //! What replicas need not agree on: the clients whose requests a replica accepts, and its local settings. The
-//! administrator tells each replica, which follows at once and keeps both in its directory. A faulty replica
-//! may accept any client, but the log refuses its commands; see [`smr_replica::rights`].
+//! administrator sends both to each replica, which follows at once and keeps them in its directory. A faulty
+//! replica may accept any client, but the log refuses its commands; see [`smr_replica::rights`].
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The order with which the members of now began, in the directory of a replica. With it, a replica finds the
-//! others although the genesis names earlier members, and a new member joins.
+//! The order with which the current members began, in the directory of a replica. With it, a replica finds
+//! the others although the genesis names earlier members, and a new member joins.
 
 use std::path::Path;
 

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_known_by_its_file_and_executes_all_only_while_it_is_told_to() {
+    fn a_program_is_known_by_its_file_and_executes_all_only_while_that_is_allowed() {
         let dir = tempfile::tempdir().unwrap();
         let this = Digest::plain(&[&fs::read(std::env::current_exe().unwrap()).unwrap()]);
         for right in [Right::Released, Right::All, Right::All, Right::Released] {

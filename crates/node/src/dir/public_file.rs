@@ -20,15 +20,15 @@ pub const PUBLIC_BYTES_MAX: usize = 64 << 10;
 pub struct PublicFile {
     pub replica: Public,
     /// Both incarnations; `replica.incarnation` is the one on which the present protocol counts. Earlier
-    /// releases do not tell them, nor does a replica that waits for its genesis.
+    /// releases do not report them, nor does a replica that waits for its genesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnations: Option<Incarnations>,
     pub pid: u32,
     /// Where the replica answers questions of monitoring. Earlier releases do not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<SocketAddr>,
-    /// The latest version at which a service of this program can begin. Releases 0.1.0 and 0.2.0 do not tell
-    /// it, and their agents do not pass it on. They read no genesis that names a version.
+    /// The latest version at which a service of this program can begin. Releases 0.1.0 and 0.2.0 do not
+    /// report it, and their agents do not pass it on. They read no genesis that names a version.
     #[serde(default)]
     pub begins: Version,
 }

@@ -110,7 +110,7 @@ impl SealingKey {
     }
 }
 
-/// The libraries tell no reason, because it could help an attacker.
+/// The libraries give no reason, because it could help an attacker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the key does not fit, or the encrypted text was changed")]
 pub struct Unsealable;

@@ -50,10 +50,10 @@ pub(crate) struct Arrived {
 }
 
 impl Arrived {
-    /// Reads the purpose of a connection, within `patience`.
-    pub(crate) async fn hear(stream: TcpStream, patience: Duration) -> io::Result<Arrived> {
+    /// Reads the purpose of a connection, within `time_limit`.
+    pub(crate) async fn hear(stream: TcpStream, time_limit: Duration) -> io::Result<Arrived> {
         dial::prepare(&stream)?;
-        let arrival = timeout(patience, Arrival::hear(stream)).await??;
+        let arrival = timeout(time_limit, Arrival::hear(stream)).await??;
         // If a client offers several, the server chooses by the same order.
         let role = role(|role| arrival.names(role.alpn()))?;
         Ok(Arrived { arrival, role })
@@ -97,15 +97,15 @@ impl Acceptor {
         }
     }
 
-    /// Completes the handshake, within `patience`. `version` is that of the service's behaviour.
+    /// Completes the handshake, within `time_limit`. `version` is that of the service's behaviour.
     pub(crate) async fn accept(
         &self,
         arrived: Arrived,
         version: Version,
-        patience: Duration,
+        time_limit: Duration,
     ) -> io::Result<Accepted> {
         let config = if version >= Version::V0_2_0 { &self.known } else { &self.first };
-        let (stream, peer) = timeout(patience, arrived.arrival.accept(config)).await??;
+        let (stream, peer) = timeout(time_limit, arrived.arrival.accept(config)).await??;
         let role = role(|role| role.alpn() == peer.alpn || is_later(*role, &peer.alpn))?;
         let hears = match &*peer.alpn {
             ALPN_CLIENT_KNOWN => Hears::AddressesAsKnown(Digest(tls::channel_secret(stream.get_ref().1)?)),
@@ -136,9 +136,9 @@ impl Dialer {
         Dialer { config, address: address.to_owned() }
     }
 
-    /// Connects, and proves both keys, within `patience`.
-    pub(crate) async fn dial(&self, patience: Duration) -> io::Result<ClientStream<TcpStream>> {
+    /// Connects, and proves both keys, within `time_limit`.
+    pub(crate) async fn dial(&self, time_limit: Duration) -> io::Result<ClientStream<TcpStream>> {
         let greet = async |stream| tls::connect(&self.config, stream).await.map(|(stream, _)| stream);
-        dial(&self.address, patience, greet).await
+        dial(&self.address, time_limit, greet).await
     }
 }

@@ -62,7 +62,7 @@ pub(crate) enum Room {
 
 impl Room {
     /// Time for which a connection in this room cannot be replaced.
-    fn patience(self) -> Duration {
+    fn grace(self) -> Duration {
         match self {
             Room::Strangers | Room::Known => Duration::ZERO,
             Room::Clients | Room::Members => HANDSHAKE_USUAL,
@@ -105,7 +105,7 @@ impl Handshakes {
         Arc::new(Handshakes { limits, inner: Mutex::new(Inner { known, ..Inner::default() }) })
     }
 
-    /// Admits a connection from `address`. `None` if there is no room for it.
+    /// Accepts a connection from `address`. `None` if there is no room for it.
     pub(crate) fn arrive(self: &Arc<Handshakes>, address: IpAddr) -> Option<Pass> {
         let address = network(address);
         let room = if self.lock().known.contains(&address) { Room::Known } else { Room::Strangers };
@@ -156,7 +156,7 @@ impl Inner {
     /// most places among those whose oldest connection is replaceable. `None` if no connection is.
     fn make_room(&mut self, room: Room, address: Option<IpAddr>, now: Instant) -> Option<()> {
         let number = gives_way(self.present(room, address).map(|(id, Present { address, since, .. })| {
-            let may_go = now.duration_since(*since) >= room.patience();
+            let may_go = now.duration_since(*since) >= room.grace();
             Holder { id, address: *address, room: 1, order: may_go.then_some(id) }
         }))?;
         self.present.remove(&number)?.gives_way.notify_one();

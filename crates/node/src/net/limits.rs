@@ -121,7 +121,7 @@ pub struct FrameLimits {
 
 impl FrameLimits {
     /// Time limit for a frame of which `bytes` have arrived.
-    pub(crate) fn patience(&self, bytes: usize) -> Duration {
+    pub(crate) fn timeout(&self, bytes: usize) -> Duration {
         let seconds = Duration::from_secs(1) * u32::try_from(bytes).unwrap_or(u32::MAX);
         self.grace + seconds / self.bytes_per_second_min.max(1)
     }
@@ -271,8 +271,8 @@ mod tests {
     fn a_large_frame_has_the_time_that_a_slow_link_takes() {
         let config = Config::default();
         let frames = Limits::for_config(&config, 4).client_frames;
-        assert_eq!(frames.patience(0), frames.grace);
-        let took = frames.patience(config.request_bytes_max as usize);
+        assert_eq!(frames.timeout(0), frames.grace);
+        let took = frames.timeout(config.request_bytes_max as usize);
         assert!((37..38).contains(&took.as_secs()), "{took:?} for half a MiB");
     }
 

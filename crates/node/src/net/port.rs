@@ -28,17 +28,17 @@ const TRIES: usize = 64;
 
 /// How long a replica waits for a known port. The port may belong to a process that is about to end, or to a
 /// short connection.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 const POLL: Duration = Duration::from_millis(100);
 
 /// Listens at an address. With port 0, it takes a free port that few programs would take while this replica
-/// is down. If a known port is in use, it waits for `patience`. If peers can learn another port, the replica
-/// passes its key as `moves`, and then takes another port.
+/// is down. If a known port is in use, it waits for `time_limit`. If peers can learn another port, the
+/// replica passes its key as `moves`, and then takes another port.
 pub(crate) async fn bind(
     at: SocketAddr,
     moves: Option<&ChannelKey>,
-    patience: Duration,
+    time_limit: Duration,
 ) -> io::Result<TcpListener> {
     if at.port() == 0 {
         return bind_new(at.ip()).await;
@@ -47,9 +47,9 @@ pub(crate) async fn bind(
         Err(error) if is_taken(&error) => warn!(%at, "its address is in use; waiting until it is free"),
         bound => return bound,
     }
-    let Some(own) = moves else { return bind_once_free(at, patience).await };
+    let Some(own) = moves else { return bind_once_free(at, time_limit).await };
     let holder = Dialer::new(own, own.public(), Role::Peer, &at.to_string());
-    match tokio::join!(bind_once_free(at, patience), holder.dial(patience)) {
+    match tokio::join!(bind_once_free(at, time_limit), holder.dial(time_limit)) {
         // Two processes of one replica would vote against each other.
         (Err(error), Ok(_)) if is_taken(&error) => {
             Err(io::Error::new(error.kind(), "another process of this replica listens there"))
@@ -62,11 +62,11 @@ pub(crate) async fn bind(
     }
 }
 
-async fn bind_once_free(at: SocketAddr, patience: Duration) -> io::Result<TcpListener> {
+async fn bind_once_free(at: SocketAddr, time_limit: Duration) -> io::Result<TcpListener> {
     let began = Instant::now();
     loop {
         match TcpListener::bind(at).await {
-            Err(error) if is_taken(&error) && began.elapsed() < patience => sleep(POLL).await,
+            Err(error) if is_taken(&error) && began.elapsed() < time_limit => sleep(POLL).await,
             bound => return bound,
         }
     }
@@ -120,12 +120,12 @@ mod tests {
     #[tokio::test]
     async fn a_known_port_is_waited_for_and_given_up_only_where_others_can_learn_of_another() {
         let own = ChannelKey::from_seed(&[1; 32]);
-        let first = bind((Ipv4Addr::LOCALHOST, 0).into(), None, PATIENCE).await.unwrap();
+        let first = bind((Ipv4Addr::LOCALHOST, 0).into(), None, TIMEOUT).await.unwrap();
         let address = first.local_addr().unwrap();
         assert!(is_taken(&bind(address, None, SOON).await.unwrap_err()));
         let moved = bind(address, Some(&own), SOON).await.unwrap().local_addr().unwrap();
         assert!(moved.ip() == address.ip() && moved.port() != address.port(), "{moved}");
-        let again = tokio::spawn(async move { bind(address, None, PATIENCE).await });
+        let again = tokio::spawn(async move { bind(address, None, TIMEOUT).await });
         tokio::task::yield_now().await;
         assert!(!again.is_finished());
         drop(first);
@@ -138,8 +138,8 @@ mod tests {
         let itself = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = itself.local_addr().unwrap();
         let answer = async {
-            let arrived = Arrived::hear(itself.accept().await.unwrap().0, PATIENCE).await.unwrap();
-            Acceptor::new(&own).accept(arrived, Version::V0_1_0, PATIENCE).await.unwrap()
+            let arrived = Arrived::hear(itself.accept().await.unwrap().0, TIMEOUT).await.unwrap();
+            Acceptor::new(&own).accept(arrived, Version::V0_1_0, TIMEOUT).await.unwrap()
         };
         let (_, bound) = tokio::join!(answer, bind(address, Some(&own), Duration::from_secs(1)));
         assert!(bound.unwrap_err().to_string().contains("another process of this replica"));

@@ -1,5 +1,5 @@
-//! How a program tells whether its application is atomic. Called as `program name --atomic`, it declares that
-//! below its name. Programs of earlier releases ignore the flag, and print only their name.
+//! How a program declares whether its application is atomic. Called as `program name --atomic`, it prints
+//! that below its name. Programs of earlier releases ignore the flag, and print only their name.
 
 use smr_app::Application;
 

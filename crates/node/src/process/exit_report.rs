@@ -112,7 +112,7 @@ impl fmt::Display for Cause {
 /// The usual cause, unless a person sent the signal.
 fn usual_cause(signal: i32) -> Option<&'static str> {
     match signal {
-        9 => Some("by hand, or as the machine ran out of memory: `dmesg` tells"),
+        9 => Some("by hand, or as the machine ran out of memory: see `dmesg`"),
         11 => Some("by a mistake in its program, or by bad memory"),
         24 => Some("as it reached its limit of processor time, see `ulimit -t`"),
         25 => Some("as a file reached the limit of its size, see `ulimit -f`"),

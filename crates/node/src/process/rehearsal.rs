@@ -97,10 +97,10 @@ fn rehearse(dir: &Path, start: impl FnOnce(&Path) -> Result<Applications, NodeEr
     };
     let (system, chunks) = state.read(&genesis).map_err(|error| program(&error))?;
     let applications = start(dir).map_err(|error| program(&error))?;
-    let (tell, events) = channel();
-    let tell = Arc::new(move |event| drop(tell.send(event)));
+    let (sender, events) = channel();
+    let sink = Arc::new(move |event| drop(sender.send(event)));
     let config = genesis.host_config_for(&system.configurations.current().scheduling);
-    let host = applications.start(&genesis.application, config, tell);
+    let host = applications.start(&genesis.application, config, sink);
     let host = host.ok_or_else(|| program(&format!("it has no application `{}`", genesis.application)))?;
     let host = host.map_err(|error| program(&error))?;
     let cores = available_parallelism().unwrap_or(NonZeroUsize::MIN);

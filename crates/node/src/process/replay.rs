@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The pure replica executes the slots, so sessions and system commands count as in the service. Its messages
-//! go nowhere. The keys in the directory KEYS only tell it which member it is.
+//! go nowhere. The keys in the directory KEYS only show which member it is.
 
 use std::ffi::OsString;
 use std::io::{Write, stderr};
@@ -60,7 +60,7 @@ const USAGE: u8 = 2;
 pub const DIFFERS: u8 = 3;
 
 /// How long the application may execute without finishing a slot.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Room in the host for all slots between two checkpoints. Nothing limits their number here, because the
 /// replica has all of them at once.
@@ -216,10 +216,10 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let replica = Replica::resume(genesis.clone(), me, identity.secrets(), incarnation, verifier, found);
     let running = program::running(keys).map_err(|error| why(&error))?;
     let replica = replica.map_err(|error| why(&error))?.running(running);
-    let (tell, events) = channel();
-    let tell = Arc::new(move |event| drop(tell.send(event)));
+    let (sender, events) = channel();
+    let sink = Arc::new(move |event| drop(sender.send(event)));
     let config = HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config() };
-    let host = applications.start(&genesis.application, config, tell);
+    let host = applications.start(&genesis.application, config, sink);
     let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))?;
     let host = host.map_err(|error| why(&error))?;
     let cores = available_parallelism().unwrap_or(NonZeroUsize::MIN);
@@ -260,12 +260,12 @@ impl Replay {
             if let Some(flaw) = status.healing {
                 return Err(format!("after slot {}: {flaw}", status.executed).into());
             }
-            event = match self.events.recv_timeout(PATIENCE) {
+            event = match self.events.recv_timeout(TIMEOUT) {
                 Ok(event) => event_of(event),
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                     let slot = status.executed.next();
                     return Err(
-                        format!("the application does not finish slot {slot} within {PATIENCE:?}").into()
+                        format!("the application does not finish slot {slot} within {TIMEOUT:?}").into()
                     );
                 }
             };

@@ -48,7 +48,7 @@ pub use crate::dir::public_file::{PUBLIC_BYTES_MAX, PUBLIC_FILE, PublicFile};
 pub use crate::dir::{GENESIS_BYTES_MAX, GENESIS_FILE};
 
 /// Time limit for the genesis. The process that started the replica may have ended before it wrote one.
-const GENESIS_PATIENCE: Duration = Duration::from_secs(600);
+const GENESIS_TIMEOUT: Duration = Duration::from_secs(600);
 
 const GENESIS_POLL: Duration = Duration::from_millis(20);
 
@@ -131,7 +131,7 @@ pub async fn run(options: NodeOptions, applications: &Applications) -> Result<St
     };
     info!(address = %provisioned.public().address, "waiting for the genesis of the service");
     let genesis = tokio::select! {
-        genesis = timeout(GENESIS_PATIENCE, provisioned.genesis()) => {
+        genesis = timeout(GENESIS_TIMEOUT, provisioned.genesis()) => {
             genesis.map_err(|_| NodeError::NoGenesis { dir: options.dir.clone() })??
         }
         stopped = stop.stopped() => return Ok(stopped),
@@ -156,7 +156,7 @@ pub async fn run(options: NodeOptions, applications: &Applications) -> Result<St
     };
     // The next start begins a new incarnation. Otherwise it would find out again.
     if let Err(Ended::SetBack(_)) = stopped
-        && let Err(error) = store::begin_anew(&options.dir)
+        && let Err(error) = store::discard(&options.dir)
     {
         warn!(%error, "cannot put aside the store that was set back");
     }
@@ -185,7 +185,7 @@ impl Provisioned {
     }
 
     /// Opens or creates the identity in `dir`, starts the trusted core, binds the listener and writes
-    /// [`PUBLIC_FILE`], which tells where the `metrics` are.
+    /// [`PUBLIC_FILE`], which shows where the `metrics` are.
     ///
     /// # Errors
     /// The directory, a file in it or the address is unusable, or the trusted core does not start. Or the
@@ -207,7 +207,7 @@ impl Provisioned {
         let is_forwarded = advertised.as_ref().is_some_and(Advertised::names_port);
         let moves = (returns && !is_forwarded).then(|| identity.channel());
         let bind = async {
-            let listener = port::bind(at, moves, port::PATIENCE).await?;
+            let listener = port::bind(at, moves, port::TIMEOUT).await?;
             let address = listener.local_addr()?;
             Ok((listener, address))
         };
@@ -294,11 +294,11 @@ impl Provisioned {
                 info!(member, tpm = %boot.key, boot = boot.counter, "certified core");
             }
         }
-        let (me, anew) = (ReplicaId::at(place), self.core.key());
+        let (me, fresh) = (ReplicaId::at(place), self.core.key());
         let disk =
-            genesis.durable.then(|| opening::open(&self.dir, &genesis, me, anew, returns)).transpose()?;
-        let store = disk.as_ref().map_or(anew, |opened| opened.incarnation);
-        let incarnations = Incarnations { core: anew, store };
+            genesis.durable.then(|| opening::open(&self.dir, &genesis, me, fresh, returns)).transpose()?;
+        let store = disk.as_ref().map_or(fresh, |opened| opened.incarnation);
+        let incarnations = Incarnations { core: fresh, store };
         self.file.incarnations = Some(incarnations);
         self.file.replica.incarnation = incarnations.under(model);
         self.file.write(&self.dir)?;
@@ -412,7 +412,7 @@ pub enum NodeError {
          `smrcloud up`"
     )]
     HasRun { dir: PathBuf },
-    #[error("`smrcloud up` did not write {GENESIS_FILE} to {dir} within {GENESIS_PATIENCE:?}: run it again")]
+    #[error("`smrcloud up` did not write {GENESIS_FILE} to {dir} within {GENESIS_TIMEOUT:?}: run it again")]
     NoGenesis { dir: PathBuf },
     #[error("the genesis is invalid: {0}")]
     Genesis(#[from] BadGenesis),

@@ -18,7 +18,7 @@ pub(crate) fn avoid_huge_pages() {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
-/// Has the allocator return memory to the system that has been free for a second. mimalloc looks for such
+/// Makes the allocator return memory to the system that has been free for a second. mimalloc looks for such
 /// memory only when it fills or frees a page, which an idle replica rarely does. Its `mi_collect` would need
 /// unsafe code.
 pub(crate) fn return_free_memory() {

@@ -64,7 +64,7 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
         return;
     };
     counters.clients_taken.one();
-    tell_closed(&runtime, gone).await;
+    report_closed(&runtime, gone).await;
     let (reader, writer) = tokio::io::split(stream);
     let ended = {
         let mut writing = pin!(outbox.write_all(writer));
@@ -81,7 +81,7 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
                 ended
             }
             ended = &mut writing => ended,
-            ended = tell_news(&connection, runtime.published.subscribe()), if hears != Hears::Usual => ended,
+            ended = send_changes(&connection, runtime.published.subscribe()), if hears != Hears::Usual => ended,
         }
     };
     let ended = if runtime.clients.has(socket) { ended } else { Ended::GaveWay };
@@ -91,38 +91,39 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
         Ended::Refused => counters.clients_refused.one(),
         Ended::Closed | Ended::Idle | Ended::Slow | Ended::TooLong | Ended::GaveWay => {}
     }
-    tell_closed(&runtime, runtime.clients.close(socket)).await;
+    report_closed(&runtime, runtime.clients.close(socket)).await;
 }
 
-/// Tells the client who the replicas are and where, whenever that changes, for as long as it takes messages.
-async fn tell_news(connection: &Connection<'_>, published: watch::Receiver<Published>) -> Ended {
+/// Sends the client the keys and addresses of the replicas whenever they change, for as long as it takes
+/// messages.
+async fn send_changes(connection: &Connection<'_>, published: watch::Receiver<Published>) -> Ended {
     connection.welcomed.notified().await;
     let runtime = connection.runtime;
     let addresses = runtime.addresses.follow(runtime.me, |now| connection.say(FromContact::Addresses(now)));
     tokio::select! {
         ended = addresses => ended,
-        ended = tell_certificates(connection, published) => ended,
+        ended = send_certificates(connection, published) => ended,
     }
 }
 
-async fn tell_certificates(connection: &Connection<'_>, mut published: watch::Receiver<Published>) -> Ended {
-    let mut told = None;
+async fn send_certificates(connection: &Connection<'_>, mut published: watch::Receiver<Published>) -> Ended {
+    let mut sent = None;
     loop {
         // The sender lives as long as the runtime.
         let _ = published.changed().await;
         let certificate = published.borrow_and_update().certificate.clone();
-        if certificate.is_some() && certificate != told {
+        if certificate.is_some() && certificate != sent {
             let welcome = FromContact::Welcome { version: WIRE_VERSION, certificate: certificate.clone() };
             if let Err(ended) = connection.say(welcome) {
                 return ended;
             }
-            told = certificate;
+            sent = certificate;
         }
     }
 }
 
-/// Tells the event loop which clients have no connection left.
-async fn tell_closed(runtime: &Runtime, clients: Vec<ConnectionId>) {
+/// Reports to the event loop which clients have no connection left.
+async fn report_closed(runtime: &Runtime, clients: Vec<ConnectionId>) {
     for client in clients {
         // Fails only if the replica has ended.
         runtime.sources.requests.put(Event::Closed(client), 0, None).await;
@@ -149,8 +150,8 @@ async fn read_all<R: AsyncRead + Unpin>(connection: &Connection<'_>, reader: R) 
     let mut shown = Shown::default();
     loop {
         connection.outbox.room().await;
-        let patience = if shown.hello { limits.client_idle } else { limits.handshake };
-        let read = next_frame(connection, &mut reader, patience).await;
+        let time_limit = if shown.hello { limits.client_idle } else { limits.handshake };
+        let read = next_frame(connection, &mut reader, time_limit).await;
         let result = match read {
             Ok(bytes) => take_frame(connection, &bytes, &mut shown).await,
             Err(ended) => Err(ended),
@@ -161,15 +162,15 @@ async fn read_all<R: AsyncRead + Unpin>(connection: &Connection<'_>, reader: R) 
     }
 }
 
-/// Receives the next frame. It must begin within `patience`, unless the client waits for a reply.
+/// Receives the next frame. It must begin within `time_limit`, unless the client waits for a reply.
 async fn next_frame<R: AsyncRead + Unpin>(
     connection: &Connection<'_>,
     reader: &mut BufReader<R>,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Vec<u8>, Ended> {
     let runtime = connection.runtime;
     loop {
-        match timeout(patience, reader.fill_buf()).await {
+        match timeout(time_limit, reader.fill_buf()).await {
             Ok(Err(error)) if error.kind() == ErrorKind::TimedOut && !connection.outbox.is_written() => {
                 return Err(Ended::Lagging);
             }
@@ -223,12 +224,12 @@ async fn take_frame(connection: &Connection<'_>, bytes: &[u8], shown: &mut Shown
 
 /// How long a new client waits for the endpoint certificate. A replica that has just started gets it in less
 /// time, and the client would ask again later than that.
-const CERTIFICATE_PATIENCE: Duration = Duration::from_millis(300);
+const CERTIFICATE_TIMEOUT: Duration = Duration::from_millis(300);
 
 async fn await_certificate(runtime: &Runtime) {
     let mut published = runtime.published.subscribe();
     // Without a certificate, the client learns that the service is not ready.
-    let _ = timeout(CERTIFICATE_PATIENCE, published.wait_for(|now| now.certificate.is_some())).await;
+    let _ = timeout(CERTIFICATE_TIMEOUT, published.wait_for(|now| now.certificate.is_some())).await;
 }
 
 fn greet(connection: &Connection<'_>, service: ServiceId, version: u16) -> Result<(), Ended> {

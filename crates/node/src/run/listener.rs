@@ -1,5 +1,5 @@
 //! The only listener of a replica. It accepts connections and learns their role and key in a handshake. Then
-//! it passes them to the gateway, to the links between replicas, or to the operator protocol.
+//! it passes them to the task of a client, to the links between replicas, or to the operator protocol.
 
 use std::io;
 use std::net::IpAddr;
@@ -24,7 +24,7 @@ use crate::admin::operator;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Time without a further warning about failed `accept` calls.
-const TOLD_FOR: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// State that all connections share.
 struct Listener {
@@ -38,7 +38,7 @@ pub(crate) async fn listen(runtime: Arc<Runtime>, sockets: TcpListener, acceptor
     let places = Arc::new(Semaphore::new(runtime.limits.accepted_max(MEMBERS_MAX)));
     let listener = Arc::new(Listener { runtime: runtime.clone(), incomings: Incomings::new(), acceptor });
     let mut connections = JoinSet::new();
-    let mut told: Option<Instant> = None;
+    let mut warned: Option<Instant> = None;
     loop {
         while connections.try_join_next().is_some() {}
         // A replaced connection frees its place only when its file is closed, because the store needs the
@@ -52,9 +52,9 @@ pub(crate) async fn listen(runtime: Arc<Runtime>, sockets: TcpListener, acceptor
                 None => runtime.metrics.counters.connections_refused.one(),
             },
             Err(error) => {
-                if told.is_none_or(|at| at.elapsed() > TOLD_FOR) {
+                if warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
                     warn!(%error, "cannot accept connections for now");
-                    told = Some(Instant::now());
+                    warned = Some(Instant::now());
                 }
                 sleep(ACCEPT_PAUSE).await;
             }

@@ -69,9 +69,9 @@ pub struct Parts {
     pub genesis: Arc<Genesis>,
     /// The id of this replica.
     pub me: ReplicaId,
-    /// The order for the members of now, unless the genesis names them.
+    /// The order for the current members, unless the genesis names them.
     pub order: Option<Box<Reconfiguration>>,
-    /// The administrator's key of now, unless the genesis names it.
+    /// The current key of the administrator, unless the genesis names it.
     pub administrator: Option<PublicKey>,
     /// The addresses of this replica and the others.
     pub addresses: Addresses,

@@ -60,7 +60,8 @@ impl Peers {
         peers
     }
 
-    /// Dials the members of now. Links to those that stay go on. All later messages name their configuration.
+    /// Dials the current members. Links to those that stay continue. All later messages name their
+    /// configuration.
     pub(crate) fn regroup(&mut self, known: &KnownReplicas) {
         self.says_in = known.voters.configuration;
         let mut before = std::mem::take(&mut self.links);

@@ -172,7 +172,7 @@ pub(crate) fn is_in_use(path: &Path) -> Option<bool> {
 }
 
 /// Whether the directory at `path` was copied or put back since it was last in use, if the file system can
-/// tell. `None` if it was never in use.
+/// show. `None` if it was never in use.
 pub(crate) fn is_copy(path: &Path) -> Option<bool> {
     let lock = File::open(path.join(LOCK)).ok()?;
     let said = io::read_to_string(&lock).ok().and_then(|said| said.parse::<u128>().ok());
@@ -183,13 +183,13 @@ pub(crate) fn is_copy(path: &Path) -> Option<bool> {
 /// Whether a mark proves that the log lacks records.
 fn is_old(files: &Files) -> bool {
     let Ok(marks) = Mark::all(&files.directory.path) else { return false };
-    let is_anew = |mark: &Mark| {
+    let is_recreated = |mark: &Mark| {
         let file = File::open(files.path(&mark.name()));
         file.is_ok_and(|file| made(&file).is_some_and(|made| made != mark.made))
     };
     let named = marks.iter().map(|mark| mark.record).max();
     let lacks = |record| last_record(files.clone()).is_ok_and(|last| last < record);
-    marks.iter().any(is_anew) || named.is_some_and(lacks)
+    marks.iter().any(is_recreated) || named.is_some_and(lacks)
 }
 
 /// A digest that changes with every write to the store at `path`, and differs for every copy. It covers all
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_told_from_what_it_was_made_of_until_somebody_uses_it() {
+    fn a_copy_is_distinguished_from_what_it_was_made_of_until_somebody_uses_it() {
         let dir = tempfile::tempdir().unwrap();
         let [path, copy, moved] = ["store", "copy", "moved"].map(|name| dir.path().join(name));
         assert_eq!(is_copy(&path), None);
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told_with_its_file_and_place() {
+    fn damage_is_reported_with_its_file_and_place() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("store");
         filled(&path);
@@ -451,7 +451,7 @@ mod tests {
             logs.sort();
             logs
         };
-        let told = || match open(&path) {
+        let damage_found = || match open(&path) {
             Err(OpenError::Damaged(damage)) => damage,
             other => panic!("{:?}", other.map(|(_, found)| found)),
         };
@@ -460,20 +460,20 @@ mod tests {
         let mut flipped = whole.clone();
         flipped[4096 + 40 + 100] ^= 4;
         fs::write(&last, &flipped).unwrap();
-        let damage = told();
+        let damage = damage_found();
         assert_eq!(
             (damage.file.as_str(), damage.offset),
             (last.file_name().unwrap().to_str().unwrap(), 4136)
         );
         assert!(matches!(damage.fault, Fault::Record { .. }), "{damage}");
         fs::write(&last, &whole[..5000]).unwrap();
-        assert!(matches!(told().fault, Fault::Length { found: 5000, made: 8192 }));
+        assert!(matches!(damage_found().fault, Fault::Length { found: 5000, made: 8192 }));
         fs::write(&last, &whole).unwrap();
 
         let first = logs().remove(0);
         let kept = fs::read(&first).unwrap();
         fs::remove_file(&first).unwrap();
-        assert_eq!(told().fault, Fault::Missing);
+        assert_eq!(damage_found().fault, Fault::Missing);
         fs::write(&first, &kept).unwrap();
         open(&path).unwrap();
     }

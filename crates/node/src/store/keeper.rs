@@ -32,10 +32,10 @@ impl Keeper {
     ) -> io::Result<Keeper> {
         let disk = store.disk().clone();
         let replica = disk.parent().to_owned();
-        let tell = move |report| match report {
+        let on_report = move |report| match report {
             Report::Durable(ticket) => drop(durable.send_replace(ticket)),
             Report::Kept(kept) => {
-                if let Some(damage) = &kept.mended {
+                if let Some(damage) = &kept.repaired {
                     warn!(%damage, "a chunk of a checkpoint was damaged on disk; writing it again");
                     Damages::note(&replica, damage);
                 }
@@ -48,7 +48,7 @@ impl Keeper {
             Report::NotKept { error, .. } | Report::Failed(error) => alarm.raise(Ended::Disk(error)),
             Report::Panicked(what) => alarm.raise(Ended::Panicked(what)),
         };
-        Writer::start(store, disk, Arc::new(tell)).map(Keeper)
+        Writer::start(store, disk, Arc::new(on_report)).map(Keeper)
     }
 
     /// Queues a record. If later effects have to wait for it, returns the ticket that `durable` must reach.
@@ -131,13 +131,13 @@ mod tests {
         // This chunk was hashed for the first snapshot.
         let (certificate, image) = state(8, &[chunk(1), sound.flipped(5)]);
         keeper.keep(&certificate, image);
-        let mut told = Vec::new();
-        while told.len() < 2 {
-            timeout(Duration::from_secs(60), inbox.turn(&mut told)).await.unwrap();
+        let mut reported = Vec::new();
+        while reported.len() < 2 {
+            timeout(Duration::from_secs(60), inbox.turn(&mut reported)).await.unwrap();
         }
-        let told: Vec<Event> = told.into_iter().map(|waiting| waiting.event).collect();
-        let [Event::Kept(Slot(4)), Event::NotKept { slot: Slot(8), why }] = &told[..] else {
-            panic!("{told:?}")
+        let reported: Vec<Event> = reported.into_iter().map(|waiting| waiting.event).collect();
+        let [Event::Kept(Slot(4)), Event::NotKept { slot: Slot(8), why }] = &reported[..] else {
+            panic!("{reported:?}")
         };
         assert!(why.contains("memory has failed"), "{why}");
         drop(keeper);

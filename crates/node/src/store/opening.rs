@@ -115,21 +115,21 @@ impl DiskError {
 }
 
 /// Opens the store in the directory `dir` of a replica. On its first start, a replica gets an empty store for
-/// the incarnation `anew`. Later it resumes the incarnation of the store. If the store is lost, an empty one
-/// begins the incarnation `anew`.
+/// the incarnation `fresh`. Later it resumes the incarnation of the store. If the store is lost, an empty one
+/// begins the incarnation `fresh`.
 pub(crate) fn open(
     dir: &Path,
     genesis: &Genesis,
     me: ReplicaId,
-    anew: PublicKey,
+    fresh: PublicKey,
     has_run: bool,
 ) -> Result<Opened, DiskError> {
     if !has_run {
-        let begun = begin(dir, genesis, me, anew)?;
+        let begun = begin(dir, genesis, me, fresh)?;
         begun.unnamed.iter().try_for_each(Unnamed::name)?;
         return Ok(Opened { unnamed: None, ..begun });
     }
-    match go_on(dir, genesis, me) {
+    match resume(dir, genesis, me) {
         Err(why) if why.is_loss() && may_forget(genesis) => {
             warn!(%why, "this replica lost its votes; it begins a new incarnation, and votes again once it is readmitted");
             let store = dir.join(STORE_DIR);
@@ -150,7 +150,7 @@ pub(crate) fn open(
             } else {
                 put_aside(dir)?;
             }
-            begin(dir, genesis, me, anew)
+            begin(dir, genesis, me, fresh)
         }
         opened => opened,
     }
@@ -171,7 +171,7 @@ pub(super) fn begin(
 }
 
 /// Opens the store of a replica that has run before.
-fn go_on(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, DiskError> {
+fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, DiskError> {
     let dir = replica.join(STORE_DIR);
     // `up` accepts copies only if no votes are missing, and then they are copies no longer.
     if may_forget(genesis) && is_copy(replica) == Some(true) {
@@ -278,7 +278,7 @@ fn newest_state(
 mod tests {
     use super::*;
     use crate::fuzzers::genesis;
-    use crate::store::{begin_anew, stored_bytes};
+    use crate::store::{discard, stored_bytes};
     use smr_app::state::Section;
     use smr_consensus::ProtocolName;
     use smr_consensus::checkpoint::Checkpoint;
@@ -292,16 +292,16 @@ mod tests {
     #[test]
     fn a_store_is_of_the_life_that_began_it_and_one_that_is_lost_or_damaged_ends_it() {
         let (dir, genesis) = (tempfile::tempdir().unwrap(), genesis());
-        let open = |anew, has_run| {
-            let opened = open(dir.path(), &genesis, ReplicaId(1), incarnation(anew), has_run).unwrap();
+        let open = |fresh, has_run| {
+            let opened = open(dir.path(), &genesis, ReplicaId(1), incarnation(fresh), has_run).unwrap();
             (opened.incarnation, opened.unnamed)
         };
-        let is_of = |anew, expected| {
-            assert!(matches!(open(anew, true), (found, None) if found == incarnation(expected)));
+        let is_of = |fresh, expected| {
+            assert!(matches!(open(fresh, true), (found, None) if found == incarnation(expected)));
         };
-        let begins = |anew| {
-            let (begun, unnamed) = open(anew, true);
-            assert_eq!(begun, incarnation(anew));
+        let begins = |fresh| {
+            let (begun, unnamed) = open(fresh, true);
+            assert_eq!(begun, incarnation(fresh));
             unnamed.unwrap()
         };
         assert!(matches!(open(1, false), (found, None) if found == incarnation(1)));
@@ -334,12 +334,12 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_was_told_to_begin_anew_has_no_damage_to_tell_of() {
+    fn a_replica_whose_store_was_discarded_reports_no_damage() {
         let (dir, genesis) = (tempfile::tempdir().unwrap(), genesis());
         let open =
-            |anew, has_run| open(dir.path(), &genesis, ReplicaId(1), incarnation(anew), has_run).unwrap();
+            |fresh, has_run| open(dir.path(), &genesis, ReplicaId(1), incarnation(fresh), has_run).unwrap();
         open(1, false);
-        begin_anew(dir.path()).unwrap();
+        discard(dir.path()).unwrap();
         let begun = open(2, true);
         assert!(begun.incarnation == incarnation(2) && begun.unnamed.is_some());
         assert!(Damages::read(dir.path()).is_none());

@@ -56,7 +56,10 @@ pub enum Report {
 }
 
 /// Receives the reports.
-pub type Tell = Arc<dyn Fn(Report) + Send + Sync>;
+pub type OnReport = Arc<dyn Fn(Report) + Send + Sync>;
+
+/// The name of [`OnReport`] in release 0.2.0.
+pub use self::OnReport as Tell;
 
 /// The chunks of a checkpoint, which may be shared with the replica.
 pub type SharedChunks = Box<dyn Chunks + Send>;
@@ -76,7 +79,7 @@ impl Writer {
     ///
     /// # Errors
     /// The system starts no more threads.
-    pub fn start<D>(store: Store<D>, chores_disk: D, tell: Tell) -> io::Result<Writer>
+    pub fn start<D>(store: Store<D>, chores_disk: D, on_report: OnReport) -> io::Result<Writer>
     where
         D: Disk + Clone + Send + 'static,
     {
@@ -84,11 +87,11 @@ impl Writer {
         let asked = Arc::new(AtomicBool::new(false));
         let checkpoints = store.checkpoint_writer(chores_disk.clone());
         let config = store.config().clone();
-        let doer = Doer { checkpoints, disk: chores_disk, config, asked: asked.clone(), tell: tell.clone() };
-        let doer = start("store chores", tell.clone(), move || doer.run(&waiting))?;
+        let doer = Doer { checkpoints, disk: chores_disk, config, asked: asked.clone(), on_report: on_report.clone() };
+        let doer = start("store chores", on_report.clone(), move || doer.run(&waiting))?;
         let queue = Arc::new(Queue::default());
-        let log = Log { store, queue: queue.clone(), chores: chores.clone(), asked, tell: tell.clone() };
-        let log = start("store log", tell, move || log.run())?;
+        let log = Log { store, queue: queue.clone(), chores: chores.clone(), asked, on_report: on_report.clone() };
+        let log = start("store log", on_report, move || log.run())?;
         Ok(Writer { queue, last_ticket: 0, chores, threads: vec![log, doer] })
     }
 
@@ -138,9 +141,9 @@ impl Writer {
 }
 
 /// Starts a thread that reports a panic.
-fn start(name: &str, tell: Tell, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
-    let told = move || caught(work).unwrap_or_else(|what| tell(Report::Panicked(what)));
-    thread::Builder::new().name(name.to_owned()).spawn(told)
+fn start(name: &str, on_report: OnReport, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    let guarded = move || caught(work).unwrap_or_else(|what| on_report(Report::Panicked(what)));
+    thread::Builder::new().name(name.to_owned()).spawn(guarded)
 }
 
 /// The threads write everything in their queues and end.
@@ -278,14 +281,14 @@ struct Log<D> {
     queue: Arc<Queue>,
     chores: Sender<Chore>,
     asked: Arc<AtomicBool>,
-    tell: Tell,
+    on_report: OnReport,
 }
 
 impl<D: Disk> Log<D> {
     fn run(mut self) {
         let _closing = Closing(self.queue.clone());
         if let Err(error) = self.write_all().and_then(|()| self.store.close()) {
-            (self.tell)(Report::Failed(error));
+            (self.on_report)(Report::Failed(error));
         }
     }
 
@@ -321,18 +324,18 @@ impl<D: Disk> Log<D> {
                     // Replies need not wait for the sync of a later promise.
                     if due == Due::Write && most_urgent == Due::Write {
                         self.store.flush()?;
-                        (self.tell)(Report::Durable(ticket));
+                        (self.on_report)(Report::Durable(ticket));
                     }
                 }
                 Job::Prune { slot, head } => {
                     self.store.prune(slot, &head)?;
-                    last.take().into_iter().for_each(|ticket| (self.tell)(Report::Durable(ticket)));
-                    (self.tell)(Report::Pruned(slot));
+                    last.take().into_iter().for_each(|ticket| (self.on_report)(Report::Durable(ticket)));
+                    (self.on_report)(Report::Pruned(slot));
                 }
             }
         }
         if let Some(ticket) = last.filter(|_| most_urgent != Due::Write) {
-            self.store.sync_and_tell(|| (self.tell)(Report::Durable(ticket)))?;
+            self.store.sync_and_notify(|| (self.on_report)(Report::Durable(ticket)))?;
         }
         Ok(())
     }
@@ -351,7 +354,7 @@ struct Doer<D> {
     config: StoreConfig,
     /// Whether a spare segment is requested.
     asked: Arc<AtomicBool>,
-    tell: Tell,
+    on_report: OnReport,
 }
 
 impl<D: Disk> Doer<D> {
@@ -359,7 +362,7 @@ impl<D: Disk> Doer<D> {
         while let Ok(chore) = waiting.recv() {
             match chore {
                 Chore::Keep { slot, header, chunks } => {
-                    (self.tell)(match self.checkpoints.keep(slot, &header, chunks.as_ref()) {
+                    (self.on_report)(match self.checkpoints.keep(slot, &header, chunks.as_ref()) {
                         Ok(kept) => Report::Kept(kept),
                         Err(error) => Report::NotKept { slot, error },
                     });
@@ -384,7 +387,7 @@ mod tests {
     const OWNER: [u8; 32] = [7; 32];
 
     /// Limit for every wait in these tests.
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn small() -> StoreConfig {
         StoreConfig { segment_bytes: 64 << 10, record_bytes_max: 2000, ..StoreConfig::with_salt(11) }
@@ -394,8 +397,8 @@ mod tests {
         let (store, found) = Store::open(disk.clone(), small(), &OWNER).unwrap();
         let (send, reports) = mpsc::channel();
         // The receiver may be gone when the threads end.
-        let tell = Arc::new(move |report| drop(send.send(report)));
-        (Writer::start(store, disk.clone(), tell).unwrap(), found.records, reports)
+        let on_report = Arc::new(move |report| drop(send.send(report)));
+        (Writer::start(store, disk.clone(), on_report).unwrap(), found.records, reports)
     }
 
     #[test]
@@ -411,7 +414,7 @@ mod tests {
         }
         let mut durable = 0;
         while durable < last {
-            match reports.recv_timeout(PATIENCE).unwrap() {
+            match reports.recv_timeout(TIMEOUT).unwrap() {
                 Report::Durable(ticket) => {
                     assert!(ticket > durable, "{ticket} after {durable}");
                     durable = ticket;
@@ -431,7 +434,7 @@ mod tests {
         let (mut writer, _, reports) = start(&Files::open(&dir.path().join("store")).unwrap());
         for slot in 1..=3 {
             let ticket = writer.append_soon(slot, vec![1]);
-            assert!(matches!(reports.recv_timeout(PATIENCE), Ok(Report::Durable(told)) if told == ticket));
+            assert!(matches!(reports.recv_timeout(TIMEOUT), Ok(Report::Durable(reported)) if reported == ticket));
         }
         writer.stop();
     }
@@ -444,10 +447,10 @@ mod tests {
         let (send, reports) = mpsc::channel();
         // The log thread reads, so it cannot write anything after its report.
         let reader = files.clone();
-        let tell = move |report| drop(send.send((report, smr_store::last_record(reader.clone()).unwrap())));
-        let mut writer = Writer::start(store, files, Arc::new(tell)).unwrap();
+        let on_report = move |report| drop(send.send((report, smr_store::last_record(reader.clone()).unwrap())));
+        let mut writer = Writer::start(store, files, Arc::new(on_report)).unwrap();
         writer.append_unsynced(1, vec![1]);
-        let first = reports.recv_timeout(PATIENCE).unwrap();
+        let first = reports.recv_timeout(TIMEOUT).unwrap();
         assert!(matches!(first, (Report::Durable(1), 1)), "{first:?}");
         writer.stop();
     }
@@ -459,12 +462,12 @@ mod tests {
         let (mut writer, _, reports) = start(&Files::open(&store).unwrap());
         for slot in 1..=9 {
             writer.append(slot, vec![1]);
-            reports.recv_timeout(PATIENCE).unwrap();
+            reports.recv_timeout(TIMEOUT).unwrap();
             let (began, end) = (Instant::now(), format!("-{slot}"));
             let is_it = |name: &str| name.starts_with("mark-") && name.ends_with(&end);
             let names = || std::fs::read_dir(&store).unwrap().map(|file| file.unwrap().file_name());
             while !names().any(|name| name.to_str().is_some_and(is_it)) {
-                assert!(began.elapsed() < PATIENCE, "no mark names record {slot}");
+                assert!(began.elapsed() < TIMEOUT, "no mark names record {slot}");
                 thread::yield_now();
             }
         }
@@ -508,7 +511,7 @@ mod tests {
     struct Failing(Files, Arc<Mutex<Next>>);
 
     impl Failing {
-        fn tell(&self, next: Next) {
+        fn set(&self, next: Next) {
             *self.1.lock().unwrap() = next;
         }
     }
@@ -531,7 +534,7 @@ mod tests {
             match next {
                 Next::Works => self.0.sync(name),
                 Next::IsFull => Err(io::ErrorKind::StorageFull.into()),
-                Next::Panics => panic!("this disk has lost its mind"),
+                Next::Panics => panic!("this disk has gone mad"),
             }
         }
         fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
@@ -559,12 +562,12 @@ mod tests {
             Failing(Files::open(&dir.path().join("store")).unwrap(), Arc::new(Mutex::new(Next::Works)));
         let (mut writer, _, reports) = start(&files);
         writer.append(1, vec![1; 10]);
-        assert!(matches!(reports.recv_timeout(PATIENCE), Ok(Report::Durable(1))));
+        assert!(matches!(reports.recv_timeout(TIMEOUT), Ok(Report::Durable(1))));
         // The chores thread also syncs the spare segment, but the failure is meant for the log.
         while !files.list().unwrap().iter().any(|file| file.name == "spare-new") {
             thread::yield_now();
         }
-        files.tell(next);
+        files.set(next);
         append(&mut writer, 2, vec![2; 10]);
         (dir, writer, reports)
     }
@@ -578,9 +581,9 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_told_once_and_nothing_is_durable_after_it() {
+    fn a_failure_is_reported_once_and_nothing_is_durable_after_it() {
         let (_dir, writer, reports) = spoilt(Next::IsFull);
-        let failed = reports.recv_timeout(PATIENCE);
+        let failed = reports.recv_timeout(TIMEOUT);
         assert!(matches!(failed, Ok(Report::Failed(StoreError::Full { .. }))), "{failed:?}");
         write_on(writer);
         assert!(reports.try_recv().is_err());
@@ -589,17 +592,17 @@ mod tests {
     #[test]
     fn a_record_without_a_sync_of_its_own_is_reported_before_the_sync_that_follows_it() {
         let (_dir, writer, reports) = spoilt_by(Next::IsFull, Writer::append_unsynced);
-        let told: Vec<Report> = (0..2).map(|_| reports.recv_timeout(PATIENCE).unwrap()).collect();
-        assert!(matches!(told[..], [Report::Durable(2), Report::Failed(_)]), "{told:?}");
+        let reported: Vec<Report> = (0..2).map(|_| reports.recv_timeout(TIMEOUT).unwrap()).collect();
+        assert!(matches!(reported[..], [Report::Durable(2), Report::Failed(_)]), "{reported:?}");
         writer.stop();
     }
 
     #[test]
     fn a_thread_that_panics_says_so_and_nobody_waits_for_it() {
         let (_dir, writer, reports) = spoilt(Next::Panics);
-        let told = reports.recv_timeout(PATIENCE);
-        let expected = "the thread `store log` panicked: \"this disk has lost its mind\"";
-        assert!(matches!(&told, Ok(Report::Panicked(what)) if what == expected), "{told:?}");
+        let reported = reports.recv_timeout(TIMEOUT);
+        let expected = "the thread `store log` panicked: \"this disk has gone mad\"";
+        assert!(matches!(&reported, Ok(Report::Panicked(what)) if what == expected), "{reported:?}");
         write_on(writer);
         assert!(reports.try_recv().is_err());
     }

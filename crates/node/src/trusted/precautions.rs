@@ -101,7 +101,7 @@ impl std::fmt::Display for Precautions {
     }
 }
 
-/// Takes one precaution, or tells why it is not available.
+/// Takes one precaution, or returns why it is not available.
 type Step = fn() -> Result<(), String>;
 
 /// Takes the precautions that come before the secrets are made. Tests leave out those in `but`.

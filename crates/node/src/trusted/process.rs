@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::exchange::{Ask, CoreContext, PACKET_BYTES_MAX, Said};
 use super::precautions::{Precaution, Precautions};
-use super::{Answer, CoreError, Deliver, ENVIRONMENT, PATIENCE, Program};
+use super::{Answer, CoreError, Deliver, ENVIRONMENT, TIMEOUT, Program};
 
 /// A process that has its key, but no place yet.
 pub(super) struct Unjoined {
@@ -29,7 +29,7 @@ impl Unjoined {
     /// standard error stays open for panic messages.
     pub(super) fn start(program: &Program) -> Result<(Unjoined, PublicKey, Precautions), CoreError> {
         let (ours, theirs) = pair().map_err(talk)?;
-        set_socket_timeout(&ours, Timeout::Recv, Some(PATIENCE)).map_err(talk)?;
+        set_socket_timeout(&ours, Timeout::Recv, Some(TIMEOUT)).map_err(talk)?;
         let (child, own_user) = spawn(program, theirs)?;
         let unjoined = Unjoined { link: Link(Arc::new(ours)), child };
         // Lets the process lock all of its memory. If the replica may not raise this limit, the core notices
@@ -97,7 +97,7 @@ impl Unjoined {
         let strange = match said {
             Ok(said) => format!("{said:?}"),
             Err(NoAnswer::Strange(what)) => what,
-            Err(NoAnswer::Late) => format!("none within {PATIENCE:?}"),
+            Err(NoAnswer::Late) => format!("none within {TIMEOUT:?}"),
             Err(NoAnswer::Ended) => return CoreError::Gone { pid, how: end(&mut self.child) },
         };
         // If the signal fails, the process still ends when it sees the closed socket.
@@ -111,7 +111,7 @@ impl Unjoined {
 enum NoAnswer {
     /// The process has ended, or has closed its socket.
     Ended,
-    /// No answer within [`PATIENCE`].
+    /// No answer within [`TIMEOUT`].
     Late,
     /// The answer does not decode.
     Strange(String),
@@ -248,8 +248,8 @@ fn talk(error: Errno) -> CoreError {
 /// systemd, "Users, Groups, UIDs and GIDs".
 const USERS: std::ops::Range<u32> = 61_184..65_520;
 
-/// Starts the process, as a user of its own if the replica may choose one. The second result tells whether it
-/// could.
+/// Starts the process, as a user of its own if the replica may choose one. The second result indicates
+/// whether it could.
 fn spawn(program: &Program, socket: OwnedFd) -> Result<(Child, Result<(), String>), CoreError> {
     let start = |socket: OwnedFd, user: Option<u32>| {
         let mut command = Command::new(&program.path);
@@ -317,9 +317,9 @@ mod tests {
         while us(own()) < busy_until_us {
             std::hint::spin_loop();
         }
-        let (before, told, after) = (us(own()), cpu_us(pid).unwrap(), us(own()));
+        let (before, reported, after) = (us(own()), cpu_us(pid).unwrap(), us(own()));
         // Both times are rounded to a tick of 10 ms.
-        assert!(told + 20_000 >= before && told <= after + 20_000, "{before} {told} {after}");
+        assert!(reported + 20_000 >= before && reported <= after + 20_000, "{before} {reported} {after}");
         assert_eq!(cpu_us(u32::MAX), None);
     }
 

@@ -12,7 +12,7 @@ use crate::trusted::CoreStatus;
 /// millisecond, and in a few on a loaded machine. With a core this slow, no replica votes in time.
 pub const SILENT_AFTER: Duration = Duration::from_secs(1);
 
-/// Why a trusted core does not answer, as far as its replica can tell.
+/// Why a trusted core does not answer, as far as its replica knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "why", rename_all = "snake_case")]
 pub enum Stall {

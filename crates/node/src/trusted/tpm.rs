@@ -85,7 +85,7 @@ pub fn certify(device: &Device, statement: &Digest) -> Result<Evidence, TpmError
 }
 
 /// How long a software TPM may take for an answer.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How often a command is repeated while the TPM is busy.
 const ATTEMPTS: u32 = 50;
@@ -138,8 +138,8 @@ impl Channel {
         let open = || match device {
             Device::File(path) => OpenOptions::new().read(true).write(true).open(path).map(Channel::File),
             Device::Address(address) => {
-                let stream = TcpStream::connect_timeout(address, PATIENCE)?;
-                stream.set_read_timeout(Some(PATIENCE))?;
+                let stream = TcpStream::connect_timeout(address, TIMEOUT)?;
+                stream.set_read_timeout(Some(TIMEOUT))?;
                 stream.set_nodelay(true)?;
                 Ok(Channel::Stream(stream))
             }

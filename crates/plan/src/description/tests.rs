@@ -193,8 +193,8 @@ fn a_value_of_any_wrong_type_is_refused_wherever_a_description_takes_one() {
                 // `steps` is only read together with `primaries`.
                 let beside = if *key == "steps" { "primaries = 4\n" } else { "" };
                 let text = complaint(&format!("{begun}\n{beside}{key} = {wrong}\n"));
-                let told = text.contains(&format!("error: `{key}` must be ")) && text.contains("example: ");
-                assert!(told, "{begun} {key} = {wrong}: {text}");
+                let is_explained = text.contains(&format!("error: `{key}` must be ")) && text.contains("example: ");
+                assert!(is_explained, "{begun} {key} = {wrong}: {text}");
                 tried += 1;
             }
         }

@@ -7,7 +7,7 @@ use super::choice;
 use crate::blueprint::{Blueprint, Choice};
 use crate::description::{Application, Scheduler};
 
-/// Whether the commands of a program are transactions. Only the program can tell.
+/// Whether the commands of a program are transactions. Only the program knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Atomicity {
     Atomic,
@@ -24,7 +24,7 @@ const FOR_BUILTINS: &str = MAT;
 const WHAT: &str = "scheduler";
 
 impl Blueprint {
-    /// This plan for a new service, once its program has told whether it is atomic.
+    /// This plan for a new service, once its program has declared whether it is atomic.
     #[must_use]
     pub fn for_new_service(&self, program: Atomicity) -> Blueprint {
         if !self.is_scheduler_planned {

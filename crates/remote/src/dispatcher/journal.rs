@@ -1,4 +1,4 @@
-//! What a new process must be told, in this order, to be where the last one was.
+//! What a new process must receive, in this order, to be where the last one was.
 //!
 //! A turn enters when its step arrives. A lock is granted only after the step that released it has arrived.
 //! So the turns, repeated one by one, touch the memory of the process in the order of its locks.
@@ -47,7 +47,7 @@ pub(super) struct Journal {
     /// The numbers of each run's records.
     of_run: BTreeMap<RunId, Vec<u64>>,
     /// The records that the current process has not got. Some may be forgotten by now.
-    untold: VecDeque<u64>,
+    unsent: VecDeque<u64>,
     last: u64,
 }
 
@@ -62,9 +62,9 @@ impl Journal {
     }
 
     /// Whether the current process has started the run.
-    pub(super) fn has_told(&self, run: RunId) -> bool {
+    pub(super) fn has_sent(&self, run: RunId) -> bool {
         let first = self.of_run.get(&run).and_then(|numbers| numbers.first());
-        first.is_some_and(|first| self.untold.front().is_none_or(|untold| first < untold))
+        first.is_some_and(|first| self.unsent.front().is_none_or(|unsent| first < unsent))
     }
 
     /// Whether the run has last asked to wait on a condition.
@@ -82,10 +82,10 @@ impl Journal {
 
     /// Starts from the first record, for a new process.
     pub(super) fn rewind(&mut self) {
-        self.untold = self.records.keys().copied().collect();
+        self.unsent = self.records.keys().copied().collect();
     }
 
-    pub(super) fn next_untold(&mut self) -> Option<Record> {
-        std::iter::from_fn(|| self.untold.pop_front()).find_map(|number| self.records.get(&number).cloned())
+    pub(super) fn next_unsent(&mut self) -> Option<Record> {
+        std::iter::from_fn(|| self.unsent.pop_front()).find_map(|number| self.records.get(&number).cloned())
     }
 }

@@ -103,13 +103,13 @@ impl Driver {
                     process.leave(PERIOD).await.unwrap_or_else(|| "its stream has ended".to_owned())
                 }
                 (Stop::Killed | Stop::StreamEnded, _) => continue,
-                (Stop::Closed(patience, answer), Some(process)) => {
-                    let _ = answer.send(process.leave(patience).await.is_some());
+                (Stop::Closed(time_limit, answer), Some(process)) => {
+                    let _ = answer.send(process.leave(time_limit).await.is_some());
                     return;
                 }
                 (Stop::Closed(..) | Stop::Dropped, _) => return,
             };
-            (self.recipe.tell)(Note::Restart(&why));
+            (self.recipe.on_note)(Note::Restart(&why));
             self.fruitless = (self.fruitless.0.saturating_add(1), why);
         }
     }
@@ -140,11 +140,11 @@ impl Driver {
     }
 
     async fn start(&mut self) -> Result<Process, Stop> {
-        let Recipe { launch, declared, tell } = self.recipe.clone();
+        let Recipe { launch, declared, on_note } = self.recipe.clone();
         let pause = PERIOD.saturating_mul(self.fruitless.0.saturating_sub(FRUITLESS_USUAL).saturating_pow(2));
         let mut started = pin!(async {
             sleep(pause.min(PAUSE_MAX)).await;
-            Process::start(&launch, tell).await
+            Process::start(&launch, on_note).await
         });
         let mut periods = interval(PERIOD);
         loop {
@@ -175,7 +175,7 @@ impl Driver {
                     self.dispatcher.ask(question);
                 }
                 Input::KillAfter(steps) => self.kill_after = Some(steps),
-                Input::Close(patience, answer) => return Err(Stop::Closed(patience, answer)),
+                Input::Close(time_limit, answer) => return Err(Stop::Closed(time_limit, answer)),
             }
             next = self.inputs.try_recv().ok();
         }

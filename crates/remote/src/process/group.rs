@@ -12,7 +12,7 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::note::{Note, Tell};
+use crate::note::{Note, OnNote};
 
 /// Time for a process to end by itself once its stream has ended.
 pub(crate) const GRACE: Duration = Duration::from_secs(2);
@@ -34,13 +34,13 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn start(mut command: Command, tell: Tell) -> io::Result<Group> {
+    pub(super) fn start(mut command: Command, on_note: OnNote) -> io::Result<Group> {
         let (reader, writer) = io::pipe()?;
         let reader = pipe::Receiver::from_owned_fd(reader.into())?;
         command.process_group(0).stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer);
         let mut leader = command.spawn()?;
         let id = leader.id().and_then(|id| Pid::from_raw(id.cast_signed())).expect("it has just started");
-        let output = Some(tokio::spawn(forward(reader, tell)));
+        let output = Some(tokio::spawn(forward(reader, on_note)));
         Ok(Group { _input: leader.stdin.take(), leader, id, _guard: guard(id), output })
     }
 
@@ -72,12 +72,12 @@ fn guard(group: Pid) -> Option<Child> {
     command.process_group(group.as_raw_nonzero().get()).spawn().ok()
 }
 
-async fn forward(output: pipe::Receiver, tell: Tell) -> VecDeque<String> {
+async fn forward(output: pipe::Receiver, on_note: OnNote) -> VecDeque<String> {
     let (mut output, mut last, mut bytes) = (BufReader::new(output), VecDeque::new(), Vec::new());
     while let Ok(1..) = (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await {
         let line = String::from_utf8_lossy(bytes.trim_ascii_end()).into_owned();
         bytes.clear();
-        tell(Note::Output(&line));
+        on_note(Note::Output(&line));
         if last.len() == LAST_LINES {
             last.pop_front();
         }

@@ -129,7 +129,7 @@ impl Host for Entrance {
     }
 }
 
-/// Tokens are compared by their digests, so that the time of a comparison tells nothing.
+/// Tokens are compared by their digests, so that the time of a comparison reveals nothing.
 fn hashed(token: &str) -> Digest {
     Digest::plain(&[token.as_bytes()])
 }

@@ -38,8 +38,8 @@ pub(super) struct Executed {
 
 impl Replica {
     pub(super) fn hosting(remote: &Remote, scheduling: &Scheduling) -> Result<Replica, TrialError> {
-        let (tell, events) = mpsc::channel();
-        let sink = Arc::new(move |event| drop(tell.send(event)));
+        let (sender, events) = mpsc::channel();
+        let sink = Arc::new(move |event| drop(sender.send(event)));
         let config = Config::default().host_config(scheduling);
         let host = RemoteHost::new(remote, config, sink).expect("usual settings");
         let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN).map_err(failed)?;
@@ -90,7 +90,7 @@ impl Replica {
                 return Ok(Err(place));
             }
             if let Some(why) = self.host.link.trouble() {
-                return Err(failed(format!("no new process of the application goes on: {why}")));
+                return Err(failed(format!("no new process of the application continues: {why}")));
             }
         }
     }

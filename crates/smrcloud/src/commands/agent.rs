@@ -26,7 +26,7 @@ pub(crate) struct Agent {
     /// The public key of the administrator.
     #[arg(long)]
     administrator: PublicKey,
-    /// Return when the agent listens. It goes on in the background.
+    /// Return when the agent listens. It keeps running in the background.
     #[arg(long)]
     background: bool,
 }

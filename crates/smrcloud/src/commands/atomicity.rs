@@ -39,6 +39,6 @@ pub(super) async fn running_warning(name: &ServiceName) -> Option<String> {
     if !record.blueprint.relies_on_atomicity() {
         return None;
     }
-    let diagnosis = health(&dir, &record, &services::places().ok()?, services::ASK_PATIENCE).await.ok()?;
+    let diagnosis = health(&dir, &record, &services::places().ok()?, services::ASK_TIMEOUT).await.ok()?;
     record.blueprint.scheduler_warning(running_atomicity(&diagnosis)?)
 }

@@ -22,7 +22,7 @@ use crate::callee::Callee;
 use crate::client_key::ClientKey;
 use crate::input;
 use crate::output::{Code, Output, Trouble};
-use crate::services::{self, ASK_PATIENCE};
+use crate::services::{self, ASK_TIMEOUT};
 
 /// The lasting effect of a run whose report could not be written.
 const BEEN_WORKING: &str = "the service has the workload's records; with --no-load they are not loaded again";
@@ -116,7 +116,7 @@ impl Bench {
         let run = Run::new(&descriptor, self.clients()?, workload, self.seed).map_err(Trouble::new)?;
         run.greet().map_err(|why| {
             Trouble::new(why).help(format!(
-                "`smrcloud status {service}` tells how the replicas are; bench needs a service that serves"
+                "`smrcloud status {service}` shows how the replicas are; bench needs a service that serves"
             ))
         })?;
         if self.no_load {
@@ -208,7 +208,7 @@ fn load(run: &Run, records: u64, service: &str, output: Output) -> Result<(), Tr
 /// A wrong answer is worse than a missing one, since it must never occur.
 fn failed(errors: Errors, service: &str) -> Trouble {
     let code = if errors.wrong > 0 { Code::Wrong } else { Code::Failed };
-    Trouble::new(errors.text).help(format!("`smrcloud status {service}` tells how the service is")).code(code)
+    Trouble::new(errors.text).help(format!("`smrcloud status {service}` shows how the service is")).code(code)
 }
 
 /// The counters of the replicas. `None` if they cannot be asked, or for a service that was not deployed from
@@ -216,7 +216,7 @@ fn failed(errors: Errors, service: &str) -> Trouble {
 fn counted(deployed: Option<&(ServiceDir, Record)>) -> Option<Counted> {
     let (dir, record) = deployed?;
     let (runtime, places) = (services::runtime().ok()?, services::places().ok()?);
-    let seen = runtime.block_on(health(dir, record, &places, ASK_PATIENCE)).ok()?;
+    let seen = runtime.block_on(health(dir, record, &places, ASK_TIMEOUT)).ok()?;
     let counts = |status: &NodeStatus| Counts {
         messages: status.peers.iter().map(|peer| peer.sent).sum(),
         bytes: status.peers.iter().map(|peer| peer.sent_bytes).sum(),

@@ -24,7 +24,7 @@ use smr_wire::client::ProofKind;
 use smr_wire::{ClientId, Refusal, Slot};
 use tokio::time::{Instant, sleep};
 
-use self::kv::Told;
+use self::kv::Answered;
 use crate::arguments::duration;
 use crate::callee::Callee;
 use crate::client_key::ClientKey;
@@ -131,7 +131,7 @@ impl Call {
         });
         // The name of another replica may still be looked up. That cannot be interrupted.
         runtime.shutdown_background();
-        let Told { certified, answer, found, next } = asked?;
+        let Answered { certified, answer, found, next } = asked?;
         let slot = certified.slot;
         let client = ClientId(key.identity().public());
         let proof = proof_file.as_ref().map(|_| Proof::new(service, service_key, client, certified));
@@ -168,7 +168,7 @@ impl Call {
         let channel = if is_piped { Channel::Stderr } else { Channel::Stdout };
         output.result_on(channel, &answer, Answer::render).map_err(|lost| lost.but(EXECUTED))?;
         proven?;
-        answer.open_question(&self.service).iter().for_each(|told| output.note(told));
+        answer.open_question(&self.service).iter().for_each(|note| output.note(note));
         Ok(if is_error { ExitCode::from(Code::Failed as u8) } else { ExitCode::SUCCESS })
     }
 
@@ -189,7 +189,7 @@ impl Call {
         key: &ClientKey,
         command: Vec<u8>,
         output: Output,
-    ) -> Result<Told, Trouble> {
+    ) -> Result<Answered, Trouble> {
         let (builtin, name) = (callee.builtin(), callee.descriptor.name.clone());
         let until = Instant::now() + self.timeout;
         let (client, answer) = loop {
@@ -205,12 +205,12 @@ impl Call {
             // A key has few sessions, and other calls with the same key close theirs soon.
             sleep(ROOM_PAUSE).await;
         };
-        let told = match builtin {
+        let answered = match builtin {
             Some(Builtin { name: "kv", .. }) => kv::complete(&client, &name, &command, answer, until).await,
-            _ => answer.map(Told::from).map_err(|failure| explain(&failure, &name)),
+            _ => answer.map(Answered::from).map_err(|failure| explain(&failure, &name)),
         };
         client.close().await;
-        told
+        answered
     }
 
     /// The answer of the service. A user learns early that the service is busy.
@@ -224,7 +224,7 @@ impl Call {
         let answer = client.call_proven(command);
         tokio::pin!(answer);
         // The time counts from the start of the call, because under load even the first `Busy` takes seconds.
-        let busy_for_long = async { tokio::join!(sleep(BUSY_TOLD_AFTER), client.busy()) };
+        let busy_for_long = async { tokio::join!(sleep(BUSY_NOTE_AFTER), client.busy()) };
         tokio::select! {
             biased;
             answer = &mut answer => return answer,
@@ -268,8 +268,8 @@ impl Call {
         let is_unclear = callee.application.is_none() && builtin::registry().iter().any(reads_otherwise);
         is_unclear.then(|| {
             format!(
-                "{} does not tell which application this is, so an argument with spaces is sent as several words; a \
-                 file from `smrcloud descriptor NAME --full` tells it",
+                "{} does not say which application this is, so an argument with spaces is sent as several words; a \
+                 file from `smrcloud descriptor NAME --full` names it",
                 self.service
             )
         })
@@ -322,7 +322,7 @@ impl Out {
     /// Whether both are one regular file, where the second text would replace the first.
     fn is_same(&self, other: &Out) -> bool {
         let place =
-            |out: &Out| out.file.metadata().ok().filter(Metadata::is_file).map(|of| (of.dev(), of.ino()));
+            |out: &Out| out.file.metadata().ok().filter(Metadata::is_file).map(|file| (file.dev(), file.ino()));
         place(self).is_some() && place(self) == place(other)
     }
 
@@ -358,7 +358,7 @@ impl Answer {
         if let Some(next) = &self.next {
             let next = next.replace('\'', r"'\''");
             return Some(format!(
-                "the answer ended for its length: `smrcloud call {service} '{next}'` goes on"
+                "the answer ended for its length: `smrcloud call {service} '{next}'` gets the rest"
             ));
         }
         let reads_as_none = self.found == Some(true) && self.reply.as_deref() == Some("(none)");
@@ -370,7 +370,7 @@ impl Answer {
 const ROOM_PAUSE: Duration = Duration::from_millis(250);
 
 /// The time after which a user learns that the service is busy.
-const BUSY_TOLD_AFTER: Duration = Duration::from_secs(2);
+const BUSY_NOTE_AFTER: Duration = Duration::from_secs(2);
 
 /// Help if only the answer to a command is lost.
 const EXECUTED: &str =
@@ -417,7 +417,7 @@ fn explain(failure: &Failure, name: &str) -> Trouble {
             trouble.code(Code::Unknown).help(BEFORE_REPEATING)
         }
         Failure::Unreachable { .. } => {
-            trouble.help(format!("`smrcloud status {name}` tells how the replicas are; nothing was executed"))
+            trouble.help(format!("`smrcloud status {name}` shows how the replicas are; nothing was executed"))
         }
         Failure::Refused(Refusal::Full) => {
             trouble.help("--timeout waits longer for room; nothing was executed")
@@ -445,8 +445,8 @@ mod tests {
     fn a_command_that_waited_in_vain_is_blamed_on_no_contact() {
         let (session, number, last) = (SessionId(1), RequestNumber(1), Some(Obstacle::Silence));
         let unknown = Unknown { session, number, command: Vec::new(), last };
-        let told = explain(&Failure::Unknown(Box::new(unknown)), "kv").to_string();
-        assert!(told.contains("wait for another command") && !told.contains("contact"), "{told}");
+        let trouble = explain(&Failure::Unknown(Box::new(unknown)), "kv").to_string();
+        assert!(trouble.contains("wait for another command") && !trouble.contains("contact"), "{trouble}");
     }
 
     #[test]
@@ -457,9 +457,9 @@ mod tests {
             (Refusal::TooLarge, Code::Failed),
             (Refusal::Full, Code::Failed),
         ] {
-            let told = explain(&Failure::Refused(refusal), "kv");
-            assert_eq!(told.exit_code(), code, "{told}");
-            assert_eq!(told.to_string().contains(BEFORE_REPEATING), code == Code::Unknown, "{told}");
+            let trouble = explain(&Failure::Refused(refusal), "kv");
+            assert_eq!(trouble.exit_code(), code, "{trouble}");
+            assert_eq!(trouble.to_string().contains(BEFORE_REPEATING), code == Code::Unknown, "{trouble}");
         }
     }
 

@@ -43,7 +43,7 @@ pub(crate) fn show(error: clap::Error, words: &[OsString]) -> ExitCode {
     }
     let text = error.to_string();
     match error.kind() {
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => output::tell(&output::fitted(&text)),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => output::to_stderr(&output::fitted(&text)),
         _ => output::complain(text.trim_end()),
     }
     ExitCode::from(Code::Arguments as u8)
@@ -179,11 +179,11 @@ mod tests {
             ("--json", "'smrcloud' requires a subcommand but one was not provided", "--help"),
             ("zone", "a command is missing", "grant"),
         ] {
-            let told = mistake(refusal(line));
-            let text = told.to_string();
+            let trouble = mistake(refusal(line));
+            let text = trouble.to_string();
             let advice = text.strip_prefix(&format!("error: {error}\n help: "));
             assert!(advice.is_some_and(|advice| advice.contains(help)), "{text}");
-            assert_eq!(told.exit_code(), Code::Arguments);
+            assert_eq!(trouble.exit_code(), Code::Arguments);
         }
     }
 

@@ -30,7 +30,7 @@ enum Verb {
         #[arg(long)]
         print: bool,
     },
-    /// Undo `install`. The service itself goes on.
+    /// Undo `install`. The service itself keeps running.
     Remove {
         /// The service's name.
         service: String,
@@ -142,7 +142,7 @@ fn unit(service: &ServiceName) -> Result<Unit, Trouble> {
     Ok(Unit { file: units.join(&name), name, text, enabled: false })
 }
 
-/// The unit. If the supervisor fails, the replicas go on, and systemd starts another one.
+/// The unit. If the supervisor fails, the replicas continue, and systemd starts another one.
 fn text(service: &ServiceName, program: &Path, home: &Path) -> Result<String, Trouble> {
     let (program, home) = (quoted(program)?, quoted(home)?);
     Ok(format!(

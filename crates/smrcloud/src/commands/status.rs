@@ -41,7 +41,7 @@ impl Status {
         };
         let (dir, record) = services::service(&service)?;
         let provider = services::places()?;
-        let asked = health(&dir, &record, &provider, services::ASK_PATIENCE);
+        let asked = health(&dir, &record, &provider, services::ASK_TIMEOUT);
         let mut health = services::runtime()?.block_on(asked).map_err(Trouble::new)?;
         health.advice.extend(scheduler::advice(&record.blueprint, &health));
         let (code, health_code) = codes(health.verdict);
@@ -106,7 +106,7 @@ async fn entry(home: Home, dir: ServiceDir) -> Entry {
         Ok(None) => return unknown("nothing is known of it but its directory".to_owned()),
         Err(error) => return unknown(error.to_string()),
     };
-    match health(&dir, &record, &Places::new(home), services::ASK_PATIENCE).await {
+    match health(&dir, &record, &Places::new(home), services::ASK_TIMEOUT).await {
         Ok(health) => {
             let endpoints = health.replicas.iter().filter_map(|replica| replica.address.clone()).collect();
             Entry { name, verdict: Some(health.verdict), summary: health.summary, endpoints }
@@ -219,7 +219,7 @@ fn tuned(settings: &[Tuned]) -> impl Iterator<Item = String> {
 
 /// The place of each replica, if the description names places.
 fn places(replicas: &[ReplicaStatus]) -> Option<String> {
-    let place = |of: &ReplicaStatus| Some(format!("{} in {}", of.id, of.place.as_ref()?));
+    let place = |replica: &ReplicaStatus| Some(format!("{} in {}", replica.id, replica.place.as_ref()?));
     let places: Vec<String> = replicas.iter().filter_map(place).collect();
     (!places.is_empty()).then(|| format!("\nreplica {}", places.join(", ")))
 }
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn tuned_settings_share_their_reason() {
         let all = smr_replica::tuning::tune(4000, &smr_replica::Config::default().consensus, &[].into());
-        let json = |of: &smr_replica::tuning::Tuned| serde_json::json!({ "setting": of.setting, "value": of.value, "reason": of.reason() });
+        let json = |tuned: &smr_replica::tuning::Tuned| serde_json::json!({ "setting": tuned.setting, "value": tuned.value, "reason": tuned.reason() });
         let all: Vec<Tuned> = serde_json::from_value(all.iter().map(json).collect()).unwrap();
         let reason = "        tuned, because a round trip to a quorum takes 4000 ms:";
         let values = "        patience_ms 5000, new_view_ms 10000, slow_turn_ms 5000, pipeline_slots 8";

@@ -21,7 +21,7 @@ use crate::arguments::size;
 use crate::input;
 use crate::output::{self, Output, Trouble};
 use script::{Action, Line};
-use session::{Session, Told};
+use session::{Session, Report};
 
 /// Longest script, and longest line on standard input.
 const TEXT_BYTES_MAX: usize = 16 << 20;
@@ -61,7 +61,7 @@ impl Try {
         }
         let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
         let launch = Launch { command: self.command, dir: ".".into(), transport };
-        let mut trial = Trial::start(launch, tell).map_err(trouble)?;
+        let mut trial = Trial::start(launch, show_note).map_err(trouble)?;
         if self.interleave {
             trial.interleave();
         }
@@ -92,14 +92,14 @@ fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
     }
     let (mut have_agreed, mut anomaly) = (true, false);
     let mut answer = |session: &mut Session, action| {
-        let told = session.act(action).map_err(trouble)?;
-        have_agreed &= told.differences.is_empty();
-        let lines = told.lines();
+        let report = session.act(action).map_err(trouble)?;
+        have_agreed &= report.differences.is_empty();
+        let lines = report.lines();
         if output.json || !lines.is_empty() {
-            output.event(&told, |_| lines.join("\n"))?;
+            output.event(&report, |_| lines.join("\n"))?;
         }
-        anomaly |= !told.anomalies.is_empty();
-        note_findings(&told, "", output);
+        anomaly |= !report.anomalies.is_empty();
+        note_findings(&report, "", output);
         Ok::<(), Trouble>(())
     };
     while let Some(line) = next_line()? {
@@ -120,9 +120,9 @@ fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
 }
 
 /// Reports to people on standard error, so that the lines which scripts expect stay the same.
-fn note_findings(told: &Told, prefix: &str, output: Output) {
-    let messages = told.anomalies.iter().map(|anomaly| &anomaly.message);
-    for text in messages.chain(&told.undecided) {
+fn note_findings(report: &Report, prefix: &str, output: Output) {
+    let messages = report.anomalies.iter().map(|anomaly| &anomaly.message);
+    for text in messages.chain(&report.undecided) {
         output.note(&format!("{prefix}{}", wrap(text, WIDTH).join("\n")));
     }
 }
@@ -181,17 +181,17 @@ fn check(session: &mut Session, mut cases: Vec<Case>, output: Output) -> Result<
     }
     let mut verdict = Verdict::default();
     for Case { at, action, expected } in cases {
-        let told = session.act(action).map_err(|error| Trouble::new(format!("{at}: {error}")))?;
-        let printed = told.lines();
+        let report = session.act(action).map_err(|error| Trouble::new(format!("{at}: {error}")))?;
+        let printed = report.lines();
         let may_differ = expected.iter().any(|line| line.starts_with("differs"));
         let fits = expected.is_empty() || script::fits(&expected, &printed);
-        note_findings(&told, &format!("{at}\n"), output);
+        note_findings(&report, &format!("{at}\n"), output);
         verdict
             .anomalies
-            .extend(told.anomalies.into_iter().map(|finding| Located { at: at.clone(), finding }));
-        let undecided = told.undecided.into_iter().map(|message| Undecided { message });
+            .extend(report.anomalies.into_iter().map(|finding| Located { at: at.clone(), finding }));
+        let undecided = report.undecided.into_iter().map(|message| Undecided { message });
         verdict.undecided.extend(undecided.map(|finding| Located { at: at.clone(), finding }));
-        if fits && (may_differ || told.differences.is_empty()) {
+        if fits && (may_differ || report.differences.is_empty()) {
             verdict.passed += usize::from(!expected.is_empty());
             continue;
         }
@@ -240,11 +240,11 @@ fn cases_in(path: &Path) -> Result<Vec<Case>, Trouble> {
     }
 }
 
-fn tell(note: Note<'_>) {
+fn show_note(note: Note<'_>) {
     match note {
-        Note::Output(line) => output::tell(line),
-        Note::Failure(why) => output::tell(&format!("the command failed: {}", why.trim_end())),
-        Note::Restart(why) => output::tell(&format!("starting a new process: {why}")),
+        Note::Output(line) => output::to_stderr(line),
+        Note::Failure(why) => output::to_stderr(&format!("the command failed: {}", why.trim_end())),
+        Note::Restart(why) => output::to_stderr(&format!("starting a new process: {why}")),
     }
 }
 

@@ -150,7 +150,7 @@ pub(super) async fn run(
         written.and(log.finish()).map_err(lost)?;
         // A detached `up` ends here, so this is the last chance to show advice.
         let (dir, record) = services::service(blueprint.name.as_str())?;
-        let asked = health(&dir, &record, &provider, services::ASK_PATIENCE).await;
+        let asked = health(&dir, &record, &provider, services::ASK_TIMEOUT).await;
         let written =
             asked.map_err(Trouble::new)?.advice.iter().try_for_each(|advice| output.progress(advice));
         written.map_err(lost)?;

@@ -38,8 +38,8 @@ async fn a_paxos_service_of_0_1_0_opens_with_its_sessions_timers_and_waiting_com
     service.verify().await;
 }
 
-/// 0.1.0 had no backup files. Its README told users to copy the directory of each replica, and to put an old
-/// copy back without its store.
+/// 0.1.0 had no backup files. Its README advised users to copy the directory of each replica, and to put an
+/// old copy back without its store.
 #[tokio::test]
 async fn a_replica_of_0_1_0_returns_from_a_backup_of_its_keys() {
     let service = Service::unpacked("0.1.0", "bank-paxos");

@@ -55,7 +55,7 @@ async fn a_revoked_client_is_refused_by_all_that_answer_and_by_the_others_later(
     until("it is gone", || deployed.status()["replicas"][1]["state"] == "down").await;
     signal(silent, Signal::STOP);
     let kept = deployed.home.path().join("services/kv/replicas/1/clients.json");
-    std::fs::remove_file(kept).expect("it was told");
+    std::fs::remove_file(kept).expect("it is configured");
     list(LISTED);
     let up = deployed.try_up();
     let said = String::from_utf8(up.stderr).expect("text");
@@ -78,7 +78,7 @@ async fn a_revoked_client_is_refused_by_all_that_answer_and_by_the_others_later(
     until("it is healthy", || deployed.is_healthy(|status| status["replicas"][2]["pid"] == silent)).await;
 }
 
-/// Has all replicas let in every client, as faulty ones may.
+/// Configures all replicas to let in every client, as faulty ones may.
 async fn open_doors(deployed: &Deployed) {
     let service = deployed.home.path().join("services/kv");
     let administrator = ChannelKey::from_seed(&seed_file(&service.join("admin.key")).expect("a key"));
@@ -86,12 +86,12 @@ async fn open_doors(deployed: &Deployed) {
     let record: serde_json::Value = serde_json::from_slice(&record).expect("JSON");
     for replica in record["replicas"].as_array().expect("the replicas") {
         let public: Public = serde_json::from_value(replica["public"].clone()).expect("its keys");
-        let operator = operator::Client::connect(&public.address, public.channel, &administrator, PATIENCE);
+        let operator = operator::Client::connect(&public.address, public.channel, &administrator, TIMEOUT);
         operator.await.expect("it listens").adapt(Local::default()).await.expect("it lets in all");
     }
 }
 
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_may_not_write_and_a_revoked_client_is_refused_although_it_reaches_a_replica() {

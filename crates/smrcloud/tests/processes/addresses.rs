@@ -83,7 +83,7 @@ async fn replicas_that_moved_are_found_by_the_others_and_by_clients_with_an_old_
     for moved in [1, 2] {
         group.stop(moved);
         group.begin(moved, "127.0.0.2:0", "127.0.0.2").await;
-        group.tell_addresses().await;
+        group.send_addresses().await;
         group.wait_connected().await;
     }
     let mut call = Command::new(env!("CARGO_BIN_EXE_smrcloud"));

@@ -10,7 +10,7 @@ use crate::processes::until;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn damage_on_a_disk_that_was_put_right_is_told() {
+async fn damage_on_a_disk_that_was_put_right_is_reported() {
     let deployed = Deployed::up(PAXOS.on_disk());
     deployed.run(&["down", "kv"]);
     damage_log(&deployed.home.path().join("services/kv/replicas/1"));
@@ -51,7 +51,7 @@ async fn a_replica_waits_for_its_port_if_another_program_took_it() {
     let waits = || std::fs::read_to_string(&log).expect("a log").contains("its address is in use");
     until("the replica wants its port", waits).await;
     drop(taken);
-    assert!(up.wait().expect("a child").success(), "it goes on");
+    assert!(up.wait().expect("a child").success(), "it continues");
     assert!(deployed.is_healthy(|_| true));
 }
 
@@ -59,7 +59,7 @@ async fn a_replica_waits_for_its_port_if_another_program_took_it() {
 /// replica cannot start.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_replica_that_cannot_start_is_no_reason_to_go_on_without_its_disk() {
+async fn a_replica_that_cannot_start_is_no_reason_to_continue_without_its_disk() {
     let deployed = Deployed::up(MINBFT.on_disk());
     deployed.run(&["down", "kv"]);
     let stray = deployed.home.path().join("services/kv/replicas/1/store/stray");

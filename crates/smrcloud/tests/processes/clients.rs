@@ -14,7 +14,7 @@ use crate::processes::until;
 
 /// Time limit for an answer. It exceeds the pause of a minute before the supervisor restarts a replica that
 /// was killed repeatedly.
-const PATIENCE_MS: u64 = 150_000;
+const TIMEOUT_MS: u64 = 150_000;
 
 /// Pause of a client between two commands. Without it, the clients would take most of the processor time, and
 /// what a test waits for would come late.
@@ -45,7 +45,7 @@ impl Clients {
         let answered = || self.shared.answered.load(Ordering::Relaxed);
         let mut seen = answered();
         let goal = seen + more;
-        // Each wait begins anew, since the service may be slow but must not stop.
+        // Each wait has its own timeout, since the service may be slow but must not stop.
         while seen < goal {
             until("the service answers", || answered() > seen).await;
             seen = answered();
@@ -76,7 +76,7 @@ pub(crate) fn client(descriptor: &Descriptor, deadline_ms: u64) -> Client {
 /// more, the linearizability check would have too many orders to try.
 async fn work(index: usize, count: usize, shared: Arc<Shared>) -> Vec<Record> {
     let now_us = || u64::try_from(shared.began.elapsed().as_micros()).expect("a short test");
-    let client = client(&shared.descriptor, PATIENCE_MS);
+    let client = client(&shared.descriptor, TIMEOUT_MS);
     let mut seen = Vec::new();
     for number in 0usize.. {
         if shared.stop.load(Ordering::Relaxed) {

@@ -42,9 +42,9 @@ fn a_mistake_in_the_arguments_is_one_line_of_json_on_standard_error() {
     let output = call.args(["call", "kv", "--timeout", "1G", "size", "--json"]).output().expect("it runs");
     let stderr = String::from_utf8(output.stderr).expect("text");
     assert_eq!((output.status.code(), output.stdout.len(), stderr.lines().count()), (Some(2), 0, 1));
-    let told: serde_json::Value = serde_json::from_str(&stderr).expect("JSON");
-    assert!(told["error"].as_str().is_some_and(|error| error.contains("--timeout")), "{told}");
-    assert!(told["help"].is_string(), "{told}");
+    let reported: serde_json::Value = serde_json::from_str(&stderr).expect("JSON");
+    assert!(reported["error"].as_str().is_some_and(|error| error.contains("--timeout")), "{reported}");
+    assert!(reported["help"].is_string(), "{reported}");
 }
 
 /// Standard output and standard error of a command that must succeed.
@@ -112,7 +112,7 @@ async fn down_asks_at_a_terminal_before_it_deletes_state_unless_that_is_answered
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn words_arrive_as_the_shell_gave_them_and_a_missing_key_is_told_from_its_name() {
+async fn words_arrive_as_the_shell_gave_them_and_a_missing_key_is_distinguished_from_its_name() {
     let deployed = Deployed::up(PAXOS);
     let full = deployed.home.path().join("full.json");
     std::fs::write(&full, said(&deployed, &["descriptor", "kv", "--full"]).0).expect("a file");
@@ -159,7 +159,7 @@ async fn a_command_that_is_too_large_is_refused_with_the_limit_that_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_scan_that_ends_for_its_size_tells_where_it_goes_on() {
+async fn a_scan_that_ends_for_its_size_shows_where_it_continues() {
     let deployed = Deployed::up(PAXOS);
     let value = deployed.home.path().join("value");
     for key in ["a", "b", "c"] {

@@ -29,8 +29,8 @@ async fn ask(client: &Client, command: &str) -> String {
 async fn a_payment_that_was_given_up_is_not_made_when_the_money_comes() {
     let deployed = bank(MINBFT).await;
     let pay = deployed.run(&["call", "kv", "--json", "--timeout", "2", "pay", "ann", "bob", "5"]);
-    let told: serde_json::Value = serde_json::from_slice(&pay.stderr).expect("JSON");
-    assert_eq!((pay.status.code(), &told["reason"]), (Some(1), &"expired".into()), "{told}");
+    let reported: serde_json::Value = serde_json::from_slice(&pay.stderr).expect("JSON");
+    assert_eq!((pay.status.code(), &reported["reason"]), (Some(1), &"expired".into()), "{reported}");
     let client = client(&deployed.descriptor(), 30_000);
     assert_eq!(ask(&client, "deposit ann 9").await, "9");
     assert_eq!(ask(&client, "balance ann").await, "9");

@@ -19,12 +19,12 @@ const ROUNDS: usize = 3;
 
 /// Duration of the test if these rounds take less.
 fn lasts() -> Duration {
-    let told = std::env::var("SMRCLOUD_CRASH_SECONDS").ok();
-    Duration::from_secs(told.map_or(0, |text| text.parse().expect("SMRCLOUD_CRASH_SECONDS is a number")))
+    let seconds = std::env::var("SMRCLOUD_CRASH_SECONDS").ok();
+    Duration::from_secs(seconds.map_or(0, |text| text.parse().expect("SMRCLOUD_CRASH_SECONDS is a number")))
 }
 
 /// Kills replicas in rounds: one, then all at once, then two, and so on.
-async fn goes_on(kind: Kind) {
+async fn continues(kind: Kind) {
     let (deployed, mut up) = Deployed::attended(kind.on_disk());
     until("a service", || deployed.is_healthy(|_| true)).await;
     let clients = Clients::start(deployed.descriptor(), CLIENTS);
@@ -38,7 +38,7 @@ async fn goes_on(kind: Kind) {
         victims.iter().for_each(|pid| signal(*pid, Signal::KILL));
         let back = |status: &serde_json::Value| {
             let replicas = status["replicas"].as_array().expect("a list");
-            replicas.iter().all(|of| victims.iter().all(|pid| of["pid"] != *pid))
+            replicas.iter().all(|replica| victims.iter().all(|pid| replica["pid"] != *pid))
         };
         until("all are back", || {
             let done = deployed.is_healthy(back);
@@ -67,50 +67,50 @@ async fn goes_on(kind: Kind) {
 /// Whether all replicas have the same last slot and digest.
 fn is_alike(status: &serde_json::Value) -> bool {
     let replicas = status["replicas"].as_array().expect("a list");
-    let stands = |of: &serde_json::Value| (of["slot"].clone(), of["digest"].clone());
+    let stands = |replica: &serde_json::Value| (replica["slot"].clone(), replica["digest"].clone());
     replicas.windows(2).all(|pair| stands(&pair[0]) == stands(&pair[1]))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pbft_loses_nothing_when_its_replicas_are_killed() {
-    goes_on(PBFT).await;
+    continues(PBFT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn paxos_loses_nothing_when_its_replicas_are_killed() {
-    goes_on(PAXOS).await;
+    continues(PAXOS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn mencius_loses_nothing_when_its_replicas_are_killed() {
-    goes_on(MENCIUS).await;
+    continues(MENCIUS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn ebawa_loses_nothing_when_its_replicas_are_killed_and_its_cores_with_them() {
-    goes_on(EBAWA).await;
+    continues(EBAWA).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn minbft_loses_nothing_when_its_replicas_are_killed_and_its_cores_with_them() {
-    goes_on(MINBFT).await;
+    continues(MINBFT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_that_was_taken_down_goes_on_under_the_same_key() {
-    goes_on_after_down(PAXOS).await;
+async fn a_service_that_was_taken_down_continues_under_the_same_key() {
+    continues_after_down(PAXOS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_service_whose_cores_all_ended_goes_on_under_the_same_key() {
-    goes_on_after_down(EBAWA).await;
+async fn a_service_whose_cores_all_ended_continues_under_the_same_key() {
+    continues_after_down(EBAWA).await;
 }
 
-async fn goes_on_after_down(kind: Kind) {
+async fn continues_after_down(kind: Kind) {
     let deployed = Deployed::up(kind.on_disk());
     let before = deployed.descriptor();
     let clients = Clients::start(before.clone(), CLIENTS);
@@ -129,7 +129,7 @@ async fn goes_on_after_down(kind: Kind) {
 /// advice.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_service_that_lost_more_disks_than_it_survives_says_so_and_goes_on_with_one_of_them() {
+async fn a_service_that_lost_more_disks_than_it_survives_says_so_and_continues_with_one_of_them() {
     let deployed = Deployed::up(PAXOS.on_disk());
     let before = deployed.descriptor();
     let clients = Clients::start(before.clone(), CLIENTS);
@@ -156,7 +156,7 @@ fn refused(deployed: &Deployed, arguments: &[&str]) -> String {
     let refused =
         deployed.run(&[&["up", &deployed.description(), "--detach", "--no-supervisor"], arguments].concat());
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success(), "it goes on");
+    assert!(!refused.status.success(), "it continues");
     let (_, help) = said.split_once("\n help: ").expect("something helps");
     let status = deployed.status();
     let advice = status["group"]["advice"][0].as_str().expect("there is advice");
@@ -184,7 +184,7 @@ async fn up_brings_back_the_replicas_of_a_detached_service_that_ended() {
 /// so `up` continues only with `--rescue`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_service_without_cores_goes_on_without_a_disk_only_if_it_is_told_to() {
+async fn a_service_without_cores_continues_without_a_disk_only_if_that_is_allowed() {
     let deployed = Deployed::up(MINBFT.on_disk());
     let before = deployed.descriptor();
     let clients = Clients::start(before.clone(), CLIENTS);

@@ -56,8 +56,8 @@ async fn both_protocols_bring_answers_with_proofs_and_share_their_keys() {
     assert_eq!(again.proof_json.parse::<Value>().unwrap(), got["proof"]);
 
     assert_eq!(gateway.get("/v1/descriptor").await.1["client"], got["proof"]["client"]);
-    let told: DescribeResponse = gateway.grpc("Describe", &[], DescribeRequest {}).await.unwrap();
-    assert_eq!(told.service_key, deployed.descriptor().service_key.0);
+    let reported: DescribeResponse = gateway.grpc("Describe", &[], DescribeRequest {}).await.unwrap();
+    assert_eq!(reported.service_key, deployed.descriptor().service_key.0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,8 +224,8 @@ async fn a_repeat_after_an_unknown_outcome_keeps_the_number_of_the_command() {
     let deposit = json!({"command": "deposit ann 5", "deadline_ms": 300});
     let unanswered = [gateway.call(KEY, deposit.clone()).await, gateway.call(KEY, deposit).await];
     replicas.iter().for_each(|pid| signal(*pid, Signal::CONT));
-    for (_, told) in unanswered {
-        assert!(told["code"] == "unknown" && told.to_string().contains("command 2 of session"), "{told}");
+    for (_, reported) in unanswered {
+        assert!(reported["code"] == "unknown" && reported.to_string().contains("command 2 of session"), "{reported}");
     }
     // The service may order a copy whose deadline has passed first.
     let (repeat, balance) = (gateway.ask(KEY, "deposit ann 5").await, gateway.ask(&[], "balance ann").await);

@@ -15,7 +15,7 @@ use crate::hosts::Network;
 const SMRCLOUD: &str = env!("CARGO_BIN_EXE_smrcloud");
 
 /// Far less than a person waits, and enough for a slow machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 const POLL: Duration = Duration::from_millis(1);
 
@@ -148,7 +148,7 @@ fn an_engine_behind_tls_wants_certificates_and_is_given_up_when_it_is_cut_off() 
         cut
     });
     refused(&image(&small, "rack", "right"), "does not answer");
-    assert!(cut.elapsed() < PATIENCE, "{:?}", cut.elapsed());
+    assert!(cut.elapsed() < TIMEOUT, "{:?}", cut.elapsed());
     rack.heal();
     assert_eq!(done(&image(&small, "rack", "right"))["id"], id);
 }
@@ -190,7 +190,7 @@ fn an_engine_of_another_machine_is_reached_through_ssh() {
 
 #[test]
 #[ignore = "needs root; .ci/run runs it"]
-fn a_user_without_rights_is_told_which_group_has_them() {
+fn a_user_without_rights_learns_which_group_has_them() {
     assert!(rustix::process::geteuid().is_root(), "only root can take the rights away");
     let dir = tempfile::tempdir().expect("a directory");
     fs::set_permissions(&dir, Permissions::from_mode(0o755)).expect("a mode");

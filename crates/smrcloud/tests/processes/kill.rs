@@ -33,7 +33,7 @@ async fn stops_at_two(deployed: &Deployed, second: usize) {
     let answer = client.call(b"put k0 lost".to_vec()).await;
     assert!(answer.is_err(), "answered without a quorum: {answer:?}");
     let status = deployed.run(&["status", "kv"]);
-    assert_eq!(status.status.code(), Some(1), "a stopped service is told by the exit code, too");
+    assert_eq!(status.status.code(), Some(1), "a stopped service shows in the exit code, too");
     let text = String::from_utf8(status.stdout).expect("text");
     let (left, all) = (deployed.kind.replicas - 2, deployed.kind.replicas);
     let said = format!("{left} of {all} up: stopped for good; too few replicas have its state");

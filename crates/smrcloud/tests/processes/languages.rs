@@ -95,13 +95,13 @@ async fn survives_kills(service: &Service, command: &'static str) {
     let applications = || Vec::from_iter(all().flat_map(|replica| service.applications(replica)));
     let replicas = || Vec::from_iter(all().map(|replica| service.pid(replica)));
     let both = || [applications(), replicas()].concat();
-    counting.goes_on().await;
+    counting.continues().await;
     service.succeeds("backup kv kv.backup");
     for victims in [&applications as &dyn Fn() -> Vec<u32>, &replicas, &both] {
         until("all run", || service.is_healthy(|_| applications().len() == all().len())).await;
         let before = applications();
         victims().into_iter().for_each(|pid| signal(pid, Signal::KILL));
-        counting.goes_on().await;
+        counting.continues().await;
         until("no old process is left", || applications().iter().all(|pid| !before.contains(pid))).await;
     }
     counting.judge().await;
@@ -133,7 +133,7 @@ async fn a_command_that_fails_differs_exits_or_hangs_costs_only_its_reply() {
     for command in ["fail key", "pid", "exit", "spin"] {
         let reply = service.client().call(command.into()).await;
         assert!(matches!(reply, Err(Failure::Fault(_))), "{command}: {reply:?}");
-        counting.goes_on().await;
+        counting.continues().await;
     }
     counting.judge().await;
     assert_eq!(service.call("append key !").await, "before!");

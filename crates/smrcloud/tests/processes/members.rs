@@ -69,7 +69,7 @@ async fn a_service_grows_replaces_all_its_replicas_and_shrinks_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_change_goes_on_after_its_command_and_a_replica_were_killed() {
+async fn a_change_continues_after_its_command_and_a_replica_were_killed() {
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);
     clients.answered(ENOUGH).await;
@@ -137,10 +137,10 @@ async fn a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_one_bef
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);
     let dir = |replica: usize| deployed.home.path().join(format!("services/kv/replicas/{replica}"));
-    let files = || (0..4).flat_map(|of| ["decryption.seed", "dealing.seed"].map(|name| dir(of).join(name)));
+    let files = || (0..4).flat_map(|replica| ["decryption.seed", "dealing.seed"].map(|name| dir(replica).join(name)));
     let seeds = || files().map(|file| fs::read(file).expect("a seed")).collect::<Vec<_>>();
     let all_have = |epoch: u64| {
-        let is_new = |of: &Value| of["epoch"] == epoch && of["old_shares"] == "erased";
+        let is_new = |replica: &Value| replica["epoch"] == epoch && replica["old_shares"] == "erased";
         deployed.is_healthy(|status| status["replicas"].as_array().expect("replicas").iter().all(is_new))
     };
     let first = seeds();
@@ -164,7 +164,7 @@ async fn a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_one_bef
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_service_goes_on_with_trusted_cores_and_without_them_again() {
+async fn a_service_continues_with_trusted_cores_and_without_them_again() {
     let deployed = Deployed::up(PBFT.on_disk());
     let (description, key) = (deployed.description(), deployed.descriptor().service_key);
     let clients = Clients::start(deployed.descriptor(), 2);

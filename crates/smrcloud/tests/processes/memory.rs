@@ -90,10 +90,10 @@ async fn flipped_bits_of_a_live_replica_are_found_and_healed_and_no_client_sees_
         clients.answered(20).await;
     }
     clients.judge().await;
-    let stands = |of: &serde_json::Value| (of["slot"].clone(), of["digest"].clone());
+    let stands = |replica: &serde_json::Value| (replica["slot"].clone(), replica["digest"].clone());
     let alike = |status: &serde_json::Value| {
         let replicas = status["replicas"].as_array().expect("a list");
-        replicas.iter().all(|of| of["state"] == "ready" && stands(of) == stands(&replicas[0]))
+        replicas.iter().all(|replica| replica["state"] == "ready" && stands(replica) == stands(&replicas[0]))
     };
     until("all stand alike again", || deployed.is_healthy(alike)).await;
     let said = String::from_utf8(deployed.run(&["status", "kv"]).stdout).expect("text");

@@ -30,7 +30,7 @@ async fn an_interrupted_up_ends_only_the_replicas_that_it_started() {
     assert_eq!(deployed.status()["replicas"][1]["state"], "down", "{started} was started for nothing");
     assert_eq!((deployed.pid(0), deployed.pid(2)), others);
     let called = deployed.run(&["call", "kv", "put", "greeting", "hello"]);
-    assert!(called.status.success(), "two of three go on serving");
+    assert!(called.status.success(), "two of three keep serving");
     deployed.up_again();
     until("it is healthy", || deployed.is_healthy(|_| true)).await;
 }
@@ -117,7 +117,7 @@ async fn down_ends_a_service_that_was_moved_and_not_the_one_that_came_in_its_pla
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn an_answer_that_cannot_be_written_is_known_before_the_command_is_sent_or_told_apart() {
+async fn an_answer_that_cannot_be_written_is_known_before_the_command_is_sent_or_reported_as_such() {
     let deployed = Deployed::up(PAXOS.on_disk());
     let put = |value: &str, out: &str| {
         let called = deployed.run(&["call", "kv", "--out", out, "put", "k", value]);

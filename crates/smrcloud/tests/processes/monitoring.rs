@@ -27,12 +27,12 @@ fn targets_file(deployed: &Deployed) -> PathBuf {
     deployed.home.path().join("prometheus/kv.json")
 }
 
-/// The endpoints that Prometheus is told about: the component and its address.
+/// The endpoints that Prometheus discovers: the component and its address.
 fn targets(deployed: &Deployed) -> Vec<(String, String)> {
     let text = fs::read_to_string(targets_file(deployed)).unwrap_or_default();
     let targets: Vec<Value> = serde_json::from_str(&text).unwrap_or_default();
     let text = |value: &Value| value.as_str().expect("text").to_owned();
-    targets.iter().map(|of| (text(&of["labels"]["component"]), text(&of["targets"][0]))).collect()
+    targets.iter().map(|item| (text(&item["labels"]["component"]), text(&item["targets"][0]))).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,8 +63,8 @@ async fn a_replica_keeps_the_address_of_its_metrics_and_says_whether_it_serves_c
         [0, 1, 2].map(|replica| status["replicas"][replica]["metrics"].as_str().map(str::to_owned))
     };
     let before = addresses();
-    let told = targets(&deployed).into_iter().map(|(_, address)| Some(address)).collect::<Vec<_>>();
-    assert_eq!(told, before);
+    let reported = targets(&deployed).into_iter().map(|(_, address)| Some(address)).collect::<Vec<_>>();
+    assert_eq!(reported, before);
     let address = before[1].clone().expect("an address");
     let is_ready = || get(&address, "/readyz") == Some((200, "ok\n".to_owned()));
     until("it is ready", is_ready).await;
@@ -112,7 +112,7 @@ async fn prometheus_finds_all_endpoints_and_raises_an_alert_for_a_killed_replica
     let values = |query: &str| {
         let found = prometheus.ask(&format!("query?query={query}"));
         let values = found["result"].as_array().into_iter().flatten();
-        values.map(|of| of["value"][1].as_str().unwrap_or_default().to_owned()).collect::<Vec<_>>()
+        values.map(|item| item["value"][1].as_str().unwrap_or_default().to_owned()).collect::<Vec<_>>()
     };
     until("all are scraped", || values("up") == ["1"; 4]).await;
     until("a sum", || values("sum(smrcloud_ready)") == ["3"]).await;

@@ -76,7 +76,7 @@ impl Drop for Site {
             println!("{}", text(&log.unwrap_or_default()));
         }
         self.run(&["down", "kv", "--erase"]);
-        // After a failure, its supervisor may go on.
+        // After a failure, its supervisor may continue.
         self.user.end_processes();
     }
 }

@@ -42,13 +42,13 @@ fn replica(deployed: &Deployed, replica: usize) -> PathBuf {
 async fn kill_all(deployed: &Deployed) {
     let status = deployed.status();
     let replicas = status["replicas"].as_array().expect("a list");
-    let pids: Vec<u64> = replicas.iter().filter_map(|of| of["pid"].as_u64()).collect();
+    let pids: Vec<u64> = replicas.iter().filter_map(|replica| replica["pid"].as_u64()).collect();
     pids.iter().for_each(|pid| signal(u32::try_from(*pid).expect("a process"), Signal::KILL));
     until("all are gone", || deployed.status()["group"]["up"] == 0).await;
 }
 
 fn destroy(deployed: &Deployed, replicas: &[usize]) {
-    replicas.iter().for_each(|of| fs::remove_dir_all(replica(deployed, *of)).expect("it is there"));
+    replicas.iter().for_each(|number| fs::remove_dir_all(replica(deployed, *number)).expect("it is there"));
 }
 
 fn report(deployed: &Deployed) -> Value {
@@ -74,9 +74,9 @@ async fn killed(kind: Kind) -> (Deployed, Clients) {
 async fn a_service_that_lost_two_of_four_replicas_continues_under_its_key_without_a_lost_answer() {
     let (deployed, clients) = killed(PBFT).await;
     let before = deployed.descriptor();
-    let lost = [0, 2].map(|of| {
+    let lost = [0, 2].map(|number| {
         let lost = deployed.home.path().join(format!("lost-{of}"));
-        fs::rename(replica(&deployed, of), &lost).expect("it is there");
+        fs::rename(replica(&deployed, number), &lost).expect("it is there");
         lost
     });
     let found = report(&deployed);
@@ -123,15 +123,15 @@ async fn a_service_that_lost_two_of_four_replicas_continues_under_its_key_withou
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn replicas_whose_keys_come_from_an_old_backup_get_new_shares_in_a_rescue() {
     let deployed = Deployed::up(PBFT.on_disk());
-    let seed = |of| replica(&deployed, of).join("decryption.seed");
-    let backup = [0, 2].map(|of| (of, fs::read(seed(of)).expect("a seed")));
+    let seed = |number| replica(&deployed, number).join("decryption.seed");
+    let backup = [0, 2].map(|number| (number, fs::read(seed(number)).expect("a seed")));
     succeeds(&deployed, &["refresh", "kv"]);
     succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
     let key = deployed.descriptor().service_key;
     kill_all(&deployed).await;
-    for (of, old) in backup {
-        fs::remove_dir_all(replica(&deployed, of).join("store")).expect("it is there");
-        fs::write(seed(of), old).expect("an own file");
+    for (number, old) in backup {
+        fs::remove_dir_all(replica(&deployed, number).join("store")).expect("it is there");
+        fs::write(seed(number), old).expect("an own file");
     }
     succeeds(&deployed, &["rescue", "kv", "--yes"]);
     assert_eq!(deployed.descriptor().service_key, key);
@@ -180,7 +180,7 @@ async fn continues_with_one_store(kind: Kind) {
     kill_all(&deployed).await;
     [1, 2]
         .iter()
-        .for_each(|of| fs::remove_dir_all(replica(&deployed, *of).join("store")).expect("it is there"));
+        .for_each(|number| fs::remove_dir_all(replica(&deployed, *number).join("store")).expect("it is there"));
     let refused = deployed.try_up();
     assert!(!refused.status.success() && text(&refused).contains("rescue"), "{}", text(&refused));
     succeeds(&deployed, &["rescue", "kv", "--yes"]);
@@ -278,7 +278,7 @@ async fn the_log_above_the_last_checkpoint_can_be_given_up() {
     let deployed = Deployed::up(PAXOS.on_disk());
     succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
     succeeds(&deployed, &["backup", "kv", path(&deployed.home.path().join("kv.backup"))]);
-    until("all have it", || (0..3).all(|of| newest(&deployed, of).is_some())).await;
+    until("all have it", || (0..3).all(|number| newest(&deployed, number).is_some())).await;
     succeeds(&deployed, &["call", "kv", "put", "later", "before"]);
     kill_all(&deployed).await;
     destroy(&deployed, &[1, 2]);
@@ -302,8 +302,8 @@ fn plant(deployed: &Deployed, liar: usize) {
     let snapshot = Snapshot::new(&system, Section::of_all(&application));
     let checkpoint = Checkpoint { slot, digest: snapshot.digest() };
     let statement = checkpoint.statement(&genesis.group());
-    let identity = |of: usize| Identity::create_or_open(&replica(deployed, of)).expect("its keys");
-    let votes = (0..3).map(|of| (ReplicaId::at(of), identity(of).identity().sign(&statement))).collect();
+    let identity = |number: usize| Identity::create_or_open(&replica(deployed, number)).expect("its keys");
+    let votes = (0..3).map(|number| (ReplicaId::at(number), identity(number).identity().sign(&statement))).collect();
     fs::remove_dir_all(dir.join("store")).expect("it is there");
     let certificate = CheckpointCertificate { checkpoint, votes };
     let planted = Restored { genesis, certificate, snapshot: Arc::new(snapshot), system };
@@ -311,10 +311,10 @@ fn plant(deployed: &Deployed, liar: usize) {
 }
 
 /// The last checkpoint on the disk of a replica.
-fn newest(deployed: &Deployed, of: usize) -> Option<Slot> {
-    let dir = replica(deployed, of);
+fn newest(deployed: &Deployed, number: usize) -> Option<Slot> {
+    let dir = replica(deployed, number);
     let genesis = Genesis::read(fs::read(dir.join("genesis.bin")).ok()?).ok()?;
-    Survivor::read(&dir, &genesis, ReplicaId::at(of)).ok()?.slots().next()
+    Survivor::read(&dir, &genesis, ReplicaId::at(number)).ok()?.slots().next()
 }
 
 /// Whether all replicas have executed the same slots.

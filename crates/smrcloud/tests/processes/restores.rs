@@ -18,7 +18,7 @@ use crate::processes::until;
 
 const CLIENTS: usize = 4;
 
-const PATIENCE_MS: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 
 /// Clients that count. Each writes every number first to `a` and then to `b`, so each state that a client can
 /// see has b <= a <= b + 1.
@@ -32,7 +32,7 @@ impl Counting {
     fn start(descriptor: &Descriptor) -> Counting {
         let (acknowledged, stop) = (Arc::<[AtomicU64; CLIENTS]>::default(), Arc::<AtomicBool>::default());
         let count = |number: usize| {
-            let (client, acknowledged) = (client(descriptor, PATIENCE_MS), acknowledged.clone());
+            let (client, acknowledged) = (client(descriptor, TIMEOUT_MS), acknowledged.clone());
             let stop = stop.clone();
             tokio::spawn(async move {
                 for value in 1u64.. {
@@ -93,7 +93,7 @@ async fn back_up(service: &Deployed, options: &[&str]) -> Made {
     let made = made.await.expect("no panic");
     assert!(made.status.success(), "{}", said(&made));
     let reached = clients.acknowledged();
-    until("the service goes on", || clients.acknowledged() > reached).await;
+    until("the service continues", || clients.acknowledged() > reached).await;
     let shared = clients.acknowledged.clone();
     clients.end().await;
     let after = shared.iter().map(|count| count.load(Ordering::Relaxed)).collect();
@@ -115,7 +115,7 @@ async fn number(client: &Client, key: &str) -> u64 {
 /// The state is one that a client could have seen, and has everything that was acknowledged before the
 /// backup began.
 async fn judge(made: &Made, descriptor: &Descriptor) {
-    let client = client(descriptor, PATIENCE_MS);
+    let client = client(descriptor, TIMEOUT_MS);
     for (index, (before, after)) in made.before.iter().zip(&made.after).enumerate() {
         let (a, b) =
             (number(&client, &format!("a{index}")).await, number(&client, &format!("b{index}")).await);
@@ -124,7 +124,7 @@ async fn judge(made: &Made, descriptor: &Descriptor) {
     }
 }
 
-async fn goes_on_under_its_key(kind: Kind) {
+async fn continues_under_its_key(kind: Kind) {
     let old = Deployed::up(kind.on_disk());
     let made = back_up(&old, &["--with-keys"]).await;
     let descriptor = old.descriptor();
@@ -169,18 +169,18 @@ async fn goes_on_under_its_key(kind: Kind) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_restored_service_of_pbft_answers_clients_that_know_the_old_one() {
-    goes_on_under_its_key(PBFT).await;
+    continues_under_its_key(PBFT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_service_of_paxos_answers_clients_that_know_the_old_one() {
-    goes_on_under_its_key(PAXOS).await;
+    continues_under_its_key(PAXOS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_restored_service_with_trusted_cores_answers_clients_that_know_the_old_one() {
-    goes_on_under_its_key(MINBFT).await;
+    continues_under_its_key(MINBFT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -100,7 +100,7 @@ fn shorten_log(replica: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn replicas_whose_stores_are_old_begin_anew_while_enough_others_run() {
+async fn replicas_whose_stores_are_old_discard_them_while_enough_others_run() {
     comes_back(PAXOS.on_disk(), |_, replica| shorten_log(replica)).await;
 }
 

@@ -104,13 +104,13 @@ impl Scattered {
         }
     }
 
-    /// Tells all replicas where each of them is.
-    pub(crate) async fn tell_addresses(&self) {
+    /// Sends all addresses to all replicas.
+    pub(crate) async fn send_addresses(&self) {
         let addresses: Vec<String> =
             self.replicas.iter().map(|replica| replica.public.address.clone()).collect();
         for number in 0..self.replicas.len() {
-            let told = self.operator(number).await.addresses(addresses.clone()).await;
-            told.expect("it knows the question");
+            let sent = self.operator(number).await.addresses(addresses.clone()).await;
+            sent.expect("it knows the question");
         }
     }
 

@@ -15,7 +15,7 @@ fn each(status: &Value, field: &str) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn another_patience_holds_without_a_restart_and_after_one() {
+async fn another_timeout_applies_without_a_restart_and_after_one() {
     let deployed = Deployed::up(PBFT.on_disk());
     let plain = std::fs::read_to_string(deployed.description()).expect("a description");
     let clients = Clients::start(deployed.descriptor(), 4);
@@ -25,9 +25,9 @@ async fn another_patience_holds_without_a_restart_and_after_one() {
 
     deployed.describe_also("[settings]\npatience_ms = 800\ntransfer_ms = 1000\n");
     deployed.up_again();
-    let patient = vec![json!({ "patience_ms": 800 }); 4];
+    let slower = vec![json!({ "patience_ms": 800 }); 4];
     let after = deployed.status();
-    assert_eq!(each(&after, "settings"), patient, "1000 ms is the service's own");
+    assert_eq!(each(&after, "settings"), slower, "1000 ms is the service's own");
     assert_eq!(each(&after, "pid"), each(&before, "pid"));
     clients.answered(ENOUGH).await;
 
@@ -35,11 +35,11 @@ async fn another_patience_holds_without_a_restart_and_after_one() {
     deployed.kill(1);
     until("it is gone", || deployed.status()["replicas"][1]["state"] == "down").await;
     let kept = deployed.home.path().join("services/kv/replicas/1/settings.json");
-    assert!(std::fs::read_to_string(kept).expect("it was told").contains("\"patience_ms\":800"));
+    assert!(std::fs::read_to_string(kept).expect("it is configured").contains("\"patience_ms\":800"));
     std::fs::write(deployed.description(), &plain).expect("a description");
     deployed.up_again();
     clients.answered(ENOUGH).await;
-    until("it is back", || each(&deployed.status(), "settings") == patient).await;
+    until("it is back", || each(&deployed.status(), "settings") == slower).await;
 
     deployed.describe_also("[settings]\n");
     deployed.up_again();
@@ -49,7 +49,7 @@ async fn another_patience_holds_without_a_restart_and_after_one() {
     clients.judge().await;
 }
 
-/// Changes the longest command and back, and checks that the others go on meanwhile.
+/// Changes the longest command and back, and checks that the others continue meanwhile.
 async fn change_what_all_agree_on(kind: Kind) -> (Deployed, Clients) {
     let deployed = Deployed::up(kind);
     let clients = Clients::start(deployed.descriptor(), 4);

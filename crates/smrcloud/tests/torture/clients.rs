@@ -130,7 +130,7 @@ impl Clients {
     }
 
     /// Asks all processes to end, and waits for that.
-    pub(crate) fn stop(&mut self, patience: Duration) {
+    pub(crate) fn stop(&mut self, time_limit: Duration) {
         for process in &mut self.processes {
             drop(process.child.stdin.take());
         }
@@ -140,7 +140,7 @@ impl Clients {
                 if let Some(status) = process.child.try_wait().expect("a child") {
                     break status;
                 }
-                assert!(began.elapsed() < patience, "a process of clients does not end");
+                assert!(began.elapsed() < time_limit, "a process of clients does not end");
                 std::thread::sleep(Duration::from_millis(20));
             };
             assert!(status.success(), "a process of clients failed, {status}:\n{}", tail(&process.log));

@@ -44,7 +44,7 @@ impl Plan {
         let gate = *rng.pick(&[Gate::Held, Gate::Broken]);
         let (stopped, cuts, service) = if dead.is_none() && number.is_multiple_of(2) {
             let (stopped, cuts) = one_faulty(rng, &replicas, gate);
-            (stopped, cuts, Service::GoesOn)
+            (stopped, cuts, Service::Continues)
         } else {
             let (stopped, cuts) = no_quorum(rng, &replicas, gate);
             (stopped, cuts, Service::Stands)
@@ -74,7 +74,7 @@ impl Plan {
             killed: None,
             clients_killed: killed.then_some(process),
             lasts: Duration::from_millis(lasts),
-            service: Service::GoesOn,
+            service: Service::Continues,
         }
     }
 }
@@ -99,7 +99,7 @@ pub(crate) struct Phase {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Service {
     /// It answers every client.
-    GoesOn,
+    Continues,
     /// It answers no client.
     Stands,
 }
@@ -137,7 +137,7 @@ impl Display for Phase {
         if let Some(process) = self.clients_killed {
             write!(f, " clients of process {process} are killed;")?;
         }
-        write!(f, " the service {}", if self.service == Service::GoesOn { "goes on" } else { "stands" })
+        write!(f, " the service {}", if self.service == Service::Continues { "continues" } else { "stands" })
     }
 }
 
@@ -237,8 +237,8 @@ mod tests {
                 for dead in [None, Some(plan(seed).kill(0).killed.unwrap())] {
                     let phase = plan(seed).phase(number, dead);
                     assert_eq!(phase, plan(seed).phase(number, dead));
-                    assert_eq!(has_quorum(&phase, dead), phase.service == Service::GoesOn, "{phase}");
-                    kinds.insert((phase.stopped.len(), phase.cuts.len(), phase.service == Service::GoesOn));
+                    assert_eq!(has_quorum(&phase, dead), phase.service == Service::Continues, "{phase}");
+                    kinds.insert((phase.stopped.len(), phase.cuts.len(), phase.service == Service::Continues));
                 }
             }
         }

@@ -27,7 +27,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 /// Interval and time limit of the search for a replica's own port.
 const LISTEN_POLL: Duration = Duration::from_millis(20);
-const LISTEN_PATIENCE: Duration = Duration::from_secs(60);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The state of one direction of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -150,7 +150,7 @@ async fn dial(replica: &Replica) -> io::Result<TcpStream> {
             tokio::time::sleep(LISTEN_POLL).await;
         }
     };
-    tokio::time::timeout(LISTEN_PATIENCE, look).await?
+    tokio::time::timeout(LISTEN_TIMEOUT, look).await?
 }
 
 impl Replica {

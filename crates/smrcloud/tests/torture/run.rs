@@ -95,7 +95,7 @@ impl Run {
         let began_us = now_us();
         tokio::time::sleep(phase.lasts).await;
         match phase.service {
-            Service::GoesOn => self.all_served_since(began_us).await,
+            Service::Continues => self.all_served_since(began_us).await,
             Service::Stands => {
                 // This check comes before the links are healed, so any answer was given without a quorum.
                 self.clients.look();
@@ -138,7 +138,7 @@ impl Run {
     fn heal(&self, phase: &Phase) {
         self.service.cut(Vec::new());
         for replica in &phase.stopped {
-            self.service.go_on(*replica);
+            self.service.resume(*replica);
         }
     }
 
@@ -208,7 +208,7 @@ impl Run {
 /// successful increments, plus at most the number of those with unknown outcomes. The linearizability check
 /// implies this, but this check is easy to verify by reading.
 fn each_count_was_reached_once(history: &[Record]) {
-    let (mut told, mut open, mut last) = (Vec::new(), 0, 0);
+    let (mut acknowledged, mut open, mut last) = (Vec::new(), 0, 0);
     for record in history {
         let Ask::Kv(key, op) = &record.ask else { continue };
         if key != COUNTER {
@@ -216,7 +216,7 @@ fn each_count_was_reached_once(history: &[Record]) {
         }
         let number = |text: &str| text.parse::<usize>().unwrap_or_default();
         match (op, &record.answer) {
-            (Op::Cas(_, next), Some((_, answer))) if answer == "ok" => told.push(number(next)),
+            (Op::Cas(_, next), Some((_, answer))) if answer == "ok" => acknowledged.push(number(next)),
             (Op::Cas(..), None) => open += 1,
             (Op::Get, Some((_, answer))) => last = last.max(number(answer)),
             (Op::Cas(..), Some((_, answer))) => {
@@ -225,14 +225,14 @@ fn each_count_was_reached_once(history: &[Record]) {
             _ => {}
         }
     }
-    let counted = told.len();
-    last = last.max(told.iter().copied().max().unwrap_or_default());
-    told.sort_unstable();
-    told.dedup();
-    assert_eq!(told.len(), counted, "a count was reached twice");
+    let counted = acknowledged.len();
+    last = last.max(acknowledged.iter().copied().max().unwrap_or_default());
+    acknowledged.sort_unstable();
+    acknowledged.dedup();
+    assert_eq!(acknowledged.len(), counted, "a count was reached twice");
     assert!(
         (counted..=counted + open).contains(&last),
-        "{counted} were told to have counted, {open} open: {last}"
+        "{counted} increments were acknowledged, {open} open: {last}"
     );
 }
 

@@ -24,7 +24,7 @@ use crate::torture::{DEADLINE, owner, tail, until};
 const NAME: &str = "kv";
 
 /// Time limit for the status of a replica.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Deployed {
     home: tempfile::TempDir,
@@ -76,7 +76,7 @@ impl Deployed {
     }
 
     /// Continues a stopped replica.
-    pub(crate) fn go_on(&self, replica: usize) {
+    pub(crate) fn resume(&self, replica: usize) {
         self.signal(replica, Signal::CONT);
     }
 
@@ -109,7 +109,7 @@ impl Deployed {
         let logs: Vec<String> = (0..REPLICAS).map(log).collect();
         let dir = Home::at(self.home.path().to_owned()).service(&ServiceName::new(NAME).expect("a name"));
         let record = dir.record().expect("a readable record").expect("a record");
-        let health = health(&dir, &record, &self.launcher, PATIENCE).await.expect("a readable record");
+        let health = health(&dir, &record, &self.launcher, TIMEOUT).await.expect("a readable record");
         format!("{:#}\n{health:#?}\n{}", self.status(), logs.join("\n"))
     }
 

@@ -42,11 +42,11 @@ pub(crate) struct Orders {
 /// Works until standard input ends, which the parent closes by intent or by its end.
 pub(crate) fn work(orders: &Orders) {
     let stop = Arc::new(AtomicBool::new(false));
-    let told = stop.clone();
+    let flag = stop.clone();
     std::thread::spawn(move || {
         // An error ends the input, too.
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
-        told.store(true, Ordering::Relaxed);
+        flag.store(true, Ordering::Relaxed);
     });
     let journal = Arc::new(Journal::create(&orders.journal));
     let mut rng = Rng::new(orders.seed);

@@ -151,7 +151,7 @@ const WANTED: &str = "a task that asks for keys has a request";
 
 impl Core {
     /// A running task asks for key locks in its next turn, and stops. [`Effect::Granted`] lets it continue.
-    /// After [`Effect::Denied`], [`Core::take_undone`] tells whether it may try again.
+    /// After [`Effect::Denied`], [`Core::take_undone`] indicates whether it may try again.
     ///
     /// # Errors
     /// The task does not run.
@@ -246,7 +246,7 @@ impl Core {
         }
     }
 
-    /// Removes the request of a queued task from the table. The tasks behind it go on when the round ends.
+    /// Removes the request of a queued task from the table. The tasks behind it continue when the round ends.
     pub(super) fn withdraw_keys(&mut self, index: usize) {
         let own = self.tasks[index].keys.as_ref().expect(WANTED);
         for span in &own.wanted.as_ref().expect(WANTED).spans {

@@ -17,7 +17,7 @@ const NEVER: u64 = u64::MAX;
 /// The times of a task.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Times {
-    /// The agreed time at which the task runs; 0 if it has told none.
+    /// The agreed time at which the task runs; 0 if it has set none.
     now: u64,
     /// The end of its waits on conditions.
     until: u64,
@@ -32,7 +32,7 @@ impl Times {
     }
 
     /// A task with the time of `other` has woken this one.
-    pub(super) fn go_on_at(&mut self, other: Times) {
+    pub(super) fn resume_at(&mut self, other: Times) {
         self.now = self.now.max(other.now);
     }
 
@@ -43,7 +43,7 @@ impl Times {
 }
 
 impl Core {
-    /// Tells the agreed time at which a running task goes on, in any unit. Its waits on conditions end at
+    /// Sets the agreed time at which a running task continues, in any unit. Its waits on conditions end at
     /// `until`, if a task asks for [`Op::WakeDue`] then.
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl Core {
         Ok(())
     }
 
-    /// The time of a task: the one that it told, or that of the task which woke it since.
+    /// The time of a task: the one that it set, or that of the task which woke it since.
     #[must_use]
     pub fn time(&self, task: TaskId) -> u64 {
         self.tasks[task.index].times.now
@@ -94,6 +94,6 @@ impl Core {
             self.wake(waiter, index, condition, lock, effects);
         }
         self.event(index, Kind::WokeDue);
-        self.go_on(index, effects);
+        self.proceed(index, effects);
     }
 }

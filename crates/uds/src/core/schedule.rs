@@ -24,7 +24,7 @@ impl Core {
         }
     }
 
-    /// Whether all tasks take part in the round, and only a further task could let them go on.
+    /// Whether all tasks take part in the round, and only a further task could let them continue.
     fn is_stuck_for_good(&self) -> bool {
         let round = &self.round;
         !round.closed
@@ -162,7 +162,7 @@ impl Core {
             Op::Arrive(barrier) => self.arrive(index, barrier, effects),
             Op::Yield => {
                 self.event(index, Kind::Yielded);
-                self.go_on(index, effects);
+                self.proceed(index, effects);
             }
             Op::Spawn => self.spawn(index, effects),
             Op::WakeDue => self.wake_due(index, effects),
@@ -181,7 +181,7 @@ impl Core {
         self.follow(index, child);
         effects.push(Effect::Spawned { by: self.id(index), child: self.id(child) });
         self.start(child, effects);
-        self.go_on(index, effects);
+        self.proceed(index, effects);
     }
 
     /// `who` enters the list behind `leader`, a primary, when the round ends.
@@ -191,7 +191,7 @@ impl Core {
     }
 
     /// Lets a primary that stopped at a request run again.
-    pub(super) fn go_on(&mut self, index: usize, effects: &mut Vec<Effect>) {
+    pub(super) fn proceed(&mut self, index: usize, effects: &mut Vec<Effect>) {
         self.tasks[index].phase = Phase::Running;
         self.round.running += 1;
         self.round.progress = true;
@@ -262,7 +262,7 @@ impl Core {
     }
 
     /// Handles a marker whose earlier tasks all wait for locks that none of them can free. Removes a fill
-    /// marker, and ends a task at other markers. Returns whether a task can go on.
+    /// marker, and ends a task at other markers. Returns whether a task can continue.
     fn open_marker(&mut self) -> bool {
         let node = self.list.after(self.round.cursor);
         match self.list.entry(node) {

@@ -80,7 +80,7 @@ impl Turns {
         }
     }
 
-    /// The next turn, with `present` primaries in the round. `expected` tells whether more may join.
+    /// The next turn, with `present` primaries in the round. `expected` indicates whether more may join.
     pub(super) fn next(&self, present: usize, expected: bool) -> Turn {
         match self {
             Turns::RoundRobin { fresh: place, .. } | Turns::Blocks { place, .. } if *place < present => {

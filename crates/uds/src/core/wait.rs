@@ -80,7 +80,7 @@ impl Core {
         let record = &mut self.conditions[condition.0];
         self.trace.grant(&mut record.chain, task.rank.unwrap_or(u64::MAX), task.step);
         self.conditions.end_use(condition.0);
-        self.go_on(index, effects);
+        self.proceed(index, effects);
     }
 
     /// Lets a primary arrive at a barrier in its turn.
@@ -106,7 +106,7 @@ impl Core {
             effects.push(Effect::Woken { task: self.id(other), by, then: Then::Relock });
         }
         self.barriers.end_use(barrier.0);
-        self.go_on(index, effects);
+        self.proceed(index, effects);
     }
 
     /// Wakes all waiting tasks that restart, at the head of the list, and begins a new trace.
@@ -190,7 +190,7 @@ impl Core {
         };
         self.end_wait(index);
         let now = self.tasks[by].times;
-        self.tasks[index].times.go_on_at(now);
+        self.tasks[index].times.resume_at(now);
         self.conditions.end_use(condition.0);
         effects.push(Effect::Woken { task: self.id(index), by: Some(self.id(by)), then });
         match then {

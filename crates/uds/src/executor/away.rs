@@ -9,7 +9,7 @@ use crate::core::TaskId;
 use crate::executor::current::Current;
 use crate::executor::shared::Shared;
 
-/// Serves one poll, so a late wake cannot reach a task that has gone on.
+/// Serves one poll, so a late wake cannot reach a task that has continued.
 pub(crate) struct Away {
     shared: Weak<Shared>,
     task: TaskId,

@@ -27,7 +27,7 @@ impl Current {
     /// Whether the request at which the task stopped was granted at once, so
     /// that the task can be polled again.
     #[inline]
-    fn goes_on(&mut self) -> bool {
+    fn continues(&mut self) -> bool {
         let Some(lock) = self.stand.wants_lock().filter(|_| self.stand.streak > 0) else { return false };
         if self.shared.grant_at_once(&self.stand, lock) {
             self.stand.streak -= 1;
@@ -77,7 +77,7 @@ fn poll(body: Body, shared: Arc<Shared>) -> (Arc<Shared>, Body, Polled) {
                 let mut cx = Context::from_waker(WAKER);
                 loop {
                     let polled = work.poll(&mut cx);
-                    if polled.is_ready() || !goes_on() {
+                    if polled.is_ready() || !continues() {
                         return polled;
                     }
                 }
@@ -86,8 +86,8 @@ fn poll(body: Body, shared: Arc<Shared>) -> (Arc<Shared>, Body, Polled) {
         Err(_) => (shared, stand, Ok(Poll::Pending)),
     };
     let polled = stand.verdict(result);
-    let begins_anew = matches!(polled, Polled::Asks(Op::Wait { then: Then::Restart, .. }));
-    if matches!(polled, Polled::Asks(_) | Polled::Away) && !begins_anew {
+    let restarts = matches!(polled, Polled::Asks(Op::Wait { then: Then::Restart, .. }));
+    if matches!(polled, Polled::Asks(_) | Polled::Away) && !restarts {
         stand.work = Some(work);
         return (shared, Body { stand }, polled);
     }
@@ -115,9 +115,9 @@ pub(crate) fn with<R>(look: impl FnOnce(Option<&mut Current>) -> R) -> R {
     CURRENT.with_borrow_mut(|current| look(current.as_mut()))
 }
 
-/// Whether the task, which stopped at a request, goes on in the same poll.
-fn goes_on() -> bool {
-    with(|current| current.is_some_and(Current::goes_on))
+/// Whether the task, which stopped at a request, continues in the same poll.
+fn continues() -> bool {
+    with(|current| current.is_some_and(Current::continues))
 }
 
 pub(crate) fn is_inside() -> bool {

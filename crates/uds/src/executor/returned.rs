@@ -1,13 +1,13 @@
 //! A lock that a running task has given back, and of which the core does not know yet.
 //!
-//! Telling the core costs the scheduler's mutex, and the next request of the task takes that mutex
+//! A report to the core costs the scheduler's mutex, and the next request of the task takes that mutex
 //! anyway. So the task leaves the lock here. The core learns of it at once only if another task waits
 //! for the lock. The order of grants stays the same, since an unlock may come before or after the
 //! next request; see [`crate::core`].
 //!
 //! ```text
 //!   EMPTY --leave--> the lock --settle, want--> the core knows
-//!   EMPTY --want--> WANTED: `leave` refuses, and the task tells the core itself
+//!   EMPTY --want--> WANTED: `leave` refuses, and the task reports to the core itself
 //! ```
 
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl Returned {
         Returned(Arc::new(Slot(AtomicUsize::new(EMPTY))))
     }
 
-    /// Leaves a lock that the task owned. If it returns false, the task has to tell the core itself.
+    /// Leaves a lock that the task owned. If it returns false, the task has to report to the core itself.
     #[inline]
     pub(crate) fn leave(&self, lock: LockId) -> bool {
         let Slot(slot) = &*self.0;

@@ -65,7 +65,7 @@ const STREAK_MAX: u32 = 64;
 
 /// Picks the task to poll next.
 pub(crate) trait Choose {
-    /// Whether a task whose request is granted at once goes on without a choice.
+    /// Whether a task whose request is granted at once continues without a choice.
     const GOES_ON: bool;
 
     /// Picks one of `ready` or `own`, and leaves the others in `ready`.
@@ -155,7 +155,7 @@ impl Shared {
         self.publish(state);
     }
 
-    /// Parks a task that computes elsewhere, unless its result is there already. For the core it goes on
+    /// Parks a task that computes elsewhere, unless its result is there already. For the core it continues
     /// running. Returns the task to poll next.
     pub(crate) fn set_aside(&self, mut body: Body, choose: &mut impl Choose) -> Option<Body> {
         let away = body.stand.take_away().expect("the task has just left");
@@ -171,7 +171,7 @@ impl Shared {
         next
     }
 
-    /// Has a task polled again that [`Shared::set_aside`] has parked.
+    /// Schedules another poll of a task that [`Shared::set_aside`] has parked.
     pub(crate) fn bring_back(&self, task: TaskId) {
         let mut state = self.lock();
         let body = state.unpark(task);
@@ -263,7 +263,7 @@ impl Shared {
         next
     }
 
-    /// Tells the core that a task is over.
+    /// Reports to the core that a task is over.
     pub(crate) fn end(&self, body: &Body) {
         let mut state = self.lock();
         state.hear(&body.stand);
@@ -282,10 +282,10 @@ impl Shared {
         state.delivers = true;
         while let Some(effect) = state.outbox.pop_front() {
             state = match effect {
-                Effect::Waits(task) => self.tell(state, task, Body::waits),
+                Effect::Waits(task) => self.notify(state, task, Body::waits),
                 Effect::Woken { task, by, then: Then::Restart } => {
                     let by = by.map_or(WokenBy::Recall, |by| WokenBy::Task(by.number()));
-                    self.tell(state, task, |body| {
+                    self.notify(state, task, |body| {
                         body.stand.restart();
                         body.woken(by);
                     })
@@ -312,7 +312,7 @@ impl Shared {
     }
 
     /// Calls the sink of a parked task.
-    fn tell<'a>(
+    fn notify<'a>(
         &'a self,
         mut state: Inside<'a, State>,
         task: TaskId,
@@ -371,14 +371,14 @@ impl State {
         }
     }
 
-    /// Tells the core of a lock that the task gave back, before any other call for this task.
+    /// Reports to the core a lock that the task gave back, before any other call for this task.
     fn hear(&mut self, stand: &Stand) {
         if let Some(lock) = stand.returned.settle(stand.held == 0) {
             self.unlock(stand.task, lock);
         }
     }
 
-    /// Makes a task tell the core of its next unlock at once, since others wait for its lock.
+    /// Makes a task report its next unlock to the core at once, since others wait for its lock.
     fn want(&mut self, task: TaskId) {
         if let Some(lock) = self.returned[task.index()].want() {
             self.unlock(task, lock);

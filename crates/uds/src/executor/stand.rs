@@ -8,7 +8,7 @@ use crate::executor::away::Away;
 use crate::executor::returned::Returned;
 use crate::task::{Fault, Panicked, Polled, WokenBy, Work, guarded};
 
-/// The waker with which tasks are polled. It does nothing, since the core decides which tasks go on. It is
+/// The waker with which tasks are polled. It does nothing, since the core decides which tasks continue. It is
 /// recognised by its address, because its table of functions may exist several times.
 pub(crate) static WAKER: &Waker = Waker::noop();
 
@@ -25,7 +25,7 @@ impl Body {
         Body { stand: Box::new(stand) }
     }
 
-    /// Tells the sink how the task ended.
+    /// Reports to the sink how the task ended.
     pub(crate) fn report(mut self, fault: Option<Fault>) {
         // The panic of a sink was printed. It must not end the thread, which other tasks need.
         let _ = guarded(|| {
@@ -35,12 +35,12 @@ impl Body {
         });
     }
 
-    /// Tells the sink that the task waits.
+    /// Reports to the sink that the task waits.
     pub(crate) fn waits(&mut self) {
         let _ = guarded(|| self.stand.work.as_mut().expect(WORK).waits());
     }
 
-    /// Tells the sink that the task waits no longer.
+    /// Reports to the sink that the task waits no longer.
     pub(crate) fn woken(&mut self, by: WokenBy) {
         let _ = guarded(|| self.stand.work.as_mut().expect(WORK).woken(by));
     }
@@ -79,7 +79,7 @@ pub(crate) struct Stand {
     /// The task had write access to the value of a lock, or spawned a task.
     pub(crate) wrote: bool,
     pub(crate) kind: Kind,
-    /// `None` until the task tells its time.
+    /// `None` until the task sets its time.
     pub(crate) times: Option<Times>,
     /// The future is being dropped, to be made again.
     restarting: bool,
@@ -152,7 +152,7 @@ impl Stand {
         waker
     }
 
-    /// Records a new request of the running task and returns its number. `None`: the task may not go on.
+    /// Records a new request of the running task and returns its number. `None`: the task may not continue.
     #[inline]
     pub(crate) fn ask(&mut self, op: Op, waker: &Waker) -> Option<u64> {
         self.refuse_second();

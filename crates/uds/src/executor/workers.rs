@@ -25,7 +25,7 @@ pub const WORKER_NAME: &str = "uds-worker";
 pub struct Workers {
     scheduler: Scheduler,
     threads: Vec<Worker>,
-    /// Threads that were told to stop, and may still be in their last poll.
+    /// Threads that were asked to stop, and may still be in their last poll.
     leaving: Vec<Worker>,
 }
 
@@ -40,7 +40,7 @@ impl Workers {
         Ok(workers)
     }
 
-    /// Number of threads, without those that were told to stop.
+    /// Number of threads, without those that were asked to stop.
     #[must_use]
     pub fn count(&self) -> usize {
         self.threads.len()
@@ -74,7 +74,7 @@ impl Workers {
     }
 
     /// Stops all threads after their current polls, without waiting. A thread whose task computes without end
-    /// goes on; [`Workers::stop`] would wait for it for ever.
+    /// continues; [`Workers::stop`] would wait for it for ever.
     pub fn abandon(mut self) {
         let all = std::mem::take(&mut self.threads);
         self.dismiss(all);
@@ -112,8 +112,8 @@ struct Worker {
 impl Worker {
     fn start(shared: Arc<Shared>) -> io::Result<Worker> {
         let leave = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&leave);
-        let thread = thread::Builder::new().name(WORKER_NAME.into()).spawn(move || work(shared, &told))?;
+        let stopping = Arc::clone(&leave);
+        let thread = thread::Builder::new().name(WORKER_NAME.into()).spawn(move || work(shared, &stopping))?;
         Ok(Worker { leave, thread })
     }
 }

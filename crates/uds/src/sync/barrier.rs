@@ -6,7 +6,7 @@ use super::binding::Binding;
 use super::request::request;
 use crate::core::{BarrierId, Op};
 
-/// Lets tasks wait for each other. When all `parties` have arrived, they go on, and
+/// Lets tasks wait for each other. When all `parties` have arrived, they continue, and
 /// the barrier can be used again.
 ///
 /// A waiting task gives up its place. When the last task arrives, the others get places behind it, from the

@@ -55,7 +55,7 @@ impl<I: Id> Drop for Bound<I> {
 }
 
 pub(super) trait Id: Copy {
-    /// Tells the core that no task will use the object any more.
+    /// Reports to the core that no task will use the object any more.
     fn retire(self, core: &mut Core);
 }
 

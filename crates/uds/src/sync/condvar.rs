@@ -70,7 +70,7 @@ impl Condvar {
     /// Like [`Condvar::wait`], but at most until the agreed time `until`. Also returns whether that time has
     /// come. A restartable task that was woken begins from the top, and then does not wait here any more.
     ///
-    /// The wait has no limit if the task did not tell its time with [`crate::set_time`].
+    /// The wait has no limit if the task did not set its time with [`crate::set_time`].
     ///
     /// # Panics
     /// If it is polled outside of a task.

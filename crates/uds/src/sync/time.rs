@@ -1,11 +1,11 @@
-//! Agreed time, for waits that end by themselves. The scheduler reads no clock: tasks tell it the time.
+//! Agreed time, for waits that end by themselves. The scheduler reads no clock: tasks set the time.
 
 use super::request::request;
 use crate::core::Op;
 use crate::executor::current;
 use crate::executor::stand::Times;
 
-/// Tells the agreed time at which the current task runs, in any unit. Each of its waits on a
+/// Sets the agreed time at which the current task runs, in any unit. Each of its waits on a
 /// [`Condvar`](crate::Condvar) ends at `until`, once a task calls [`wake_due`] at that time or later;
 /// `u64::MAX` stands for no end.
 ///
@@ -15,7 +15,7 @@ use crate::executor::stand::Times;
 /// If it is called outside of a task.
 pub fn set_time(now: u64, until: u64) {
     current::with(|current| {
-        current.expect("time is told to a task").stand.times = Some(Times { now, until, limit: u64::MAX });
+        current.expect("only a task has a time").stand.times = Some(Times { now, until, limit: u64::MAX });
     });
 }
 
@@ -35,7 +35,7 @@ pub(super) fn has_come(limit: u64) -> bool {
     })
 }
 
-/// Ends the next waits of the current task at `limit`, if it has told its time.
+/// Ends the next waits of the current task at `limit`, if it has set its time.
 pub(super) fn limit_waits(limit: u64) {
     current::with(|current| {
         if let Some(times) = current.and_then(|current| current.stand.times.as_mut()) {

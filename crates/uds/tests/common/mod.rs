@@ -119,7 +119,7 @@ pub(crate) fn reference(programs: &[Program], locks: usize, n: usize, s: usize) 
                 }
             }
             if !moved {
-                // The task that has the turn is blocked for this round. The others go on without it.
+                // The task that has the turn is blocked for this round. The others continue without it.
                 let Some(&blocked) = turns.front() else { break };
                 turns.retain(|task| *task != blocked);
             }

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// patience limits the wait for an election, and for the last answers of a round.
-const patience = time.Minute
+// timeout limits the wait for an election, and for the last answers of a round.
+const timeout = time.Minute
 
 type load struct {
 	connections []pb.KVClient
@@ -59,7 +59,7 @@ func connect(address string) *grpc.ClientConn {
 func isLeader(address string) bool {
 	connection := connect(address)
 	defer connection.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	status := must(pb.NewMaintenanceClient(connection).Status(ctx, &pb.StatusRequest{}))
 	return status.Leader == status.Header.MemberId
@@ -67,7 +67,7 @@ func isLeader(address string) bool {
 
 func (l load) round(clients, connections int, span time.Duration) {
 	// A deadline in the context would cost the servers a timer for each write.
-	defer time.AfterFunc(span+patience, func() { log.Fatal("etcd does not answer") }).Stop()
+	defer time.AfterFunc(span+timeout, func() { log.Fatal("etcd does not answer") }).Stop()
 	latencies := make([][]time.Duration, clients)
 	began := time.Now()
 	var running sync.WaitGroup

@@ -19,7 +19,7 @@ import org.apache.zookeeper.common.X509Exception;
 /** Writes to a ZooKeeper ensemble in a closed loop. ../README.md describes its input and output. */
 final class Load {
     /** Limits the wait for an election, and for the last answers of a round. */
-    private static final int PATIENCE_MS = 120_000;
+    private static final int TIMEOUT_MS = 120_000;
 
     private final List<ZooKeeper> sessions = new ArrayList<>();
     private final List<String> paths = new ArrayList<>();
@@ -55,7 +55,7 @@ final class Load {
     }
 
     private static int leader(List<String> members) throws InterruptedException, X509Exception {
-        long end = System.currentTimeMillis() + PATIENCE_MS;
+        long end = System.currentTimeMillis() + TIMEOUT_MS;
         IOException last = null;
         for (int index = 0; System.currentTimeMillis() < end; index = (index + 1) % members.size()) {
             String[] address = members.get(index).split(":");
@@ -74,12 +74,12 @@ final class Load {
 
     private static ZooKeeper connect(String address) throws Exception {
         CompletableFuture<Void> connected = new CompletableFuture<>();
-        ZooKeeper session = new ZooKeeper(address, PATIENCE_MS, event -> {
+        ZooKeeper session = new ZooKeeper(address, TIMEOUT_MS, event -> {
             if (event.getState() == KeeperState.SyncConnected) {
                 connected.complete(null);
             }
         });
-        connected.get(PATIENCE_MS, TimeUnit.MILLISECONDS);
+        connected.get(TIMEOUT_MS, TimeUnit.MILLISECONDS);
         return session;
     }
 
@@ -99,7 +99,7 @@ final class Load {
             clients.get(index).writeUntil(began + TimeUnit.SECONDS.toNanos(seconds));
         }
         for (Client client : clients) {
-            client.done.get(seconds * 1000L + PATIENCE_MS, TimeUnit.MILLISECONDS);
+            client.done.get(seconds * 1000L + TIMEOUT_MS, TimeUnit.MILLISECONDS);
         }
         double took = (System.nanoTime() - began) / 1e9;
         long[] all = clients.stream().flatMapToLong(client -> client.latencies.build()).sorted().toArray();

@@ -50,15 +50,15 @@ impl Figures {
         let optional =
             |figure: fn(&Figures) -> Option<f64>| rounds.iter().map(figure).collect::<Option<_>>().map(join);
         Figures {
-            operations_per_second: always(|of| of.operations_per_second),
-            p50_ms: always(|of| of.p50_ms),
-            p99_ms: always(|of| of.p99_ms),
-            max_ms: optional(|of| of.max_ms),
-            cpu_ms: always(|of| of.cpu_ms),
-            generator_cpu_ms: optional(|of| of.generator_cpu_ms),
-            messages: optional(|of| of.messages),
-            bytes: optional(|of| of.bytes),
-            peak_mib: optional(|of| of.peak_mib),
+            operations_per_second: always(|round| round.operations_per_second),
+            p50_ms: always(|round| round.p50_ms),
+            p99_ms: always(|round| round.p99_ms),
+            max_ms: optional(|round| round.max_ms),
+            cpu_ms: always(|round| round.cpu_ms),
+            generator_cpu_ms: optional(|round| round.generator_cpu_ms),
+            messages: optional(|round| round.messages),
+            bytes: optional(|round| round.bytes),
+            peak_mib: optional(|round| round.peak_mib),
         }
     }
 }

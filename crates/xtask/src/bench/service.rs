@@ -17,7 +17,7 @@ pub(super) use case::{Case, Durability, Load, Records};
 const NAME: &str = "measured";
 
 /// Time limit for all replicas to become ready.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Service {
     program: PathBuf,
@@ -120,8 +120,8 @@ impl Service {
         let (slot, began) = (self.slot()?, Instant::now());
         output(&mut self.smrcloud(&["replace", NAME, &backup.to_string()]))?;
         while !self.replicas()?.iter().all(|replica| replica.state == "ready" && replica.slot >= Some(slot)) {
-            if began.elapsed() > PATIENCE {
-                let expected = format!("the state of slot {slot} after {PATIENCE:?}");
+            if began.elapsed() > TIMEOUT {
+                let expected = format!("the state of slot {slot} after {TIMEOUT:?}");
                 return Err(Trouble::Lacks { place: "the new replica".to_owned(), expected });
             }
             std::thread::sleep(Duration::from_millis(50));

@@ -74,8 +74,8 @@ impl<'a> Search<'a> {
         Ok(match self.ground {
             // `runs` has compared with the same run without the bug.
             Ground::Runs(_) => {
-                let told = said.lines().next().and_then(|line| line.split_once(' '));
-                told.map(|(run, said)| Found { run: run.parse().ok(), said: said.to_owned() })
+                let parts = said.lines().next().and_then(|line| line.split_once(' '));
+                parts.map(|(run, said)| Found { run: run.parse().ok(), said: said.to_owned() })
             }
             Ground::Tests(_) if is_success => None,
             Ground::Tests(_) => {

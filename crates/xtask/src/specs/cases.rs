@@ -71,7 +71,7 @@ pub(crate) fn all() -> Vec<Case> {
         Case::classic("a laggard", "CaughtUp", &[]),
         Case::classic("a laggard, with state transfer", "CaughtUp", &[("Transfer", "TRUE")]),
         Case::classic("blacklists", "Agree", &MERGING),
-        Case::classic("a blacklist that does not change", "Agree", &FIXED).holds(),
+        Case::classic("a blacklist that does not change", "Agree", &FIXED).without_violation(),
         Case::lanes("a laggard", "{}", 3, 0, "rotating")
             .with("Forgets", "TRUE")
             .invariants(vec!["CaughtUp", "Logs"]),
@@ -185,7 +185,7 @@ impl Case {
         Case { expected, ..self }
     }
 
-    fn holds(self) -> Case {
+    fn without_violation(self) -> Case {
         self.expecting(Expected::Holds)
     }
 

@@ -94,7 +94,7 @@ The depth of the complete state graph search is 2.
 ";
 
     #[test]
-    fn a_counterexample_is_told_in_words() {
+    fn a_counterexample_is_given_in_words() {
         let found = Found::read(BROKEN).expect("TLC came to an end");
         assert_eq!(found.verdict, Verdict::Broken("I1".into()));
         assert_eq!((found.states, found.depth), (567, 2));

@@ -81,11 +81,11 @@ class Context:
 
     def after(self, delay: timedelta, *words: str) -> None:
         """Starts another command after this much agreed time. Its reply is dropped."""
-        self._run.tell(pb.Operation(spawn=pb.Spawn(words=words, delay_ms=milliseconds(delay))))
+        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words, delay_ms=milliseconds(delay))))
 
     def spawn(self, *words: str) -> None:
         """Starts another command at once. Its reply is dropped."""
-        self._run.tell(pb.Operation(spawn=pb.Spawn(words=words)))
+        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words)))
 
     def _random_u64(self) -> int:
         return int.from_bytes(self.random_bytes(8), "little")

@@ -6,7 +6,7 @@ itself, from the stream if need be:
 
     next job                      this thread has no run    this thread waits for a Result
     Start, snapshot or restore    does it                   passes the baton to a free thread
-    a turn of its own run                                   goes on
+    a turn of its own run                                   continues
     a turn of another run         passes the baton to the thread of that run
 
 Only the holder of the baton touches the relay, so the relay needs no lock.
@@ -58,7 +58,7 @@ class Relay:
         self._batch += message
 
     def await_turn(self, run: int) -> pb.Turn:
-        """Lets other runs go on until the host answers this one."""
+        """Lets other runs continue until the host answers this one."""
         mailbox = self._waiting[run] = SimpleQueue()
         try:
             self._pass_baton()

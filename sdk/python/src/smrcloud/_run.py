@@ -33,7 +33,7 @@ class Run:
         self._begin_step()
 
     def check(self) -> None:
-        """Raises unless the handler may go on."""
+        """Raises unless the handler may continue."""
         if self._has_ended:
             raise RuntimeError("the command of this context has ended; use the context of the current one")
         if get_ident() != self._thread:
@@ -41,14 +41,14 @@ class Run:
         if self._is_aborted:
             raise Aborted
 
-    def tell(self, operation: pb.Operation) -> None:
+    def collect(self, operation: pb.Operation) -> None:
         """Collects an operation that has no result."""
         self.check()
         self._step.operations.append(operation)
 
     def ask(self, operation: pb.Operation) -> pb.Result:
         """Ends the step with this operation, and waits for its result."""
-        self.tell(operation)
+        self.collect(operation)
         self._post_step()
         if not self._is_aborted:
             self._begin_step()
@@ -62,7 +62,7 @@ class Run:
         return _value_of(self.ask(pb.Operation(container=container, read=key)).entries[0])
 
     def write(self, container: int, key: bytes, value: bytes | None) -> None:
-        self.tell(pb.Operation(container=container, write=pb.Entry(key=key, value=value)))
+        self.collect(pb.Operation(container=container, write=pb.Entry(key=key, value=value)))
         if container in self.locked:
             self.locked[container][key] = value
 
@@ -73,7 +73,7 @@ class Run:
     def unlock(self, container: int) -> None:
         self.locked.pop(container, None)
         if not (self._is_aborted or self._has_ended):
-            self.tell(pb.Operation(container=container, unlock=NOTHING))
+            self.collect(pb.Operation(container=container, unlock=NOTHING))
 
     def reply(self, reply: bytes) -> None:
         self._step.reply = reply

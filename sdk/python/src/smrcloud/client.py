@@ -32,7 +32,7 @@ _PAUSE_MAX_S = 1.0
 # An attempt with less time than this would likely end as `Unknown`.
 _ATTEMPT_MIN_S = 0.1
 
-# The gateway's answer at the deadline tells whether the command ran. The client waits this much longer.
+# The gateway's answer at the deadline says whether the command ran. The client waits this much longer.
 _GRACE_S = 5.0
 
 

@@ -78,7 +78,7 @@ fn a_scan_over_bytes_that_are_long_as_text_is_as_long_as_in_the_first_release() 
 }
 
 #[test]
-fn pages_give_every_entry_and_tell_whether_there_are_more() {
+fn pages_give_every_entry_and_show_whether_there_are_more() {
     let long = "\u{1}".repeat(15);
     let put = |key: &str, value: &str| format!("put {key} {value}");
     let (a, b, c, d) = (put("a", &long), put("b", "short"), put("c", "5"), put("d", &long));

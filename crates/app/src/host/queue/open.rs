@@ -82,12 +82,12 @@ impl OpenSlot {
         }
     }
 
-    /// How long the command at `place` may go on.
+    /// How long the command at `place` may run.
     pub(super) fn may(&self, place: &Place) -> May {
         match self.is_limited {
             _ if self.stops.contains(place) => May::NotBegin,
             true => May::LockOften,
-            false => May::GoOn,
+            false => May::Unlimited,
         }
     }
 

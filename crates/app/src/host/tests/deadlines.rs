@@ -68,9 +68,9 @@ fn deadlines_and_times_of_waiting_commands_survive_checkpoints_and_restores() {
 }
 
 /// Waits for 2 ms, and replies with the time at which it was decided.
-struct Patient(smr_uds::Mutex<()>, smr_uds::Condvar);
+struct Waiter(smr_uds::Mutex<()>, smr_uds::Condvar);
 
-impl Application for Patient {
+impl Application for Waiter {
     async fn execute(&self, ctx: &Context, _: &[u8]) -> Vec<u8> {
         let (_guard, is_over) = self.1.wait_until(self.0.lock().await, ctx.decided().plus_ms(2).0).await;
         assert!(is_over, "nothing else wakes it");
@@ -90,8 +90,8 @@ impl Application for Patient {
 fn a_wait_of_the_application_ends_at_its_limit_also_after_a_restore() {
     let bench = || {
         let (sink, events) = collect();
-        let patient = Patient(smr_uds::Mutex::new(()), smr_uds::Condvar::new());
-        let host = Host::new(patient, HostConfig::new(preset::sequential()), sink).unwrap();
+        let waiter = Waiter(smr_uds::Mutex::new(()), smr_uds::Condvar::new());
+        let host = Host::new(waiter, HostConfig::new(preset::sequential()), sink).unwrap();
         Bench { host: Box::new(host), events, executor: Seeded::new(3) }
     };
     let mut first = bench();

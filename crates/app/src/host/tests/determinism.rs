@@ -81,7 +81,7 @@ fn outcomes_and_snapshots_are_equal_on_any_number_of_threads_and_in_any_order_of
 }
 
 #[test]
-fn a_replica_that_begins_at_a_snapshot_goes_on_like_the_others() {
+fn a_replica_that_begins_at_a_snapshot_continues_like_the_others() {
     for name in preset::NAMES {
         let scheduler = preset::by_name(name, 4).unwrap();
         let others = events_of(scheduler, None, 0, None);

@@ -157,7 +157,7 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
     let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
     let outcomes = vec![refused.clone(), answer("ok"), answer("v"), refused, answer("v")];
     assert_eq!(plain(bench.run()), [executed(1, outcomes, vec![])]);
-    // By default, an application tells of no command that it only reads.
+    // By default, an application declares no command as one that only reads.
     let mut bench = Bench::sequential();
     let rulings = Rulings { readers: [0].into(), ..Rulings::default() };
     bench.host.execute(SlotWork { rulings, ..work(1, &["move 0 1 0"]) }).unwrap();

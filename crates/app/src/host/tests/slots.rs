@@ -43,7 +43,7 @@ fn gaps_and_repetitions_of_slots_are_refused() {
 }
 
 #[test]
-fn failures_of_the_application_become_outcomes_and_later_commands_go_on() {
+fn failures_of_the_application_become_outcomes_and_later_commands_continue() {
     let config = HostConfig { reply_bytes_max: 10, ..HostConfig::new(preset::sequential()) };
     let mut bench = Bench::new(config);
     bench.host.execute(work(1, &["nonsense", "wait", "long 10", "long 11", "audit"])).unwrap();
@@ -85,7 +85,7 @@ fn replies_that_are_too_large_together_give_way_to_small_ones_and_the_commands_h
 }
 
 #[test]
-fn the_context_tells_time_caller_and_a_chance_of_its_own() {
+fn the_context_gives_time_caller_and_a_chance_of_its_own() {
     let mut bench = Bench::sequential();
     let replies = bench.replies(1, &["time", "caller", "chance", "chance"]);
     assert_eq!(replies[0], "1001");

@@ -15,7 +15,7 @@ fn a_snapshot_holds_all_earlier_slots_and_no_later_one() {
 }
 
 #[test]
-fn a_restored_host_goes_on_like_the_one_that_gave_the_snapshot() {
+fn a_restored_host_continues_like_the_one_that_gave_the_snapshot() {
     let mut first = Bench::kv();
     first.replies(1, &["put a 1", "put \"b c\" 2"]);
     first.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();

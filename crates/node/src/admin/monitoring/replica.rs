@@ -73,7 +73,7 @@ impl Monitored for ReplicaMonitor {
 fn obstacle(status: &NodeStatus) -> Option<String> {
     let name = &status.name;
     if status.phase == NodePhase::Halted {
-        return Some(format!("it has halted; `smrcloud status {name}` tells why"));
+        return Some(format!("it has halted; `smrcloud status {name}` shows why"));
     }
     if status.unreleased {
         return Some("it executes no commands, because the log names another program".to_owned());

@@ -29,11 +29,11 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 pub struct Client {
     reader: BufReader<ReadHalf<ClientStream<TcpStream>>>,
     writer: WriteHalf<ClientStream<TcpStream>>,
-    patience: Duration,
+    time_limit: Duration,
 }
 
 impl Client {
-    /// Connects to the replica at `address` with the channel key `replica`. The limit `patience` holds for
+    /// Connects to the replica at `address` with the channel key `replica`. `time_limit` applies to
     /// this call and for each later question.
     ///
     /// # Errors
@@ -42,12 +42,12 @@ impl Client {
         address: &str,
         replica: PublicKey,
         administrator: &ChannelKey,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Client, OperatorError> {
         let dialer = Dialer::new(administrator, replica, Role::Operator, address);
-        let stream = dialer.dial(patience).await.map_err(OperatorError::Unreachable)?;
+        let stream = dialer.dial(time_limit).await.map_err(OperatorError::Unreachable)?;
         let (reader, writer) = tokio::io::split(stream);
-        Ok(Client { reader: BufReader::new(reader), writer, patience })
+        Ok(Client { reader: BufReader::new(reader), writer, time_limit })
     }
 
     /// As [`Client::connect`], as the supervisor of a zone, whose key has this grant.
@@ -59,10 +59,10 @@ impl Client {
         replica: PublicKey,
         key: &ChannelKey,
         grant: ZoneGrant,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Client, OperatorError> {
-        let mut client = Client::connect(address, replica, key, patience).await?;
-        client.tell(Ask::Zone(Box::new(grant)), &Answer::Granted).await?;
+        let mut client = Client::connect(address, replica, key, time_limit).await?;
+        client.submit(Ask::Zone(Box::new(grant)), &Answer::Granted).await?;
         Ok(client)
     }
 
@@ -94,7 +94,7 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn readmit(&mut self, readmission: ReadmissionCertificate) -> Result<(), OperatorError> {
-        self.tell(Ask::Readmit(readmission), &Answer::Readmitted).await
+        self.submit(Ask::Readmit(readmission), &Answer::Readmitted).await
     }
 
     /// Sends an order to the replica.
@@ -102,18 +102,18 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn order(&mut self, order: Order) -> Result<(), OperatorError> {
-        self.tell(Ask::Order(order), &Answer::Ordered).await
+        self.submit(Ask::Order(order), &Answer::Ordered).await
     }
 
-    /// Has a replica whose replay differs in `slot` give up the history that it witnessed.
+    /// Orders a replica whose replay differs in `slot` to give up the history that it witnessed.
     ///
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn accept_replay(&mut self, slot: Slot, accepted: Accepted) -> Result<(), OperatorError> {
-        self.tell(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
+        self.submit(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
     }
 
-    /// Tells the replica which clients to accept, and which local settings to use.
+    /// Configures the clients that the replica accepts, and its local settings.
     ///
     /// # Errors
     /// The connection fails, or the replica refuses. Replicas of the first release know neither question;
@@ -123,23 +123,23 @@ impl Client {
         for (ask, is_usual) in
             [(Ask::Access(local.clients), accepts_all), (Ask::Settings(local.settings), has_own)]
         {
-            match self.tell(ask, &Answer::Ordered).await {
+            match self.submit(ask, &Answer::Ordered).await {
                 Err(error) if is_usual && error.is_unknown() => {}
-                told => told?,
+                answered => answered?,
             }
         }
         let Some(checkpoints) = local.checkpoints else { return Ok(()) };
-        self.tell(Ask::Checkpoints(checkpoints), &Answer::Ordered).await
+        self.submit(Ask::Checkpoints(checkpoints), &Answer::Ordered).await
     }
 
-    /// Tells the replica where all members are now, ordered by id, each as `host:port`. It holds at once and
-    /// after a restart, and clients of the replica learn it.
+    /// Sends the replica the current addresses of all members, ordered by id, each as `host:port`. It holds
+    /// at once and after a restart, and clients of the replica learn it.
     ///
     /// # Errors
     /// The connection fails, or the replica refuses. Replicas of earlier releases do not know the question
-    /// ([`OperatorError::is_unknown`]); they read only the file of [`crate::dir::addresses::tell`].
+    /// ([`OperatorError::is_unknown`]); they read only the file of [`crate::dir::addresses::write()`].
     pub async fn addresses(&mut self, addresses: Vec<String>) -> Result<(), OperatorError> {
-        self.tell(Ask::Addresses(addresses), &Answer::Ordered).await
+        self.submit(Ask::Addresses(addresses), &Answer::Ordered).await
     }
 
     /// Stops the replica.
@@ -147,11 +147,11 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn stop(&mut self) -> Result<(), OperatorError> {
-        self.tell(Ask::Stop, &Answer::Stopping).await
+        self.submit(Ask::Stop, &Answer::Stopping).await
     }
 
     /// Sends an order, and waits for its confirmation.
-    async fn tell(&mut self, ask: impl Serialize, confirmation: &Answer) -> Result<(), OperatorError> {
+    async fn submit(&mut self, ask: impl Serialize, confirmation: &Answer) -> Result<(), OperatorError> {
         let answer = self.ask(ask).await?;
         if answer == *confirmation { Ok(()) } else { Err(unexpected(answer)) }
     }
@@ -169,16 +169,16 @@ impl Client {
             write_frame(&mut self.writer, &serde_json::to_vec(&ask)?).await?;
             self.writer.flush().await
         };
-        let sent = timeout(self.patience, sending).await;
-        sent.map_err(|_| OperatorError::Silent(self.patience))?.map_err(OperatorError::Broken)?;
+        let sent = timeout(self.time_limit, sending).await;
+        sent.map_err(|_| OperatorError::Silent(self.time_limit))?.map_err(OperatorError::Broken)?;
         let bytes = self.frame().await?;
         serde_json::from_slice(&bytes).map_err(|error| OperatorError::Unexpected(error.to_string()))
     }
 
     async fn frame(&mut self) -> Result<Vec<u8>, OperatorError> {
-        let bytes = timeout(self.patience, read_frame(&mut self.reader, ANSWER_BYTES_MAX)).await;
+        let bytes = timeout(self.time_limit, read_frame(&mut self.reader, ANSWER_BYTES_MAX)).await;
         let bytes =
-            bytes.map_err(|_| OperatorError::Silent(self.patience))?.map_err(OperatorError::Broken)?;
+            bytes.map_err(|_| OperatorError::Silent(self.time_limit))?.map_err(OperatorError::Broken)?;
         bytes.ok_or_else(|| OperatorError::Broken(closed()))
     }
 }

@@ -67,7 +67,7 @@ mod tests {
     }
 
     /// The names of the events at looks in these intervals, while the command computes after `operations`.
-    fn told(interval: Duration, looks: u32, operations: impl Fn(u32) -> u64) -> Vec<(u32, &'static str)> {
+    fn reports(interval: Duration, looks: u32, operations: impl Fn(u32) -> u64) -> Vec<(u32, &'static str)> {
         let (began, mut overtime) = (Instant::now(), Overtime::default());
         let look = |count: u32| {
             let events = overtime.look(began + interval * count, vec![command(operations(count))]);
@@ -79,16 +79,16 @@ mod tests {
 
     #[test]
     fn a_command_is_slow_once_and_endless_again_and_again() {
-        assert_eq!(told(PERIOD, 101, |_| 3), [(5, "slow"), (50, "endless"), (100, "endless")]);
+        assert_eq!(reports(PERIOD, 101, |_| 3), [(5, "slow"), (50, "endless"), (100, "endless")]);
     }
 
     #[test]
-    fn an_operation_begins_the_time_anew() {
-        assert_eq!(told(PERIOD, 200, |look| (look / 4).into()), []);
+    fn an_operation_resets_the_time() {
+        assert_eq!(reports(PERIOD, 200, |look| (look / 4).into()), []);
     }
 
     #[test]
     fn a_machine_that_slept_for_an_hour_takes_no_command_for_endless() {
-        assert_eq!(told(Duration::from_secs(3600), 3, |_| 3), []);
+        assert_eq!(reports(Duration::from_secs(3600), 3, |_| 3), []);
     }
 }

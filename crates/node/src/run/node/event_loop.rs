@@ -46,7 +46,7 @@ pub(super) struct Ends {
 /// of a turn.
 const HELD_MAX: usize = 4096;
 
-/// How long a primary that was told to stop waits for its successor. Without one, the others would have to
+/// How long a primary that is stopping waits for its successor. Without one, the others would have to
 /// find out that it is gone.
 const HAND_OVER: Duration = Duration::from_millis(500);
 
@@ -75,7 +75,7 @@ pub(super) struct EventLoop {
     /// is charged to it meanwhile.
     pub(super) asker: Option<(ReplicaId, Account)>,
     pub(super) effects: Vec<Effect>,
-    /// Set if the replica cannot go on.
+    /// Set if the replica cannot continue.
     pub(super) failed: Option<Ended>,
     /// When the replica ends, even if no other one has taken over its role as the primary.
     pub(super) leaves_by: Option<Instant>,
@@ -194,7 +194,7 @@ impl EventLoop {
                 Control::Status(reply) => {
                     let core_silent = self.silence.lasts(Instant::now());
                     let mut status = self.replica.status();
-                    // Telling the administrator is a promise, so it must be on disk first.
+                    // The answer to the administrator is a promise, so it must be on disk first.
                     status.sealed = status.sealed.filter(|_| self.gate.is_open());
                     let forgot = self.unnamed.is_some();
                     let endless = self.execution.endless();
@@ -222,7 +222,7 @@ impl EventLoop {
         ControlFlow::Continue(())
     }
 
-    /// Has another replica take over the role of the primary, if this one has it. Returns whether that takes
+    /// Hands the role of the primary to another replica, if this one has it. Returns whether that takes
     /// a moment.
     fn hands_over(&mut self) -> bool {
         let may_resign = self.replica.may_resign();

@@ -28,7 +28,7 @@ pub(super) struct Hosted {
 }
 
 impl Hosts {
-    /// Has all later hosts use this scheduler.
+    /// Sets the scheduler of all later hosts.
     pub(super) fn schedule(&mut self, genesis: &Genesis, scheduling: &Scheduling) {
         self.config = Hosts::config(genesis, scheduling);
     }

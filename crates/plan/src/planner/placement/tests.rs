@@ -82,7 +82,7 @@ fn places_without_room_are_refused_at_their_position() {
 }
 
 #[test]
-fn replicas_on_one_machine_are_told_only_where_it_is_true() {
+fn replicas_on_one_machine_are_reported_only_where_it_is_true() {
     let here = planned("crash", 1, "name = \"a\"\n\nname = \"b\"\ndocker = \"unix:///run/docker.sock\"");
     let here = here.expect("there is room");
     assert!(
@@ -96,7 +96,7 @@ fn replicas_on_one_machine_are_told_only_where_it_is_true() {
 }
 
 #[test]
-fn zones_that_share_an_address_an_engine_or_a_machine_are_told() {
+fn zones_that_share_an_address_an_engine_or_a_machine_are_reported() {
     let far = machines(&["b", "c"]);
     for place in [
         "ssh = \"root@b.example.org:2222\"",
@@ -105,8 +105,8 @@ fn zones_that_share_an_address_an_engine_or_a_machine_are_told() {
         "address = \"b.example.org\"",
     ] {
         let shared = planned("crash", 1, &format!("name = \"a\"\n{place}\n\n{far}")).expect("there is room");
-        let told = "Different zones share b.example.org: if it fails, so do the places a and b.";
-        assert!(warns(&shared, told), "{place}: {:?}", shared.warnings);
+        let warning = "Different zones share b.example.org: if it fails, so do the places a and b.";
+        assert!(warns(&shared, warning), "{place}: {:?}", shared.warnings);
         let zoned = format!("name = \"a\"\nzone = \"b\"\n{place}\n\n{far}");
         assert!(!warns(&planned("crash", 1, &zoned).expect("there is room"), "Different zones"));
     }

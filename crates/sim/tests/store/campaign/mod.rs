@@ -401,7 +401,7 @@ impl Run {
             self.summary.kept += 1;
             let given = self.state.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
             self.summary.built_on += u64::from(kept.written_bytes < given);
-            if let Some(damage) = kept.mended {
+            if let Some(damage) = kept.repaired {
                 return Err(Wrong::Found(format!("mended what nothing had damaged: {damage}")));
             }
             // A checkpoint may exist although its call failed, so its size is unknown.

@@ -13,7 +13,7 @@ use crate::output::{Code, Trouble};
 const NONE: &[u8] = b"(none)";
 
 /// An answer, with facts from further commands.
-pub(super) struct Told {
+pub(super) struct Answered {
     /// The reply that holds the answer.
     pub(super) certified: Proven,
     /// The answer. It differs from the reply if that is a part of a scan.
@@ -24,9 +24,9 @@ pub(super) struct Told {
     pub(super) next: Option<String>,
 }
 
-impl From<Proven> for Told {
-    fn from(certified: Proven) -> Told {
-        Told { answer: certified.outcome.clone(), certified, found: None, next: None }
+impl From<Proven> for Answered {
+    fn from(certified: Proven) -> Answered {
+        Answered { answer: certified.outcome.clone(), certified, found: None, next: None }
     }
 }
 
@@ -37,7 +37,7 @@ pub(super) async fn complete(
     command: &[u8],
     answer: Result<Proven, Failure>,
     until: Instant,
-) -> Result<Told, Trouble> {
+) -> Result<Answered, Trouble> {
     timeout_at(until, ask_further(client, name, command, answer)).await.unwrap_or_else(|_| {
         let late = format!("{name} did not answer all questions that this command takes in time");
         let help = "it changed nothing, so ask again; --timeout gives it longer";
@@ -50,7 +50,7 @@ async fn ask_further(
     name: &str,
     command: &[u8],
     answer: Result<Proven, Failure>,
-) -> Result<Told, Trouble> {
+) -> Result<Answered, Trouble> {
     let failed = |failure| explain(&failure, name);
     let words = words(command).unwrap_or_default();
     match (&words[..], answer) {
@@ -67,7 +67,7 @@ async fn ask_further(
             let is_cut = page.outcome.ends_with(MORE);
             Ok(scanned(page, is_cut, count))
         }
-        (_, answer) => answer.map(Told::from).map_err(failed),
+        (_, answer) => answer.map(Answered::from).map_err(failed),
     }
 }
 
@@ -85,9 +85,9 @@ fn words(text: &[u8]) -> Option<Vec<Vec<u8>>> {
 }
 
 /// The answer to a `get`. If it is `(none)`, a scan from the key shows whether that is the value.
-async fn get(client: &Client, key: &[u8], certified: Proven) -> Result<Told, Failure> {
+async fn get(client: &Client, key: &[u8], certified: Proven) -> Result<Answered, Failure> {
     if certified.outcome != NONE {
-        return Ok(Told { found: Some(true), ..certified.into() });
+        return Ok(Answered { found: Some(true), ..certified.into() });
     }
     let line = match client.call_proven(format!("scan {} 1", written(key)).into_bytes()).await {
         Err(Failure::Fault(_)) => page(client, key, b"1").await?,
@@ -99,13 +99,13 @@ async fn get(client: &Client, key: &[u8], certified: Proven) -> Result<Told, Fai
 }
 
 /// The answer to a `get`, taken from a scan that begins at `key`.
-fn read(key: &[u8], line: Proven) -> Told {
+fn read(key: &[u8], line: Proven) -> Answered {
     let entry =
         entries(&line.outcome).and_then(|entries| entries.into_iter().find(|(found, _)| found == key));
     let found = Some(entry.is_some());
     // Another client may have changed the value in between.
     let answer = entry.map_or_else(|| NONE.to_vec(), |(_, value)| value);
-    Told { certified: line, answer, found, next: None }
+    Answered { certified: line, answer, found, next: None }
 }
 
 /// As many entries of a scan as fit into one reply. `None` if the service runs an earlier release without the
@@ -116,8 +116,8 @@ async fn page(client: &Client, start: &[u8], count: &[u8]) -> Result<Option<Prov
     Ok(Some(page).filter(|page| !smr_wire::client::is_error(&page.outcome)))
 }
 
-/// The answer to a scan for `count` entries. `is_cut` tells whether it reached the size limit.
-fn scanned(certified: Proven, is_cut: bool, count: &[u8]) -> Told {
+/// The answer to a scan for `count` entries. `is_cut` indicates whether it reached the size limit.
+fn scanned(certified: Proven, is_cut: bool, count: &[u8]) -> Answered {
     let count = std::str::from_utf8(count).ok().and_then(|count| count.parse::<usize>().ok());
     let (Some(count), Some(entries)) = (count, entries(&certified.outcome)) else {
         return certified.into();
@@ -127,7 +127,7 @@ fn scanned(certified: Proven, is_cut: bool, count: &[u8]) -> Told {
     let next = next.map(|key| format!("scan {} {left}", written(&key)));
     let lines = entries.iter().map(|(key, value)| format!("{} {}\n", written(key), written(value)));
     let answer = lines.collect::<String>().into_bytes();
-    Told { certified, answer, found: None, next }
+    Answered { certified, answer, found: None, next }
 }
 
 /// The keys and values in the reply to `scan` or `page`. `None` for any other reply, such as an error.
@@ -190,8 +190,8 @@ mod tests {
         };
         let key = ClientKey::fresh().expect("chance");
         let client = services::client(descriptor, &key, smr_client::Config::default()).expect("it can work");
-        let told = complete(&client, "kv", b"get k", Ok(certified(NONE)), Instant::now()).await;
-        assert!(told.is_err_and(|late| late.to_string().contains("did not answer all questions")));
+        let answered = complete(&client, "kv", b"get k", Ok(certified(NONE)), Instant::now()).await;
+        assert!(answered.is_err_and(|late| late.to_string().contains("did not answer all questions")));
     }
 
     #[test]
@@ -204,8 +204,8 @@ mod tests {
             (b"l v\n", false, b"(none)"),
             (b"", false, b"(none)"),
         ] {
-            let told = read(b"k", certified(line));
-            assert_eq!((told.found, &told.answer[..]), (Some(found), value), "{line:?}");
+            let answered = read(b"k", certified(line));
+            assert_eq!((answered.found, &answered.answer[..]), (Some(found), value), "{line:?}");
         }
     }
 
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_a_scan_are_told_from_an_error() {
+    fn lines_of_a_scan_are_distinguished_from_an_error() {
         let reply = b"a 1\n\"b c\" \"\xff\\n\"\nd \"\"\n";
         let entry = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
         assert_eq!(entries(reply), Some(vec![entry(b"a", b"1"), entry(b"b c", b"\xff\n"), entry(b"d", b"")]));

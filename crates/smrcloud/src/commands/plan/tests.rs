@@ -91,7 +91,7 @@ fn every_example_is_planned() {
 }
 
 #[test]
-fn a_program_that_is_not_there_is_told_before_anything_is_started() {
+fn a_program_that_is_not_there_is_reported_before_anything_is_started() {
     let dir = tempfile::tempdir().expect("a directory");
     let description = dir.path().join("shop.toml");
     let of = |program: &str| missing_program(&Application::Program(program.to_owned()), &description);

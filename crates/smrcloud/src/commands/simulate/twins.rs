@@ -139,7 +139,7 @@ fn text(report: &Report) -> String {
     let totals = &report.totals;
     format!(
         "{} scenarios of {} rounds, {} failures, in {:.1} s ({:.0} an hour).\n{:.3} % of the {} that differ in more than \
-         names,\nof {} in all; go on with --from {}.\n{}",
+         names,\nof {} in all; continue with --from {}.\n{}",
         report.scenarios,
         report.rounds,
         totals.failures.len(),

@@ -22,7 +22,7 @@ pub(super) struct Session {
 
 /// The result of an action.
 #[derive(Serialize, Default)]
-pub(super) struct Told {
+pub(super) struct Report {
     /// Of the commands that ran in the same slot.
     beside: Vec<Reply>,
     #[serde(flatten)]
@@ -45,7 +45,7 @@ impl Session {
         Session { trial, command_bytes_max, client: 0, beside: Vec::new() }
     }
 
-    pub(super) fn act(&mut self, action: Action) -> Result<Told, TrialError> {
+    pub(super) fn act(&mut self, action: Action) -> Result<Report, TrialError> {
         let mut tried = Tried::default();
         match action {
             Action::Command(command) => {
@@ -67,7 +67,7 @@ impl Session {
                 tried.outcomes.push(Some(CommandOutcome::Answer(self.trial.digest().to_string().into())));
             }
         }
-        Ok(Told::new(tried, &[]))
+        Ok(Report::new(tried, &[]))
     }
 
     /// Whether commands wait for [`Action::Flush`] or a further command.
@@ -76,12 +76,12 @@ impl Session {
     }
 
     /// Executes the added commands in one slot. As in a service, the host never gets one that is too large.
-    fn execute(&mut self) -> Result<Told, TrialError> {
+    fn execute(&mut self) -> Result<Report, TrialError> {
         let mut commands = std::mem::take(&mut self.beside);
         let fits = |command: &HostCommand| command.command.len() <= self.command_bytes_max;
         let too_large: Vec<usize> = (0..commands.len()).filter(|index| !fits(&commands[*index])).collect();
         commands.retain(fits);
-        Ok(Told::new(self.trial.execute(commands)?, &too_large))
+        Ok(Report::new(self.trial.execute(commands)?, &too_large))
     }
 
     fn add(&mut self, command: Vec<u8>, times: usize) -> Result<(), TrialError> {
@@ -94,9 +94,9 @@ impl Session {
     }
 }
 
-impl Told {
+impl Report {
     /// `too_large` has the ascending positions of the commands that were not executed.
-    fn new(tried: Tried, too_large: &[usize]) -> Told {
+    fn new(tried: Tried, too_large: &[usize]) -> Report {
         let mut beside: Vec<Reply> = tried.outcomes.into_iter().map(Reply::of).collect();
         for position in too_large {
             beside
@@ -104,7 +104,7 @@ impl Told {
         }
         let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
         let (reply, Findings { anomalies, undecided }) = (beside.pop().unwrap_or_default(), tried.findings);
-        Told { reply, beside, woken, differences: tried.differences, anomalies, undecided }
+        Report { reply, beside, woken, differences: tried.differences, anomalies, undecided }
     }
 
     /// What people read, and what scripts expect.

@@ -10,7 +10,7 @@ use crate::processes::deployed::PAXOS;
 use crate::processes::places::docker;
 use crate::processes::until;
 
-/// Has the `docker` of this service's commands speak with `engine`.
+/// Connects the `docker` of this service's commands to `engine`.
 fn use_engine(service: &Service, engine: &Dockerd) {
     let (path, address) = (std::env::var("PATH").expect("a path"), engine.address());
     fs::create_dir(service.path("bin")).expect("a directory");

@@ -15,7 +15,7 @@ use crate::processes::clients::client;
 use crate::processes::deployed::{Deployed, Kind};
 use crate::processes::until;
 
-const PATIENCE_MS: u64 = 150_000;
+const TIMEOUT_MS: u64 = 150_000;
 
 pub(super) struct Service(Deployed);
 
@@ -50,7 +50,7 @@ impl Service {
     }
 
     pub(super) fn client(&self) -> Client {
-        client(&self.descriptor(), PATIENCE_MS)
+        client(&self.descriptor(), TIMEOUT_MS)
     }
 
     pub(super) async fn call(&self, command: &str) -> String {
@@ -109,7 +109,7 @@ impl Counting {
         Counting { clients: (0..3).map(count).collect(), answered, ends }
     }
 
-    pub(super) async fn goes_on(&self) {
+    pub(super) async fn continues(&self) {
         let goal = self.answered.load(Relaxed) + 30;
         until("the service answers", || self.answered.load(Relaxed) >= goal).await;
     }

@@ -9,7 +9,7 @@ pub(super) enum Act {
     Read(usize),
     /// Gives back a lock. The number behind the last lock stands for the semaphore.
     Unlock(usize),
-    /// Waits with a lock that the task holds. When it comes to the act again, it goes on without waiting.
+    /// Waits with a lock that the task holds. When it comes to the act again, it continues without waiting.
     Wait(usize),
     NotifyOne,
     NotifyAll,

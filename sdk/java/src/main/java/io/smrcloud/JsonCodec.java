@@ -54,7 +54,7 @@ final class JsonCodec<V> implements Codec<V> {
   @Override
   public ByteString encode(V value) {
     String json = writer.writeValueAsString(value);
-    // Jackson cannot refuse these numbers when it writes. Its parser tells them from text.
+    // Jackson cannot refuse these numbers when it writes. Its parser distinguishes them from text.
     if (json.contains("NaN") || json.contains("Infinity")) {
       try {
         MAPPER.readTree(json);

@@ -63,7 +63,7 @@ class ProcessTest {
   }
 
   @Test
-  void withoutHostTheProcessTellsHowToStartIt() throws Exception {
+  void withoutHostTheProcessExplainsHowToStartIt() throws Exception {
     start("");
     assertEquals(2, process.waitFor());
     assertTrue(process.errorReader().lines().anyMatch(line -> line.contains("smrcloud try")));

@@ -13,7 +13,7 @@ public sealed class CallException extends Exception permits RefusedException {
     this.idempotencyKey = idempotencyKey;
   }
 
-  /** Tells whether the command ran. */
+  /** Says whether the command ran. */
   public Code code() {
     return code;
   }

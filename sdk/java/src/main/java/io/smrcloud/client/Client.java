@@ -18,7 +18,7 @@ import tools.jackson.databind.json.JsonMapper;
 
 /** Calls a service through {@code smrcloud gateway}. Threads may share one client. */
 public final class Client {
-  // The gateway's answer at the deadline tells whether the command ran, so it is worth a wait.
+  // The gateway's answer at the deadline says whether the command ran, so it is worth a wait.
   private static final Duration GRACE = Duration.ofSeconds(5);
   private static final long FIRST_PAUSE_MS = 20;
   private static final long MAX_PAUSE_MS = 1000;
