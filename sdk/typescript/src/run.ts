@@ -3,9 +3,9 @@
 //   running --request--> asking --Result--> running --handler ends--> ended
 //                        asking --Abort---> aborted
 //
-// A handler that continues while its run is asking (Promise.all, a forgotten await) fails its command, even if
-// it catches the error. This is the same on every replica: a request leaves the process only after all ready
-// promise callbacks have run, so its Result can never overtake them.
+// A handler that continues while its run is asking (Promise.all, a forgotten await) fails its command, even
+// if it catches the error. This is the same on every replica: a request leaves the process only after all
+// ready promise callbacks have run, so its Result can never overtake them.
 
 import { inspect } from "node:util";
 
