@@ -11,7 +11,7 @@
 //! event loop only hands it over. Each answer is followed by a frame with the data.
 
 mod client;
-mod restoring;
+mod restored;
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use crate::admin::operator::Answer;
 use crate::runtime::{Control, Runtime};
 
-pub use restoring::{RestoreError, Restored};
+pub use restored::{RestoreError, Restored};
 
 /// Most bytes of chunks in an answer. A larger chunk is sent alone.
 const CHUNKS_BYTES_MAX: usize = 1 << 20;

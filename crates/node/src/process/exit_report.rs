@@ -20,7 +20,7 @@ use crate::alarm::Ended;
 use crate::dir::files::{self, FileError, nofollow, private_dir};
 use crate::run::node::StartError;
 use crate::process::serve::{NodeError, Stopped};
-use crate::store::opening::DiskError;
+use crate::store::recovery::DiskError;
 
 /// The replica writes this file when it ends. If it could not, the process that started it does.
 pub const LAST_WORD_FILE: &str = "last-word.json";

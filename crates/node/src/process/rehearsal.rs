@@ -27,8 +27,8 @@ use crate::run::applications::Applications;
 use crate::clock::clock;
 use crate::process::core_dumps;
 use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
-use crate::store::opening::DiskError;
-use crate::store::reading::read_newest_state;
+use crate::store::recovery::DiskError;
+use crate::store::read_only::read_newest_state;
 
 /// The first argument.
 pub const VERB: &str = "rehearse";

@@ -41,9 +41,9 @@ use crate::dir::files::{self, Secrecy};
 use crate::dir::identity::Identity;
 use crate::run::node::hosts::event_of;
 use crate::process::serve::{GENESIS_FILE, read_genesis};
-use crate::store::opening::{self, DiskError, Opened};
-use crate::store::reading::read_newest_state;
-use crate::store::restoring::{create_with, keep};
+use crate::store::recovery::{self, DiskError, Opened};
+use crate::store::read_only::read_newest_state;
+use crate::store::from_snapshot::{create_with, keep};
 use crate::process::core_dumps;
 use crate::dir::initial_state;
 use crate::dir::members;
@@ -203,7 +203,7 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let last = Slot(last.ok_or_else(|| why(&"the draft does not name its last slot"))?);
     let identity = Identity::create_or_open(keys).map_err(|error| why(&error))?;
     let place = identity.identity().public();
-    let opened = opening::open(dir, &genesis, me, place, true).map_err(|error| why(&error))?;
+    let opened = recovery::open(dir, &genesis, me, place, true).map_err(|error| why(&error))?;
     let Opened { store, found, incarnation, .. } = opened;
     let initial = match &found.checkpoint {
         Some(_) => Vec::new(),

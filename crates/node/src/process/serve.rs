@@ -34,7 +34,7 @@ use crate::net::limits::{Limits, raise_open_files};
 use crate::dir::local::Local;
 use crate::admin::monitoring::{Endpoint, MonitoringAddress, ReplicaMonitor};
 use crate::run::node::{Disk, Node, Parts, StartError};
-use crate::store::opening::{self, DiskError};
+use crate::store::recovery::{self, DiskError};
 use crate::trusted::boots::{self, BOOTS_FILE, BadBoots};
 use crate::trusted::{Born, CoreError, CoreOptions};
 use crate::dir::administrator;
@@ -296,7 +296,7 @@ impl Provisioned {
         }
         let (me, fresh) = (ReplicaId::at(place), self.core.key());
         let disk =
-            genesis.durable.then(|| opening::open(&self.dir, &genesis, me, fresh, returns)).transpose()?;
+            genesis.durable.then(|| recovery::open(&self.dir, &genesis, me, fresh, returns)).transpose()?;
         let store = disk.as_ref().map_or(fresh, |opened| opened.incarnation);
         let incarnations = Incarnations { core: fresh, store };
         self.file.incarnations = Some(incarnations);

@@ -11,7 +11,7 @@ use smr_store::{FoundCheckpoint, salvage};
 use smr_wire::{ReplicaId, Slot};
 
 use crate::store::files::Files;
-use crate::store::opening::{DiskError, owner};
+use crate::store::recovery::{DiskError, owner};
 use crate::store::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy};
 
 /// The readable part of a replica's store.

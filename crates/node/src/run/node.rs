@@ -48,7 +48,7 @@ use crate::dir::public_file::PublicFile;
 use crate::trusted::stall::Silence;
 use crate::store;
 use crate::store::keeper::Keeper;
-use crate::store::opening::Opened;
+use crate::store::recovery::Opened;
 use crate::trusted::{Answer, Born, CoreContext, CoreError};
 use event_loop::{Ends, EventLoop};
 use execution::Execution;

@@ -29,7 +29,7 @@ use crate::run::peer_questions::{Account, Questions};
 use crate::runtime::{Control, Published, Queues, Runtime, Standing};
 use crate::trusted::stall::Silence;
 use crate::store::keeper::Keeper;
-use crate::store::opening::Unnamed;
+use crate::store::recovery::Unnamed;
 use crate::trusted::{Lost, TrustedCore};
 
 /// Signals from threads and tasks: reasons to end, and progress of the disk.

@@ -12,7 +12,7 @@ use smr_wire::ReplicaId;
 
 use super::files::Files;
 use super::keeper::State;
-use super::opening::{DiskError, Unnamed, begin};
+use super::recovery::{DiskError, Unnamed, begin};
 
 /// Creates the store of replica `me` in its directory `dir`, for this incarnation.
 pub(crate) fn create(

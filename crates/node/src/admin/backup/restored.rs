@@ -14,8 +14,8 @@ use smr_wire::ReplicaId;
 use crate::dir::files::{self, FileError, Secrecy};
 use crate::dir::identity::{Identity, IdentityError, write_seeds};
 use crate::dir::{GENESIS_FILE, RAN_FILE};
-use crate::store::opening::DiskError;
-use crate::store::restoring::create;
+use crate::store::recovery::DiskError;
+use crate::store::from_snapshot::create;
 use crate::dir::administrator;
 use crate::dir::members;
 

@@ -10,7 +10,7 @@ use smr_store::newest_checkpoint;
 
 use super::STORE_DIR;
 use super::files::Files;
-use super::opening::DiskError;
+use super::recovery::DiskError;
 
 /// The replica deletes a checkpoint after it has written the next ones. So a later attempt finds one of
 /// those.
