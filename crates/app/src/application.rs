@@ -421,7 +421,7 @@ mod tests {
 
     fn context(seed: &[u8]) -> Context {
         let history = Digest::of("TEST", &[seed]);
-        let place = Place { slot: Slot(1), position: 0, path: Vec::new(), history };
+        let place = Place { slot: smr_wire::Slot(1), position: 0, path: Vec::new(), history };
         Context::new(ClientId(PublicKey([0; 32])), Timestamp(7), place)
     }
 

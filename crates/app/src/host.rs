@@ -22,8 +22,10 @@ use smr_crypto::Digest;
 use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use crate::application::{Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable};
 pub use crate::application::JsonNumbers;
+use crate::application::{
+    Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable,
+};
 use crate::state::{Chunk, Damaged, State, Taken};
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};

@@ -17,4 +17,3 @@ pub struct Place {
     /// Digest of the history up to the slot.
     pub history: Digest,
 }
-

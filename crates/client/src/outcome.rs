@@ -228,7 +228,11 @@ pub enum Lie {
 
 /// Most faults that a service replies name the application themselves.
 fn fault(text: &str) -> String {
-    let subject = if text.starts_with("the application failed") { "" } else { "the application failed on the command: " };
+    let subject = if text.starts_with("the application failed") {
+        ""
+    } else {
+        "the application failed on the command: "
+    };
     format!("{subject}{}", one_line(text))
 }
 

@@ -7,8 +7,8 @@
 //! ([`Verifier::verify_together`]).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use chacha20::ChaCha20Rng;
 use chacha20::rand_core::SeedableRng;
@@ -127,14 +127,19 @@ impl Verifier {
         if claims.is_empty() {
             return true;
         }
-        let keys: Option<Vec<VerificationKey>> = claims.iter().map(|(claim, _)| self.decoded(&claim.key)).collect();
+        let keys: Option<Vec<VerificationKey>> =
+            claims.iter().map(|(claim, _)| self.decoded(&claim.key)).collect();
         let Some(keys) = keys else { return false };
         if let ([(claim, _)], [key]) = (claims, &keys[..]) {
             return key.verify(&claim.signature.0.into(), &claim.statement.0).is_ok();
         }
         let mut all = batch::Verifier::new();
         for (claim, _) in claims {
-            all.queue((VerificationKeyBytes::from(claim.key.0), claim.signature.0.into(), &claim.statement.0));
+            all.queue((
+                VerificationKeyBytes::from(claim.key.0),
+                claim.signature.0.into(),
+                &claim.statement.0,
+            ));
         }
         // An author of signatures thereby chooses the factors, too, but cannot aim at any.
         let memos: Vec<&[u8]> = claims.iter().map(|(_, memo)| &memo.0[..]).collect();
@@ -166,6 +171,7 @@ impl Verifier {
 impl IdentityKey {
     /// The same key for a simulation, where it signs for `verifier`; see [`Verifier::simulated`].
     #[must_use]
+    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn known_to(mut self, verifier: Arc<Verifier>) -> IdentityKey {
         self.secret = verifier.secret;
         self

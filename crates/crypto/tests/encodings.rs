@@ -12,7 +12,7 @@ fn hash(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn encodings_are_those_of_before() {
+fn encodings_are_unchanged() {
     let mut pins = Pins::new();
     let statement = Digest::of("PIN", &[b"statement"]);
     let identity = IdentityKey::from_seed(&[1; 32]);

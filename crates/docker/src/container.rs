@@ -1,7 +1,7 @@
 //! A container as it is asked for, and as its engine describes it.
 
-use std::fmt;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::num::{NonZeroU32, NonZeroU64};
 
 use bollard::models::{

@@ -3,7 +3,6 @@
 mod containers;
 mod images;
 
-use std::fmt;
 use std::future::Future;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;

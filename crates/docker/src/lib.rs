@@ -16,7 +16,7 @@ mod tls;
 mod version;
 
 pub use address::{Address, BadAddress, Host};
-pub use container::{ImageId, Container, Exit, Network, REPLICA_LABEL, SERVICE_LABEL, State};
+pub use container::{Container, Exit, ImageId, Network, REPLICA_LABEL, SERVICE_LABEL, State};
 pub use context::{Context, VARIABLES};
 pub use engine::{Engine, LOGS_BYTES_MAX};
 pub use error::EngineError;

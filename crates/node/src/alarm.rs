@@ -46,7 +46,9 @@ pub enum Ended {
     #[error(transparent)]
     Outdated(#[from] Outdated),
     /// A command does not end, and the system starts no threads to continue without it.
-    #[error("{0}. A command of the application does not end, and there is no other way to continue without it")]
+    #[error(
+        "{0}. A command of the application does not end, and there is no other way to continue without it"
+    )]
     NoHost(String),
     /// The disk was set back, so votes are lost.
     #[error("{0}")]

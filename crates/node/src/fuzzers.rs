@@ -37,20 +37,20 @@ use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::dir::addresses::Addresses;
 use crate::admin::backup::{Held, Part, Question};
-use crate::net::channel::Hears;
-use crate::dir::identity::Public;
-use crate::net::limits::Limits;
 use crate::admin::operator::{self, Answer, Ask, Order};
+use crate::admin::statement::{ServiceStatement, SignedServiceStatement, agreed};
+use crate::dir::addresses::Addresses;
+use crate::dir::identity::Public;
+use crate::dir::public_file::PublicFile;
+use crate::net::channel::Hears;
+use crate::net::limits::Limits;
+use crate::process::serve;
+use crate::run::client_connection;
 use crate::run::peers::{self, Incomings, PeerHello};
 use crate::runtime::{Own, Published, Queues, Runtime};
-use crate::dir::public_file::PublicFile;
-use crate::admin::statement::{ServiceStatement, SignedServiceStatement, agreed};
 use crate::trusted::exchange::{Ask as CoreAsk, Said};
 use crate::trusted::{Backing, Born, CoreContext, Precaution, Precautions, tpm};
-use crate::run::client_connection;
-use crate::process::serve;
 
 /// Connections to each part in a normal run.
 const CONNECTIONS: u64 = 480;
@@ -452,7 +452,7 @@ fn answers_have_the_names_that_the_first_release_knows() {
 }
 
 #[test]
-fn encodings_are_those_of_before() {
+fn encodings_are_unchanged() {
     let hash = |bytes: &[u8]| Digest::plain(&[bytes]).to_string();
     let mut pins = Pins::new();
     let service = genesis().service();

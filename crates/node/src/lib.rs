@@ -4,7 +4,7 @@
 //!
 //! | layer | subject | begin with |
 //! | --- | --- | --- |
-//! | `process` | command line, lifetime and log of the process; work on a stopped replica | [`entry`], [`serve`] |
+//! | `process` | command line, lifetime and log; work on a stopped replica | [`entry`], [`serve`] |
 //! | `run` | the event loop, the listener, and the tasks for peers and clients | [`node`] |
 //! | `admin` | interfaces for administrators and monitoring | [`operator`], [`backup`], [`monitoring`] |
 //! | `runtime` | the state that the tasks of a replica share | |
@@ -36,15 +36,19 @@ pub mod store;
 pub mod trusted;
 
 pub use admin::{backup, monitoring, operator, statement, tuned};
-pub use dir::{addresses, administrator, damages, files, identity, initial_state, local, members, program, rewritten, sealing};
+pub use dir::{
+    addresses, administrator, damages, files, identity, initial_state, local, members, program, rewritten,
+    sealing,
+};
 pub use metrics::{command_times, memory, slot_times};
 pub use net::{budget, handshakes, inbox, limits, outbox};
 pub use process::{atomicity, entry, exit_report, log, rehearsal, replay, running, serve, survivor};
-pub use run::{applications, node};
-pub use trusted::{stall};
 #[cfg(feature = "misbehave")]
 pub use run::misbehave;
+pub use run::{applications, node};
+pub use trusted::stall;
 
+pub use admin::program_fault::{ProgramFault, ProgramFaultKind};
 pub use alarm::Ended;
 pub use applications::Applications;
 pub use clock::clock;
@@ -55,7 +59,6 @@ pub use identity::{Identity, Public};
 pub use limits::Limits;
 pub use node::{Node, Parts};
 pub use operator::{NodePhase, NodeStatus};
-pub use admin::program_fault::{ProgramFault, ProgramFaultKind};
 pub use serve::{Listen, NodeError, NodeOptions, Provisioned, run};
 pub use stall::Stall;
 pub use statement::{ServiceStatement, SignedServiceStatement};

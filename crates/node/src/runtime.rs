@@ -17,18 +17,18 @@ use smr_wire::{EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tracing::warn;
 
+use crate::clients::connections::Clients;
+use crate::clients::signatures::Checking;
 use crate::dir::addresses::Addresses;
 use crate::dir::administrator;
-use crate::clients::signatures::Checking;
-use crate::clients::connections::Clients;
+use crate::dir::local::Current;
+use crate::dir::members;
+use crate::dir::public_file::PublicFile;
+use crate::metrics::Metrics;
+use crate::metrics::slot_times::RecentSlots;
 use crate::net::handshakes::Handshakes;
 use crate::net::inbox::{Inbox, Sources};
 use crate::net::limits::Limits;
-use crate::dir::local::Current;
-use crate::dir::members;
-use crate::metrics::Metrics;
-use crate::dir::public_file::PublicFile;
-use crate::metrics::slot_times::RecentSlots;
 use crate::trusted::CoreStatus;
 
 /// Number of valid signatures to cache, so that repeated messages need no second check; about 8 MB.

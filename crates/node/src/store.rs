@@ -5,15 +5,15 @@
 //!              --Keep-----> chores thread: snapshots, beside the log --> Event::Kept
 //! ```
 //!
-//! `recovery` finds the last state and votes, or begins an empty store. `read_only` only reads the last state.
+//! `recovery` finds the last state and votes, or begins an empty store. `read_only` only reads that state.
 //! [`files`] implements the disk of `smr-store` for a directory, [`writer`] contains the threads, and
 //! `keeper` connects them to the event loop.
 
 pub mod files;
-pub(crate) mod keeper;
-pub(crate) mod recovery;
-pub(crate) mod read_only;
 pub(crate) mod from_snapshot;
+pub(crate) mod keeper;
+pub(crate) mod read_only;
+pub(crate) mod recovery;
 pub mod writer;
 
 use std::os::unix::fs::MetadataExt;

@@ -26,7 +26,7 @@ use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, FromHost, Nothing, Step};
 
 use crate::declaration::Keeper;
-use crate::limits::{ALONE_MAX, CRASHES_MAX, ANSWER_TIMEOUT, SILENCE_MAX, TURNS_MAX};
+use crate::limits::{ALONE_MAX, ANSWER_TIMEOUT, CRASHES_MAX, SILENCE_MAX, TURNS_MAX};
 use journal::{Journal, Record, Then};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -62,7 +62,9 @@ impl Link {
         answered.recv_timeout(time_limit).unwrap_or_else(|_| {
             // A late answer would be taken for that to the next question.
             self.close(Duration::ZERO);
-            Outcome::Failure(format!("no process has answered within {time_limit:?}; start the replica again"))
+            Outcome::Failure(format!(
+                "no process has answered within {time_limit:?}; start the replica again"
+            ))
         })
     }
 

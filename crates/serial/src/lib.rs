@@ -54,7 +54,13 @@ impl Checker {
 
     /// Checks the commands of `work`, and those that have `started` in its slot. `state` is the checkpoint
     /// before that slot.
-    pub fn check(&mut self, scratch: &mut dyn Scratch, state: &[Chunk], work: &SlotWork, started: &Started) -> Findings {
+    pub fn check(
+        &mut self,
+        scratch: &mut dyn Scratch,
+        state: &[Chunk],
+        work: &SlotWork,
+        started: &Started,
+    ) -> Findings {
         let mut search = Search { scratch, state, work };
         let mut findings = match &work.commands[..] {
             [command] if self.interleaves => self.check_with_recent(&mut search, command),
@@ -177,14 +183,21 @@ fn check_together(search: &mut Search<'_>, commands: &[HostCommand]) -> Findings
 /// Checks spawned and delayed commands, unless the slot has the result of the sequential scheduler. Their
 /// order in the slot cannot be chosen, so they run as commands of clients, on the state that their parents
 /// leave.
-fn blame_started(search: &mut Search<'_>, started: &Started, commands: &[HostCommand]) -> Result<Vec<Anomaly>, String> {
+fn blame_started(
+    search: &mut Search<'_>,
+    started: &Started,
+    commands: &[HostCommand],
+) -> Result<Vec<Anomaly>, String> {
     if search.slot_is_sequential()? {
         return Ok(Vec::new());
     }
     let state = search.state_without(started.keys())?;
-    let findings = check_together(&mut Search { scratch: search.scratch, state: &state, work: search.work }, commands);
+    let findings =
+        check_together(&mut Search { scratch: search.scratch, state: &state, work: search.work }, commands);
     if findings.anomalies.is_empty() {
-        return Err("the given order has another result, and not all orders of started commands are tried".to_owned());
+        return Err(
+            "the given order has another result, and not all orders of started commands are tried".to_owned()
+        );
     }
     Ok(findings.anomalies)
 }

@@ -49,7 +49,10 @@ impl Search<'_> {
     }
 
     /// The state after the slot, if the commands at these places do not run.
-    pub(crate) fn state_without<'p>(&mut self, places: impl Iterator<Item = &'p Place>) -> Result<Vec<Chunk>, String> {
+    pub(crate) fn state_without<'p>(
+        &mut self,
+        places: impl Iterator<Item = &'p Place>,
+    ) -> Result<Vec<Chunk>, String> {
         let mut work = self.work.clone();
         work.rulings.stops.extend(places.cloned());
         let ran = self.scratch.run(Schedule::Sequential, self.state, &work)?;

@@ -291,7 +291,8 @@ impl<A: Application> Service<A> {
         }
         let initial =
             || or_panic(Replica::hosting((self.make)(), &Scheduling::auto(), 1).checkpoint(Slot(0)));
-        let findings = self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work, &started);
+        let findings =
+            self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work, &started);
         findings.undecided.iter().for_each(|why| eprintln!("{why}"));
         let messages: Vec<String> = findings.anomalies.into_iter().map(|anomaly| anomaly.message).collect();
         assert!(messages.is_empty(), "{}", messages.join("\n"));

@@ -255,7 +255,9 @@ fn count_after<A: Application>(make: fn() -> A, commands: &[&str]) -> Reply {
 
 #[test]
 fn spawned_and_delayed_commands_lose_updates_like_those_of_clients() {
-    for commands in [&["later unlocked"; 8][..], &["spawn unlocked unlocked unlocked"], &["spawn unlocked"; 8]] {
+    for commands in
+        [&["later unlocked"; 8][..], &["spawn unlocked unlocked unlocked"], &["spawn unlocked"; 8]]
+    {
         let said = panics_with(|| drop(count_after(PLAIN, commands)));
         assert!(said.starts_with("lost update: `unlocked` and `unlocked` ran side by side"), "{said}");
         assert!(said.contains("Entry: a[n]."), "{said}");

@@ -40,9 +40,35 @@ const FLOORS: &[(&str, u32)] = &[
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later
 /// layers.
 const LAYERS: &[(&str, &[&[&str]])] = &[
-    ("cloud", &[&["recovery"], &["commands"], &["supervisor"], &["steps"], &["inventory"], &["state"], &["provider"], &["pack"]]),
+    (
+        "cloud",
+        &[
+            &["recovery"],
+            &["commands"],
+            &["supervisor"],
+            &["steps"],
+            &["inventory"],
+            &["state"],
+            &["provider"],
+            &["pack"],
+        ],
+    ),
     ("replica", &[&["replica"], &["replies"], &["snapshots"], &["state"], &["orders"], &["genesis"]]),
-    ("node", &[&["process"], &["run"], &["admin"], &["runtime"], &["clients", "store"], &["alarm"], &["trusted"], &["net", "metrics"], &["dir"], &["clock"]]),
+    (
+        "node",
+        &[
+            &["process"],
+            &["run"],
+            &["admin"],
+            &["runtime"],
+            &["clients", "store"],
+            &["alarm"],
+            &["trusted"],
+            &["net", "metrics"],
+            &["dir"],
+            &["clock"],
+        ],
+    ),
 ];
 
 /// Crates whose modules still form circles.

@@ -66,7 +66,8 @@ fn pages(source: &str) -> impl Iterator<Item = &str> {
 fn exists(page: &Path, target: &str) -> bool {
     let (path, wanted) = target.split_once('#').unwrap_or((target, ""));
     let file = if path.is_empty() { page.to_owned() } else { page.with_file_name(path) };
-    file.exists() && (wanted.is_empty() || prose(&read(&file)).filter_map(anchor).any(|found| found == wanted))
+    file.exists()
+        && (wanted.is_empty() || prose(&read(&file)).filter_map(anchor).any(|found| found == wanted))
 }
 
 /// The anchor that GitHub gives a line, if that is a heading.

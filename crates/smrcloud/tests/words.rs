@@ -1,5 +1,5 @@
-//! Checks that names, comments and the manual use plain words. The limits below may only fall: lower them with each
-//! text that is improved.
+//! Checks that names, comments and the manual use plain words. The limits below may only fall: lower them
+//! with each text that is improved.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,6 @@ fn comments_and_pages_name_their_subjects() {
 /// Private words, also as parts of names, each with the term of the field that replaces it.
 const DIALECT: &[(&[&str], &str)] = &[
     (&["patience"], "timeout"),
-    (&["fn holds"], "verify"),
     (&["fn mind"], "tick"),
     (&["tell", "tells", "telling", "told", "untold"], "report, send, configure"),
     (&["anew"], "again, replaced"),
@@ -85,15 +84,19 @@ fn sources_and_pages_use_the_words_of_the_field() {
     let texts = [".rs", ".md", ".py", ".ts", ".go", ".java"].into_iter().flat_map(lines);
     let is_exempt = |line: &Line| {
         let is_later = |folder: &std::path::Path| PLAIN_LATER.iter().any(|later| folder.ends_with(later));
-        line.file.ancestors().any(is_later) || ["tests/words.rs", "CHANGELOG.md"].iter().any(|own| line.file.ends_with(own))
+        line.file.ancestors().any(is_later)
+            || ["tests/words.rs", "CHANGELOG.md"].iter().any(|own| line.file.ends_with(own))
     };
-    let advised = |line: Line| Some(Line { text: format!("write {}: {}", remedy(&line.text)?, line.text.trim()), ..line });
+    let advised = |line: Line| {
+        Some(Line { text: format!("write {}: {}", remedy(&line.text)?, line.text.trim()), ..line })
+    };
     at_most(0, &texts.filter(|line| !is_exempt(line)).filter_map(advised).collect::<Vec<_>>());
 }
 
 #[test]
 fn the_dialect_is_found_in_sentences_and_names_but_not_in_released_names() {
-    for text in ["// Tells the core.", "const ASK_PATIENCE: u8", "fn a_call_goes_on()", "all(|of| of.is_up)"] {
+    for text in ["// Tells the core.", "const ASK_PATIENCE: u8", "fn a_call_goes_on()", "all(|of| of.is_up)"]
+    {
         assert!(remedy(text).is_some(), "{text}");
     }
     for text in ["`patience_ms` is a timeout", "Cause::Told", "recommends a cargo online", "the lock holds"] {
@@ -105,6 +108,9 @@ fn the_dialect_is_found_in_sentences_and_names_but_not_in_released_names() {
 fn remedy(text: &str) -> Option<&'static str> {
     if text.contains("|of|") || text.contains("|of:") {
         return Some("a noun for the parameter");
+    }
+    if text.contains("fn holds(") {
+        return Some("verify");
     }
     let text = RELEASED.iter().fold(text.to_owned(), |text, name| text.replace(name, ""));
     let words = format!(" {} ", text.to_lowercase().replace(|c: char| !c.is_alphanumeric(), " "));

@@ -35,7 +35,11 @@ pub const SILENCE_MAX: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The text is no address, the name is unknown, or the last error of its IP addresses.
-pub async fn dial<T, E, F>(address: &str, time_limit: Duration, greet: impl Fn(TcpStream) -> F) -> Result<T, E>
+pub async fn dial<T, E, F>(
+    address: &str,
+    time_limit: Duration,
+    greet: impl Fn(TcpStream) -> F,
+) -> Result<T, E>
 where
     E: From<io::Error>,
     F: Future<Output = Result<T, E>>,

@@ -23,7 +23,7 @@ fn service() -> ServiceId {
 }
 
 #[test]
-fn encodings_are_those_of_before() {
+fn encodings_are_unchanged() {
     let mut pins = Pins::new();
     let key = IdentityKey::from_seed(&[1; 32]);
     let client = ClientId(key.public());

@@ -131,7 +131,8 @@ fn look<'a>(search: &Search<'a>, programs: &Programs, hints: &Hints) -> Result<O
 fn update_hints(hints: &Hints, outcomes: &[Outcome<'_>], bugs: &[Bug]) -> Result<(), Trouble> {
     let run = |search: &Search<'_>| {
         let name = (search.bug.name.as_str(), search.ground.to_string());
-        let outcome = outcomes.iter().find(|outcome| outcome.bug == name.0 && outcome.looked_for_in == name.1);
+        let outcome =
+            outcomes.iter().find(|outcome| outcome.bug == name.0 && outcome.looked_for_in == name.1);
         outcome.and_then(|outcome| outcome.found.as_ref()?.run).unwrap_or_else(|| hints.of(search))
     };
     let current: Hints = Search::all(bugs).into_iter().map(|search| (search, run(&search))).collect();

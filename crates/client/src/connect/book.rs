@@ -93,7 +93,10 @@ impl AddressBook {
         self.reported.retain(|(known, _)| *known != reporter);
         self.reported.push((reporter, now));
         let changed = contacts.into_iter().zip(before);
-        changed.filter(|(contact, before)| self.routes(*contact) != *before).map(|(contact, _)| contact).collect()
+        changed
+            .filter(|(contact, before)| self.routes(*contact) != *before)
+            .map(|(contact, _)| contact)
+            .collect()
     }
 
     /// Takes the addresses of a verified certificate. Returns whether the contacts changed.

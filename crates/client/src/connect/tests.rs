@@ -330,7 +330,9 @@ async fn a_failure_to_reach_the_service_shows_why() {
         assert!(!failure.may_have_executed());
         assert!(failure.to_string().contains(reason), "{manner:?}: {failure}");
     }
-    let Failure::Unreachable { last: Some(Trouble::Lie(lie)) } = failure_with(Manner::Lying).await else { panic!() };
+    let Failure::Unreachable { last: Some(Trouble::Lie(lie)) } = failure_with(Manner::Lying).await else {
+        panic!()
+    };
     assert_eq!(lie, Lie::Signature);
 }
 
@@ -347,7 +349,8 @@ async fn contacts_of_the_certificate_serve_when_those_of_the_descriptor_are_gone
 
 #[tokio::test]
 async fn a_client_with_an_old_descriptor_learns_where_the_others_are() {
-    let (service, mut descriptor, tasks) = service(&[Manner::Announcing, Manner::Honest, Manner::Honest]).await;
+    let (service, mut descriptor, tasks) =
+        service(&[Manner::Announcing, Manner::Honest, Manner::Honest]).await;
     *service.now.lock().unwrap() = service.contacts.lock().unwrap().clone();
     for (moved, old) in [(1, "127.0.0.1:1"), (2, "127.0.0.1:2")] {
         descriptor.endpoints[moved] = old.to_owned();

@@ -165,7 +165,8 @@ impl Contacts {
 
     /// Notes that the channels to contacts without deadlines are closed, and returns these contacts.
     pub(super) fn leave_plain(&mut self) -> Vec<ContactId> {
-        let plain = self.order.iter_mut().filter(|contact| contact.link == Link::Up && contact.form == Form::Plain);
+        let plain =
+            self.order.iter_mut().filter(|contact| contact.link == Link::Up && contact.form == Form::Plain);
         plain.map(|contact| (contact.link = Link::Down, contact.id).1).collect()
     }
 

@@ -138,7 +138,9 @@ impl Invocation {
     fn wait_behind(&mut self, exchange: u64, bytes: usize) {
         let Some((deadline, _)) = self.deadlines.first() else { return };
         let next = self.clock.plus_ms(self.config.retry_ms + bytes as u64 / BYTES_PER_MS_MIN);
-        for (_, exchange) in self.exchanges.range_mut(exchange..).filter(|(_, exchange)| exchange.held == Held::Yes) {
+        for (_, exchange) in
+            self.exchanges.range_mut(exchange..).filter(|(_, exchange)| exchange.held == Held::Yes)
+        {
             let latest = exchange.sent_at.plus_ms(deadline.since(exchange.sent_at) / 2);
             exchange.due = exchange.due.max(next.min(latest));
         }

@@ -28,18 +28,18 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::admin::backup::{self, Serving};
-use crate::clock::clock;
-use crate::metrics::command_times::CommandTimes;
-use crate::dir::local::{Checkpoints, Clients, Local};
-use crate::metrics::memory::Memory;
-use crate::metrics::PeerReport;
 use crate::admin::program_fault::ProgramFault;
-use crate::runtime::{Control, Runtime, Standing};
-use crate::metrics::slot_times::RecentSlots;
-use crate::trusted::stall::Stall;
 use crate::admin::statement::{ServiceStatement, SignedServiceStatement};
-use crate::trusted::CoreStatus;
 use crate::admin::tuned::Tuned;
+use crate::clock::clock;
+use crate::dir::local::{Checkpoints, Clients, Local};
+use crate::metrics::PeerReport;
+use crate::metrics::command_times::CommandTimes;
+use crate::metrics::memory::Memory;
+use crate::metrics::slot_times::RecentSlots;
+use crate::runtime::{Control, Runtime, Standing};
+use crate::trusted::CoreStatus;
+use crate::trusted::stall::Stall;
 
 pub use client::{Client, OperatorError};
 

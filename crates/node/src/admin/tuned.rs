@@ -23,8 +23,11 @@ impl Tuned {
     /// The settings that a replica reports, with their texts as single lines. A faulty replica may send any
     /// number of any texts.
     pub(crate) fn sanitized(all: &[Tuned]) -> Vec<Tuned> {
-        let sanitized =
-            |tuned: &Tuned| Tuned { setting: one_line(&tuned.setting), reason: one_line(&tuned.reason), ..*tuned };
+        let sanitized = |tuned: &Tuned| Tuned {
+            setting: one_line(&tuned.setting),
+            reason: one_line(&tuned.reason),
+            ..*tuned
+        };
         all.iter().take(smr_replica::settings::LOCAL.len()).map(sanitized).collect()
     }
 }

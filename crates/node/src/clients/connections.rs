@@ -20,12 +20,12 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::admission::{Admission, Admitted};
-use super::session_limits::{Openings, Source};
 use super::incoming::Receiving;
 use super::outgoing::{RESERVE_BYTES, Sending};
+use super::session_limits::{Openings, Source};
 use super::socket::{Asked, Key, Socket, SocketId};
-use crate::net::limits::Limits;
 use crate::net::fair_share::{Holder, gives_way, network};
+use crate::net::limits::Limits;
 
 pub(crate) struct Clients {
     limits: Limits,

@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::socket::Ended;
-use crate::net::limits::FrameLimits;
 use crate::net::fair_share::{Holder, gives_way};
+use crate::net::limits::FrameLimits;
 
 /// First memory of a frame in bytes. It doubles as the frame grows.
 const BYTES_AT_FIRST: usize = 4 << 10;

@@ -158,7 +158,7 @@ pub(crate) mod tests {
     }
 
     /// The waiting messages, which count as being written until the next call; `None` if the queue is closed.
-    pub(in crate::run::client_connection) async fn take(sending: &Sending) -> Option<Vec<FromContact>> {
+    pub(crate) async fn take(sending: &Sending) -> Option<Vec<FromContact>> {
         let taken = timeout(Duration::ZERO, sending.outbox.take(usize::MAX)).await.unwrap_or(Some(vec![]))?;
         Some(taken.into_iter().map(|queued| queued.message).collect())
     }

@@ -117,7 +117,9 @@ impl Addresses {
         let mut news = self.now.subscribe();
         loop {
             let mut now = self.first();
-            now.iter_mut().zip(&*news.borrow_and_update()).for_each(|(contact, now)| contact.address.clone_from(now));
+            now.iter_mut()
+                .zip(&*news.borrow_and_update())
+                .for_each(|(contact, now)| contact.address.clone_from(now));
             now.get_mut(me.index()).iter_mut().for_each(|own| own.address.clone_from(&self.own));
             if sent != now {
                 if let Err(ended) = send(now.clone()) {

@@ -277,7 +277,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (copy, dir) = (dir.path().join("copy"), dir.path().join("r"));
         let stored = |dir| Identity::create_or_open(dir).unwrap().secrets();
-        let keys = |secrets: &Secrets| (secrets.decryption.public(), secrets.next_key(), secrets.dealing_seed.0);
+        let keys =
+            |secrets: &Secrets| (secrets.decryption.public(), secrets.next_key(), secrets.dealing_seed.0);
         let first = stored(&dir);
         let both = change_keys(&dir, &first, KeyChange::MakeNext).unwrap();
         let next = both.next_key().unwrap();

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use crate::dir::files::{FileError, is_gone, nofollow};
 
 /// Time limit for taking a lock. It is not zero because [`is_locked`] holds the lock for a moment.
-const LOCK_PATIENCE: Duration = Duration::from_millis(500);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Pause between two attempts.
 const LOCK_POLL: Duration = Duration::from_millis(5);
@@ -23,7 +23,7 @@ pub(crate) fn lock(path: &Path) -> Result<Option<File>, FileError> {
     loop {
         match file.try_lock() {
             Ok(()) => return Ok(Some(file)),
-            Err(TryLockError::WouldBlock) if began.elapsed() < LOCK_PATIENCE => sleep(LOCK_POLL),
+            Err(TryLockError::WouldBlock) if began.elapsed() < LOCK_TIMEOUT => sleep(LOCK_POLL),
             Err(TryLockError::WouldBlock) => return Ok(None),
             Err(TryLockError::Error(error)) => return Err(FileError::io(path, error)),
         }

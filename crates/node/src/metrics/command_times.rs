@@ -65,7 +65,8 @@ impl CommandTimes {
     /// Counts a command. Any client can choose its first word, which may be confidential or wrong. So a word
     /// becomes a verb only if it looks like one, and once a command with it has succeeded.
     fn add(&mut self, word: &str, outcome: &CommandOutcome, repeats: u32, took_us: u64) {
-        let is_refusal = matches!(outcome, CommandOutcome::Answer(reply) if smr_wire::client::is_error(reply));
+        let is_refusal =
+            matches!(outcome, CommandOutcome::Answer(reply) if smr_wire::client::is_error(reply));
         let verb = match self.verbs.get_mut(word) {
             Some(verb) => verb,
             None => {

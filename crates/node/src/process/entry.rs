@@ -26,19 +26,19 @@ use smr_transport::address::BadAddress;
 use smr_transport::untrusted::one_line;
 use tracing::{info, warn};
 
-use crate::run::applications::Applications;
+use crate::admin::monitoring::MonitoringAddress;
+use crate::alarm;
 use crate::process::atomicity::{self, Declared};
+use crate::process::core_dumps;
 use crate::process::exit_report::{self, ExitReport};
 use crate::process::log::{self, LOG_FILE};
-use crate::admin::monitoring::MonitoringAddress;
-use crate::process::serve::{Listen, NodeError, NodeOptions, Stopped, run};
-use crate::trusted::inside;
-use crate::trusted::{Backing, CoreOptions, Program};
-use crate::alarm;
-use crate::process::core_dumps;
 use crate::process::rehearsal;
 use crate::process::replay;
 use crate::process::running;
+use crate::process::serve::{Listen, NodeError, NodeOptions, Stopped, run};
+use crate::run::applications::Applications;
+use crate::trusted::inside;
+use crate::trusted::{Backing, CoreOptions, Program};
 
 /// Exit code for wrong arguments.
 const USAGE: u8 = 2;

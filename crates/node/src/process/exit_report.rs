@@ -18,8 +18,8 @@ use smr_transport::untrusted::one_line;
 
 use crate::alarm::Ended;
 use crate::dir::files::{self, FileError, nofollow, private_dir};
-use crate::run::node::StartError;
 use crate::process::serve::{NodeError, Stopped};
+use crate::run::node::StartError;
 use crate::store::recovery::DiskError;
 
 /// The replica writes this file when it ends. If it could not, the process that started it does.

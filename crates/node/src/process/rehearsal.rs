@@ -23,12 +23,12 @@ use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
 use smr_wire::Slot;
 
-use crate::run::applications::Applications;
 use crate::clock::clock;
 use crate::process::core_dumps;
 use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
-use crate::store::recovery::DiskError;
+use crate::run::applications::Applications;
 use crate::store::read_only::read_newest_state;
+use crate::store::recovery::DiskError;
 
 /// The first argument.
 pub const VERB: &str = "rehearse";

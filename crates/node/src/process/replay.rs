@@ -35,19 +35,19 @@ use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::run::applications::Applications;
 use crate::clock::clock;
 use crate::dir::files::{self, Secrecy};
 use crate::dir::identity::Identity;
-use crate::run::node::hosts::event_of;
-use crate::process::serve::{GENESIS_FILE, read_genesis};
-use crate::store::recovery::{self, DiskError, Opened};
-use crate::store::read_only::read_newest_state;
-use crate::store::from_snapshot::{create_with, keep};
-use crate::process::core_dumps;
 use crate::dir::initial_state;
 use crate::dir::members;
 use crate::dir::program;
+use crate::process::core_dumps;
+use crate::process::serve::{GENESIS_FILE, read_genesis};
+use crate::run::applications::Applications;
+use crate::run::node::hosts::event_of;
+use crate::store::from_snapshot::{create_with, keep};
+use crate::store::read_only::read_newest_state;
+use crate::store::recovery::{self, DiskError, Opened};
 
 /// The first argument.
 pub const VERB: &str = "replay";

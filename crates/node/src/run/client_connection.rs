@@ -19,13 +19,13 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
 
-use crate::net::channel::Hears;
-use crate::net::outbox::Put;
-use crate::runtime::{Published, Runtime};
-use crate::net::fair_share::network;
 use crate::clients::connections::{Opened, TurnedAway};
 use crate::clients::outgoing::Sending;
 use crate::clients::socket::{Ended, SocketId};
+use crate::net::channel::Hears;
+use crate::net::fair_share::network;
+use crate::net::outbox::Put;
+use crate::runtime::{Published, Runtime};
 
 struct Connection<'a> {
     runtime: &'a Runtime,

@@ -13,12 +13,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
+use crate::admin::operator;
 use crate::net::channel::{Accepted, Acceptor, Arrived, Role};
 use crate::net::handshakes::{Pass, Room};
+use crate::run::client_connection;
 use crate::run::peers::{self, Incomings};
 use crate::runtime::Runtime;
-use crate::run::client_connection;
-use crate::admin::operator;
 
 /// Pause after a failed `accept`, mostly because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

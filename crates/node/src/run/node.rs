@@ -6,13 +6,13 @@
 //!   timers, host, jobs -/                     \--- host, jobs, timers
 //! ```
 
-mod system_commands;
+mod endless_commands;
 mod event_loop;
 mod execution;
 pub mod finished;
 pub(crate) mod hosts;
 mod jobs;
-mod endless_commands;
+mod system_commands;
 mod timers;
 
 use std::io;
@@ -31,24 +31,24 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::dir::addresses::Addresses;
+use crate::admin::operator::{self, NodeStatus};
 use crate::alarm::{Alarm, Ended};
-use crate::run::applications::Applications;
-use crate::net::channel::Acceptor;
+use crate::dir::addresses::Addresses;
 use crate::dir::identity::Identity;
-use crate::net::limits::Limits;
 use crate::dir::local::Local;
+use crate::dir::public_file::PublicFile;
+use crate::net::channel::Acceptor;
+use crate::net::limits::Limits;
+use crate::run::applications::Applications;
 #[cfg(feature = "misbehave")]
 use crate::run::misbehave::{Liar, Misbehaviour};
-use crate::admin::operator::{self, NodeStatus};
-use crate::run::peers::Peers;
 use crate::run::peer_questions::Questions;
+use crate::run::peers::Peers;
 use crate::runtime::{Control, Own, Runtime};
-use crate::dir::public_file::PublicFile;
-use crate::trusted::stall::Silence;
 use crate::store;
 use crate::store::keeper::Keeper;
 use crate::store::recovery::Opened;
+use crate::trusted::stall::Silence;
 use crate::trusted::{Answer, Born, CoreContext, CoreError};
 use event_loop::{Ends, EventLoop};
 use execution::Execution;
@@ -184,7 +184,8 @@ impl Node {
             leaves_by: None,
             runtime: runtime.clone(),
         };
-        let accepting = crate::run::listener::listen(runtime.clone(), listener, Acceptor::new(identity.channel()));
+        let accepting =
+            crate::run::listener::listen(runtime.clone(), listener, Acceptor::new(identity.channel()));
         Ok(Node {
             core: Some(tokio::spawn(event_loop.run(queues, Ends { lost, raised, durable, dir }))),
             listener: tokio::spawn(accepting),

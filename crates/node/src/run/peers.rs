@@ -26,8 +26,8 @@ use tokio::task::{AbortHandle, JoinSet, spawn_blocking, yield_now};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
-use crate::net::channel::{Dialer, Role};
 use crate::metrics::RefusalKind;
+use crate::net::channel::{Dialer, Role};
 use crate::net::outbox::Outbox;
 use crate::runtime::Runtime;
 

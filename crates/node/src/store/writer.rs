@@ -87,10 +87,17 @@ impl Writer {
         let asked = Arc::new(AtomicBool::new(false));
         let checkpoints = store.checkpoint_writer(chores_disk.clone());
         let config = store.config().clone();
-        let doer = Doer { checkpoints, disk: chores_disk, config, asked: asked.clone(), on_report: on_report.clone() };
+        let doer = Doer {
+            checkpoints,
+            disk: chores_disk,
+            config,
+            asked: asked.clone(),
+            on_report: on_report.clone(),
+        };
         let doer = start("store chores", on_report.clone(), move || doer.run(&waiting))?;
         let queue = Arc::new(Queue::default());
-        let log = Log { store, queue: queue.clone(), chores: chores.clone(), asked, on_report: on_report.clone() };
+        let log =
+            Log { store, queue: queue.clone(), chores: chores.clone(), asked, on_report: on_report.clone() };
         let log = start("store log", on_report, move || log.run())?;
         Ok(Writer { queue, last_ticket: 0, chores, threads: vec![log, doer] })
     }
@@ -141,7 +148,11 @@ impl Writer {
 }
 
 /// Starts a thread that reports a panic.
-fn start(name: &str, on_report: OnReport, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+fn start(
+    name: &str,
+    on_report: OnReport,
+    work: impl FnOnce() + Send + 'static,
+) -> io::Result<JoinHandle<()>> {
     let guarded = move || caught(work).unwrap_or_else(|what| on_report(Report::Panicked(what)));
     thread::Builder::new().name(name.to_owned()).spawn(guarded)
 }
@@ -434,7 +445,9 @@ mod tests {
         let (mut writer, _, reports) = start(&Files::open(&dir.path().join("store")).unwrap());
         for slot in 1..=3 {
             let ticket = writer.append_soon(slot, vec![1]);
-            assert!(matches!(reports.recv_timeout(TIMEOUT), Ok(Report::Durable(reported)) if reported == ticket));
+            assert!(
+                matches!(reports.recv_timeout(TIMEOUT), Ok(Report::Durable(reported)) if reported == ticket)
+            );
         }
         writer.stop();
     }
@@ -447,7 +460,8 @@ mod tests {
         let (send, reports) = mpsc::channel();
         // The log thread reads, so it cannot write anything after its report.
         let reader = files.clone();
-        let on_report = move |report| drop(send.send((report, smr_store::last_record(reader.clone()).unwrap())));
+        let on_report =
+            move |report| drop(send.send((report, smr_store::last_record(reader.clone()).unwrap())));
         let mut writer = Writer::start(store, files, Arc::new(on_report)).unwrap();
         writer.append_unsynced(1, vec![1]);
         let first = reports.recv_timeout(TIMEOUT).unwrap();

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::exchange::{Ask, CoreContext, PACKET_BYTES_MAX, Said};
 use super::precautions::{Precaution, Precautions};
-use super::{Answer, CoreError, Deliver, ENVIRONMENT, TIMEOUT, Program};
+use super::{Answer, CoreError, Deliver, ENVIRONMENT, Program, TIMEOUT};
 
 /// A process that has its key, but no place yet.
 pub(super) struct Unjoined {

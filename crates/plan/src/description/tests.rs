@@ -193,7 +193,8 @@ fn a_value_of_any_wrong_type_is_refused_wherever_a_description_takes_one() {
                 // `steps` is only read together with `primaries`.
                 let beside = if *key == "steps" { "primaries = 4\n" } else { "" };
                 let text = complaint(&format!("{begun}\n{beside}{key} = {wrong}\n"));
-                let is_explained = text.contains(&format!("error: `{key}` must be ")) && text.contains("example: ");
+                let is_explained =
+                    text.contains(&format!("error: `{key}` must be ")) && text.contains("example: ");
                 assert!(is_explained, "{begun} {key} = {wrong}: {text}");
                 tried += 1;
             }
@@ -364,7 +365,7 @@ fn settings_change_only_if_they_may_and_only_to_values_that_fit() {
     assert_eq!(read(""), Ok(Some(BTreeMap::new())));
     assert_eq!(read("patience_ms = 800"), Ok(Some([("patience_ms".to_owned(), 800)].into())));
     for (lines, message, help) in [
-        ("patience = 800", "[settings] has no `patience`", "did you mean `patience_ms`?"),
+        ("transfer = 800", "[settings] has no `transfer`", "did you mean `transfer_ms`?"),
         ("window_slots = 8", "`window_slots` cannot be set here", "it never changes"),
         ("checkpoint_slots = 0", "`checkpoint_slots` cannot be 0", "say 1 to 1024"),
         ("checkpoint_slots = -1", "`checkpoint_slots` cannot be -1", "say 1 to 1024"),

@@ -239,7 +239,8 @@ fn state_outlives_a_stop_of_all_cores_unless_it_is_in_memory() {
     let description = Description::parse(text, "kv.toml", &["kv"]).expect("it is right");
     let blueprint = plan(&description, &all_protocols()).expect("there is minbft");
     assert_eq!((blueprint.protocol.as_str(), blueprint.durability), ("minbft", Durability::Disk));
-    let durability = blueprint.choices.iter().find(|choice| choice.what == "durability").expect("it is reported");
+    let durability =
+        blueprint.choices.iter().find(|choice| choice.what == "durability").expect("it is reported");
     assert!(durability.because.contains("once each has been asked where it is"), "{}", durability.because);
 }
 

@@ -321,8 +321,9 @@ impl Out {
 
     /// Whether both are one regular file, where the second text would replace the first.
     fn is_same(&self, other: &Out) -> bool {
-        let place =
-            |out: &Out| out.file.metadata().ok().filter(Metadata::is_file).map(|file| (file.dev(), file.ino()));
+        let place = |out: &Out| {
+            out.file.metadata().ok().filter(Metadata::is_file).map(|file| (file.dev(), file.ino()))
+        };
         place(self).is_some() && place(self) == place(other)
     }
 

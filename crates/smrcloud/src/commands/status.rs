@@ -139,7 +139,10 @@ fn execution(blueprint: &Blueprint, atomicity: Option<Atomicity>) -> String {
     format!("scheduler {}{program}", blueprint.scheduler.preset)
 }
 
-fn render(ServiceStatus { group, replicas, programs, rights, state: size }: &ServiceStatus, execution: &str) -> String {
+fn render(
+    ServiceStatus { group, replicas, programs, rights, state: size }: &ServiceStatus,
+    execution: &str,
+) -> String {
     let Diagnosis { name, n, f, protocol, summary, .. } = group;
     let widest = |cells: fn(&ReplicaStatus) -> String, title: &str| {
         replicas.iter().map(|replica| cells(replica).len()).fold(title.len(), usize::max)

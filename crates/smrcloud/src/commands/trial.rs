@@ -21,7 +21,7 @@ use crate::arguments::size;
 use crate::input;
 use crate::output::{self, Output, Trouble};
 use script::{Action, Line};
-use session::{Session, Report};
+use session::{Report, Session};
 
 /// Longest script, and longest line on standard input.
 const TEXT_BYTES_MAX: usize = 16 << 20;

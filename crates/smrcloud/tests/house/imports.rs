@@ -25,7 +25,9 @@ impl Imports {
         let Reader { modules, exported, mentions, .. } = reader;
         let mut edges = BTreeMap::new();
         for (from, name, file) in mentions {
-            let to = name.first().map(|first| exported.get(first).filter(|_| !modules.contains(first)).unwrap_or(first));
+            let to = name
+                .first()
+                .map(|first| exported.get(first).filter(|_| !modules.contains(first)).unwrap_or(first));
             assert!(to.is_none_or(|to| to != "*"), "{} imports all names of the root", file.display());
             if let Some(to) = to.filter(|to| modules.contains(*to) && **to != from) {
                 let evidence = || format!("{} names crate::{}", file.display(), name.join("::"));
@@ -89,7 +91,11 @@ impl Reader {
             _ if supers == 0 => return,
             _ => [&self.module[..self.module.len().saturating_sub(supers)], &name[supers..]].concat(),
         };
-        self.mentions.push((from.clone(), absolute, self.file.strip_prefix(&self.src).expect("a source").into()));
+        self.mentions.push((
+            from.clone(),
+            absolute,
+            self.file.strip_prefix(&self.src).expect("a source").into(),
+        ));
     }
 
     fn note_use(&mut self, before: &[String], tree: &UseTree) {
@@ -97,7 +103,9 @@ impl Reader {
         let (name, alias) = match tree {
             UseTree::Path(path) => return self.note_use(&with(&path.ident), &path.tree),
             UseTree::Group(group) => return group.items.iter().for_each(|tree| self.note_use(before, tree)),
-            UseTree::Name(name) if name.ident == "self" => (before.to_vec(), before[before.len() - 1].clone()),
+            UseTree::Name(name) if name.ident == "self" => {
+                (before.to_vec(), before[before.len() - 1].clone())
+            }
             UseTree::Name(name) => (with(&name.ident), name.ident.to_string()),
             UseTree::Rename(rename) => (with(&rename.ident), rename.rename.to_string()),
             UseTree::Glob(_) => (with(&"*"), "*".to_owned()),
@@ -113,7 +121,9 @@ impl Reader {
     /// Notes the paths in the arguments of a macro or an attribute, which `syn` does not parse.
     fn note_tokens(&mut self, tokens: &str) {
         let code = tokens.replace(" :: ", "::");
-        for word in code.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c)).filter(|word| word.contains("::")) {
+        for word in
+            code.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c)).filter(|word| word.contains("::"))
+        {
             self.note(&word.split("::").map(str::to_owned).collect::<Name>());
         }
     }
@@ -176,7 +186,8 @@ impl Visit<'_> for Reader {
 }
 
 fn is_for_tests(attributes: &[Attribute]) -> bool {
-    let is_test = |attribute: &Attribute| attribute.parse_args::<syn::Ident>().is_ok_and(|name| name == "test");
+    let is_test =
+        |attribute: &Attribute| attribute.parse_args::<syn::Ident>().is_ok_and(|name| name == "test");
     attributes.iter().any(|attribute| attribute.path().is_ident("cfg") && is_test(attribute))
 }
 
@@ -215,7 +226,10 @@ fn a_planted_circle_is_found_however_it_is_written() {
         let imports = planted(code);
         assert_eq!(imports.in_circles().len(), 3, "{code}");
         let upwards = imports.against(PLANTED_LAYERS);
-        assert!(matches!(upwards[..], [only] if only.starts_with("low/part.rs names")), "{code}: {upwards:?}");
+        assert!(
+            matches!(upwards[..], [only] if only.starts_with("low/part.rs names")),
+            "{code}: {upwards:?}"
+        );
     }
 }
 

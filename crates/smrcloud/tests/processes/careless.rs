@@ -77,6 +77,8 @@ async fn make_mistakes(kind: Kind, times: u32) {
     println!("{}: {} bookings, the longest took {longest:?}", kind.protocol, booked.load(Ordering::Relaxed));
     assert!(longest < PAUSE_MAX, "{longest:?}");
     until("all replicas agree", || deployed.is_healthy(|_| true)).await;
+    let said = String::from_utf8(deployed.run(&["status", "kv"]).stdout).expect("text");
+    assert!(said.contains("\nscheduler auto; the program is atomic\n"), "{said}");
     let advice = deployed.status()["group"]["advice"].to_string();
     for part in ["`spin` in slot", "`poison` in slot", "slots/x"] {
         assert!(advice.contains(part), "{part}: {advice}");

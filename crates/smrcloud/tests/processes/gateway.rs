@@ -225,7 +225,10 @@ async fn a_repeat_after_an_unknown_outcome_keeps_the_number_of_the_command() {
     let unanswered = [gateway.call(KEY, deposit.clone()).await, gateway.call(KEY, deposit).await];
     replicas.iter().for_each(|pid| signal(*pid, Signal::CONT));
     for (_, reported) in unanswered {
-        assert!(reported["code"] == "unknown" && reported.to_string().contains("command 2 of session"), "{reported}");
+        assert!(
+            reported["code"] == "unknown" && reported.to_string().contains("command 2 of session"),
+            "{reported}"
+        );
     }
     // The service may order a copy whose deadline has passed first.
     let (repeat, balance) = (gateway.ask(KEY, "deposit ann 5").await, gateway.ask(&[], "balance ann").await);

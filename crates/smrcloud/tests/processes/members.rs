@@ -137,7 +137,8 @@ async fn a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_one_bef
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);
     let dir = |replica: usize| deployed.home.path().join(format!("services/kv/replicas/{replica}"));
-    let files = || (0..4).flat_map(|replica| ["decryption.seed", "dealing.seed"].map(|name| dir(replica).join(name)));
+    let files =
+        || (0..4).flat_map(|replica| ["decryption.seed", "dealing.seed"].map(|name| dir(replica).join(name)));
     let seeds = || files().map(|file| fs::read(file).expect("a seed")).collect::<Vec<_>>();
     let all_have = |epoch: u64| {
         let is_new = |replica: &Value| replica["epoch"] == epoch && replica["old_shares"] == "erased";

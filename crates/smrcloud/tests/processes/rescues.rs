@@ -75,7 +75,7 @@ async fn a_service_that_lost_two_of_four_replicas_continues_under_its_key_withou
     let (deployed, clients) = killed(PBFT).await;
     let before = deployed.descriptor();
     let lost = [0, 2].map(|number| {
-        let lost = deployed.home.path().join(format!("lost-{of}"));
+        let lost = deployed.home.path().join(format!("lost-{number}"));
         fs::rename(replica(&deployed, number), &lost).expect("it is there");
         lost
     });
@@ -178,9 +178,9 @@ async fn continues_with_one_store(kind: Kind) {
     succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
     until("all have it", || deployed.is_healthy(is_alike)).await;
     kill_all(&deployed).await;
-    [1, 2]
-        .iter()
-        .for_each(|number| fs::remove_dir_all(replica(&deployed, *number).join("store")).expect("it is there"));
+    [1, 2].iter().for_each(|number| {
+        fs::remove_dir_all(replica(&deployed, *number).join("store")).expect("it is there");
+    });
     let refused = deployed.try_up();
     assert!(!refused.status.success() && text(&refused).contains("rescue"), "{}", text(&refused));
     succeeds(&deployed, &["rescue", "kv", "--yes"]);
@@ -303,7 +303,8 @@ fn plant(deployed: &Deployed, liar: usize) {
     let checkpoint = Checkpoint { slot, digest: snapshot.digest() };
     let statement = checkpoint.statement(&genesis.group());
     let identity = |number: usize| Identity::create_or_open(&replica(deployed, number)).expect("its keys");
-    let votes = (0..3).map(|number| (ReplicaId::at(number), identity(number).identity().sign(&statement))).collect();
+    let votes =
+        (0..3).map(|number| (ReplicaId::at(number), identity(number).identity().sign(&statement))).collect();
     fs::remove_dir_all(dir.join("store")).expect("it is there");
     let certificate = CheckpointCertificate { checkpoint, votes };
     let planted = Restored { genesis, certificate, snapshot: Arc::new(snapshot), system };

@@ -238,7 +238,11 @@ mod tests {
                     let phase = plan(seed).phase(number, dead);
                     assert_eq!(phase, plan(seed).phase(number, dead));
                     assert_eq!(has_quorum(&phase, dead), phase.service == Service::Continues, "{phase}");
-                    kinds.insert((phase.stopped.len(), phase.cuts.len(), phase.service == Service::Continues));
+                    kinds.insert((
+                        phase.stopped.len(),
+                        phase.cuts.len(),
+                        phase.service == Service::Continues,
+                    ));
                 }
             }
         }

@@ -140,7 +140,7 @@ impl Core {
     pub(super) fn after_grant(&mut self, index: usize, effects: &mut Vec<Effect>) {
         let task = &mut self.tasks[index];
         if task.place.is_some() {
-            self.go_on(index, effects);
+            self.proceed(index, effects);
         } else {
             task.phase = Phase::Resumes;
             self.round.progress = true;

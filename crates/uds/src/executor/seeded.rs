@@ -46,7 +46,7 @@ impl Seeded {
 }
 
 impl Choose for Seeded {
-    const GOES_ON: bool = false;
+    const CONTINUES: bool = false;
 
     fn choose(&mut self, ready: &mut VecDeque<Body>, own: Option<Body>) -> Option<Body> {
         ready.extend(own);

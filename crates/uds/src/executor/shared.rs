@@ -66,7 +66,7 @@ const STREAK_MAX: u32 = 64;
 /// Picks the task to poll next.
 pub(crate) trait Choose {
     /// Whether a task whose request is granted at once continues without a choice.
-    const GOES_ON: bool;
+    const CONTINUES: bool;
 
     /// Picks one of `ready` or `own`, and leaves the others in `ready`.
     fn choose(&mut self, ready: &mut VecDeque<Body>, own: Option<Body>) -> Option<Body>;
@@ -241,7 +241,7 @@ impl Shared {
         let granted = state.settle(Some(task));
         let own = match asked {
             Ok(()) => granted.map(|mut body| {
-                body.stand.streak = if C::GOES_ON { STREAK_MAX } else { 0 };
+                body.stand.streak = if C::CONTINUES { STREAK_MAX } else { 0 };
                 body
             }),
             Err(misuse) => {

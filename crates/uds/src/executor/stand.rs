@@ -276,4 +276,3 @@ pub(crate) struct Times {
     /// The end of the current wait.
     pub(crate) limit: u64,
 }
-

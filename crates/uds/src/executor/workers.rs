@@ -113,7 +113,8 @@ impl Worker {
     fn start(shared: Arc<Shared>) -> io::Result<Worker> {
         let leave = Arc::new(AtomicBool::new(false));
         let stopping = Arc::clone(&leave);
-        let thread = thread::Builder::new().name(WORKER_NAME.into()).spawn(move || work(shared, &stopping))?;
+        let thread =
+            thread::Builder::new().name(WORKER_NAME.into()).spawn(move || work(shared, &stopping))?;
         Ok(Worker { leave, thread })
     }
 }
@@ -144,7 +145,7 @@ fn work(mut shared: Arc<Shared>, leave: &AtomicBool) {
 struct OwnFirst;
 
 impl Choose for OwnFirst {
-    const GOES_ON: bool = true;
+    const CONTINUES: bool = true;
 
     fn choose(&mut self, ready: &mut VecDeque<Body>, own: Option<Body>) -> Option<Body> {
         own.or_else(|| ready.pop_front())

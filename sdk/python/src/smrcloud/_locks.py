@@ -22,7 +22,7 @@ class _LockedKey:
     def notify_all(self) -> None:
         """Starts the commands again that wait here."""
         self._check()
-        self._run.tell(pb.Operation(container=self._container, notify=self._key))
+        self._run.collect(pb.Operation(container=self._container, notify=self._key))
 
     def _wait_while(self, condition: Callable[[], object], timeout: timedelta | None) -> bool:
         self._check()

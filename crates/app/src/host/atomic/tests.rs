@@ -57,6 +57,7 @@ impl Scripts {
                 assert_eq!(load, table.view().await.load());
                 return Ok(load.entries.to_string());
             }
+            #[expect(clippy::disallowed_methods, reason = "the time only limits the test")]
             "fill" => {
                 let (mut whole, start) = (table.lock_all().await, Instant::now());
                 while whole.load().entries < number(1) {

@@ -131,4 +131,3 @@ fn commands_without_times_are_stored_as_before() {
     ];
     assert_eq!(bytes[..], first_form.concat());
 }
-

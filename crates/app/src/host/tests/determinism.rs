@@ -159,4 +159,3 @@ fn fill_markers_after_a_snapshot_have_the_same_effect_on_running_and_restored_ho
         assert_eq!(rest(&mut first), rest(&mut second), "{name}");
     }
 }
-

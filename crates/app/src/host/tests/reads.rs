@@ -71,4 +71,3 @@ fn reads_at_rest_end_before_a_panic_or_too_many_bytes_and_leave_the_state_usable
     bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
     assert!(matches!(bench.run()[..], [HostEvent::Checkpointed { .. }]));
 }
-

@@ -176,4 +176,3 @@ fn beyond_the_limit_only_commands_run_that_read_or_free_space() {
     let outcomes = vec![answer("ok"), refused.clone(), refused, answer("v"), answer("ok"), answer("(none)")];
     assert_eq!(plain(bench.run()), [executed(1, outcomes, vec![])]);
 }
-

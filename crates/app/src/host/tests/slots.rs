@@ -128,4 +128,3 @@ fn settings_that_cannot_work_are_refused() {
     assert!(refused(HostConfig { queue_slots_max: 0, ..config }).is_some());
     assert!(refused(HostConfig::new(preset::rounds(0, 1))).is_some());
 }
-

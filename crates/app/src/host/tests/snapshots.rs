@@ -123,4 +123,3 @@ fn growth_counts_from_the_last_snapshot_or_restore() {
     bench.replies(2, &["put k 123"]);
     assert_eq!((bench.host.growth(), Bench::sequential().host.growth()), (Some(-2), None));
 }
-

@@ -108,4 +108,3 @@ fn more_timers_than_begin_in_one_slot_begin_in_the_next() {
     assert_eq!(bench.replies(10, &["pay 1 0"]), ["600 at 1010"]);
     assert_eq!(bench.host.due(), None);
 }
-

@@ -11,13 +11,13 @@ use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 use smr_wire::ReplicaId;
 
+use crate::dir::administrator;
 use crate::dir::files::{self, FileError, Secrecy};
 use crate::dir::identity::{Identity, IdentityError, write_seeds};
-use crate::dir::{GENESIS_FILE, RAN_FILE};
-use crate::store::recovery::DiskError;
-use crate::store::from_snapshot::create;
-use crate::dir::administrator;
 use crate::dir::members;
+use crate::dir::{GENESIS_FILE, RAN_FILE};
+use crate::store::from_snapshot::create;
+use crate::store::recovery::DiskError;
 
 /// A certified state with which replicas continue.
 #[derive(Debug)]

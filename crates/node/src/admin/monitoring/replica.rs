@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Exposition, Monitored, process};
+use crate::admin::operator::{self, NodePhase, NodeStatus};
 use crate::metrics::command_times::{CommandTimes, LATENCY_BOUNDS_US, VerbTimes};
 use crate::metrics::{Metrics, PeerReport};
-use crate::admin::operator::{self, NodePhase, NodeStatus};
 use crate::runtime::Runtime;
 use crate::trusted::CoreStatus;
 

@@ -17,10 +17,10 @@ use tokio::time::timeout;
 
 use super::{Answer, Ask, LaterAsk, NodeStatus, Order};
 use crate::admin::backup::Question;
-use crate::net::channel::{Dialer, Role};
-use crate::dir::local::Local;
 use crate::admin::statement::SignedServiceStatement;
 use crate::admin::tuned::Tuned;
+use crate::dir::local::Local;
+use crate::net::channel::{Dialer, Role};
 
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 

@@ -11,25 +11,25 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
-use super::system_commands::Looker;
 use super::execution::{Execution, HostWork};
 use super::finished;
 use super::jobs::Jobs;
+use super::system_commands::Looker;
 use super::timers::Timers;
 use crate::alarm::Ended;
-use crate::run::allocator;
 use crate::clock::clock;
 use crate::dir::identity::change_keys;
-use crate::net::inbox::Waiting;
 use crate::metrics::RefusalKind;
+use crate::net::inbox::Waiting;
+use crate::run::allocator;
 #[cfg(feature = "misbehave")]
 use crate::run::misbehave::Liar;
-use crate::run::peers::Peers;
 use crate::run::peer_questions::{Account, Questions};
+use crate::run::peers::Peers;
 use crate::runtime::{Control, Published, Queues, Runtime, Standing};
-use crate::trusted::stall::Silence;
 use crate::store::keeper::Keeper;
 use crate::store::recovery::Unnamed;
+use crate::trusted::stall::Silence;
 use crate::trusted::{Lost, TrustedCore};
 
 /// Signals from threads and tasks: reasons to end, and progress of the disk.

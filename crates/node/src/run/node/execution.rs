@@ -18,12 +18,12 @@ use tokio::time::Instant;
 use tracing::error;
 
 use super::StartError;
-use super::system_commands::{Care, Looker, Needs};
-use super::hosts::{Hosted, Hosts};
 use super::endless_commands::Overtime;
+use super::hosts::{Hosted, Hosts};
+use super::system_commands::{Care, Looker, Needs};
 use crate::clock::clock;
-use crate::runtime::Runtime;
 use crate::metrics::slot_times::{Executing, RecentSlots, SlotTimes};
+use crate::runtime::Runtime;
 
 /// Number of operations that the host gets at once, so that it always has work. The limit is low because the
 /// replies of each slot may take `slot_reply_bytes_max`. A replica that restarts or catches up has many slots

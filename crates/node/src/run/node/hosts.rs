@@ -9,8 +9,8 @@ use smr_replica::{Event, Genesis, Scheduling};
 
 use super::StartError;
 use super::execution::HOST_QUEUE_MAX;
-use crate::run::applications::Applications;
 use crate::net::inbox::Results;
+use crate::run::applications::Applications;
 
 /// Starts hosts of one application.
 pub(super) struct Hosts {

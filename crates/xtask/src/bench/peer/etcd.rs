@@ -18,7 +18,8 @@ fn generator(folder: &Path) -> Result<Command, Trouble> {
 
 fn server(_: &Path, member: &Member, all: &[Member]) -> Result<Command, Trouble> {
     let url = |port| format!("https://127.0.0.1:{port}");
-    let cluster: Vec<String> = all.iter().map(|member| format!("{}={}", member.id, url(member.member_port))).collect();
+    let cluster: Vec<String> =
+        all.iter().map(|member| format!("{}={}", member.id, url(member.member_port))).collect();
     let (clients, members) = (url(member.client_port), url(member.member_port));
     let mut etcd = Command::new("etcd");
     etcd.args(["--name", &member.id.to_string(), "--initial-cluster", &cluster.join(",")])

@@ -2,7 +2,7 @@ package io.smrcloud;
 
 import com.google.protobuf.ByteString;
 
-/** JSON for tables, where null could not be told from a missing value. */
+/** JSON for tables, where null could not be distinguished from a missing value. */
 record NotNullCodec<V>(Codec<V> json) implements Codec<V> {
   private static final ByteString NULL = Wire.text("null");
 
