@@ -1,6 +1,6 @@
 --------------------------- MODULE ebawa_classic ---------------------------
 (* The published protocol as far as its abstract, MinBFT and Spinning describe it, with the two faults that TLC finds  *)
-(* here. `docs/internals/protocol.md` tells how `ebawa` avoids them.                                                   *)
+(* here. `docs/internals/protocol.md` shows how `ebawa` avoids them.                                                   *)
 (*                                                                                                                   *)
 (* All that a replica ever says is its stream; the place of a message in it is the number that its trusted counter     *)
 (* gave. Others take the messages of a stream in order, none left out.                                               *)

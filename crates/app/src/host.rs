@@ -115,7 +115,7 @@ pub trait AnyHost: Send + Sync {
 
     /// Takes a snapshot after `slot`, which must be the last slot passed, and reports
     /// [`HostEvent::Checkpointed`]. All earlier commands have ended then, and no later one has started. All
-    /// replicas must take snapshots after the same slots. A snapshot restarts the scheduler's rounds, so that
+    /// replicas must take snapshots after the same slots. A snapshot resets the scheduler's rounds, so that
     /// a replica which restores it orders later locks equally.
     ///
     /// While a clone of the last reported snapshot exists, the next checkpoint and all operations behind it

@@ -21,7 +21,7 @@ pub(super) struct Kept {
     /// Digest of all lock grants since the previous checkpoint, so that checkpoint votes detect replicas with
     /// different schedules. 0 from release 0.2.0 on, which compares results instead.
     pub(super) trace: u64,
-    /// Commands that wait on a condition, in the order in which they restart.
+    /// Commands that wait on a condition, in the order in which they run again.
     pub(super) waiting: Vec<Arc<PendingCommand>>,
     /// Delayed commands.
     pub(super) timed: Arc<Timed>,

@@ -11,7 +11,7 @@
 //! The *block* of a slot contains the outcomes of its commands. A command that waits on a condition leaves
 //! its block, so it delays no other reply. It joins the block of the command that wakes it. A block is
 //! complete when none of its commands runs. No command can join it from then on, so its contents do not
-//! depend on timing. A checkpoint contains the waiting commands as plain data. Every replica restarts them
+//! depend on timing. A checkpoint contains the waiting commands as plain data. Every replica reruns them
 //! before the commands of the next slot.
 
 mod open;
@@ -227,7 +227,7 @@ impl ExecutionQueue {
         self.running.get_mut(&ticket).expect(KNOWN).block = None;
     }
 
-    /// A waiting command joins the block of the command that woke it. Commands restarted by [`Act::Resume`]
+    /// A waiting command joins the block of the command that woke it. Commands recalled by [`Act::Resume`]
     /// have joined a block before.
     pub(super) fn woken(&mut self, ticket: Ticket, by: WokenBy) {
         if let WokenBy::Task(number) = by {
@@ -381,7 +381,7 @@ impl ExecutionQueue {
         }
     }
 
-    /// Resumes the scheduler with a new round. The waiting commands restart first, in the block of the last
+    /// Resumes the scheduler with a new round. The waiting commands rerun first, in the block of the last
     /// open slot. They join it here, because the scheduler reports them later, when the block might seem
     /// complete.
     fn resume(&mut self) {
@@ -574,7 +574,7 @@ pub(super) enum Act {
     Fill,
     /// Suspend the scheduler, and call [`ExecutionQueue::suspended`].
     Suspend,
-    /// Resume the scheduler with a new round, and restart the waiting commands first.
+    /// Resume the scheduler with a new round, and rerun the waiting commands first.
     Resume,
     /// Take a snapshot with the commands in `waiting`, and call [`ExecutionQueue::rested`].
     Checkpoint {

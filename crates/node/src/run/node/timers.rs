@@ -14,7 +14,7 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    /// Starts or restarts a timer.
+    /// Starts or resets a timer.
     pub(super) fn arm(&mut self, timer: Timer, now: Instant, after: Duration) {
         self.disarm(timer);
         let at = now + after;
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timers_run_out_in_order_and_arming_again_restarts() {
+    fn timers_run_out_in_order_and_arming_again_resets() {
         let now = Instant::now();
         let ms = Duration::from_millis;
         let mut timers = Timers::default();
