@@ -10,7 +10,7 @@ use smr_crypto::{Digest, IdentityKey, Signature};
 use smr_node::budget::BudgetLimits;
 use smr_node::handshakes::RoomLimits;
 use smr_node::limits::OpeningLimits;
-use smr_node::operator::{Client as Operator, Order};
+use smr_node::operator::Client as Operator;
 use smr_node::{Identity, NodeError, NodeStatus, Provisioned};
 use smr_replica::message::PeerMessage;
 use smr_replica::{FirstConfiguration, Genesis, Message, Upgrade, Version};
@@ -239,7 +239,7 @@ async fn an_upgrade_to_a_version_that_no_release_had_is_refused() {
     let service = Service::start(|_| {}).await;
     let upgrade =
         Upgrade::sign(&IdentityKey::from_seed(&ADMINISTRATOR), service.genesis.service(), Version(5));
-    let refused = service.operator(0).await.order(Order::Upgrade(upgrade)).await.unwrap_err().to_string();
+    let refused = service.operator(0).await.submit(upgrade).await.unwrap_err().to_string();
     assert!(refused.contains("a development build before release 0.2.0"), "{refused}");
     service.stop().await;
 }

@@ -32,14 +32,12 @@ use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, ServiceId, Slot, Timestamp
 
 use crate::config::Config;
 use crate::genesis::{Genesis, Member};
-use crate::new_administrator::NewAdministrator;
-use crate::new_settings::{AgreedSettings, NewSettings};
 use crate::readmission_certificate::ReadmissionCertificate;
 use crate::reconfiguration::{Membership, Misfit, Reconfiguration};
 use crate::restart_certificate::RestartCertificate;
-use crate::scheduling::{NewScheduling, Scheduling};
+use crate::scheduling::Scheduling;
 use crate::sessions::LogPosition;
-use crate::settings::{CERTIFIED_REPLIES, version_needed};
+use crate::settings::{AgreedSettings, CERTIFIED_REPLIES};
 use crate::version::Version;
 use crate::zone::ZoneReadmission;
 
@@ -148,11 +146,13 @@ impl Configuration {
     }
 
     /// Whether `certificate` may end this configuration: the protocol uses trusted cores, each member gets
-    /// one, and the administrator signed it.
+    /// one of its own, and the administrator signed it.
     pub fn may_restart(&self, certificate: &RestartCertificate, service: ServiceId) -> bool {
+        let cores = &certificate.cores;
         self.protocol.profile().model == FaultModel::Hybrid
-            && certificate.cores.len() == self.members.len()
-            && certificate.holds(service, &self.administrator)
+            && cores.len() == self.members.len()
+            && cores.iter().enumerate().all(|(place, core)| !cores[..place].contains(core))
+            && certificate.verify(service, &self.administrator)
     }
 
     /// The members, as an order for another group names them.
@@ -259,7 +259,7 @@ impl Configurations {
         let ReadmissionCertificate { replica, configuration, incarnation, .. } = *readmission;
         let fits = replica == author
             && configuration == self.current.number
-            && readmission.holds(genesis.service(), signer);
+            && readmission.verify(genesis.service(), signer);
         let is_used = self.current.incarnations().any(|used| used == incarnation);
         if !fits || is_used || self.will_name(&incarnation) {
             return false;
@@ -274,57 +274,15 @@ impl Configurations {
         true
     }
 
-    /// Applies an order for other agreed settings at `place`. Returns whether the next configuration will
-    /// have them.
-    pub fn set(&mut self, order: &NewSettings, place: LogPosition, genesis: &Genesis) -> bool {
-        let AgreedSettings { order: number, settings } = &order.agreed;
-        let counts = place.version >= version_needed(settings)
-            && *number > self.last_agreed().order
-            && genesis.config.agreeing_on(settings).is_ok()
-            && order.holds(genesis.service(), &self.current.administrator);
-        if counts {
-            let (barrier, next) = self.next.clone().unwrap_or_else(|| self.end_after(place, genesis));
-            let agreed = AgreedSettings { order: *number, settings: genesis.config.differing(settings) };
-            self.next = Some((barrier, Configuration { agreed, ..next }));
-        }
-        counts
+    /// The last configuration that is known.
+    pub fn last(&self) -> &Configuration {
+        self.next.as_ref().map_or(&self.current, |(_, next)| next)
     }
 
-    /// Applies an order for another key of the administrator at `place`. Returns whether the next
-    /// configuration will name it.
-    pub fn hand_over(&mut self, order: &NewAdministrator, place: LogPosition, genesis: &Genesis) -> bool {
-        let administrator = self.current.administrator;
-        let counts = place.version >= Version::V0_2_0
-            && order.configuration == self.current.number
-            && order.key != administrator
-            && order.holds(genesis.service(), &administrator);
-        if counts {
-            let (barrier, next) = self.next.clone().unwrap_or_else(|| self.end_after(place, genesis));
-            self.next = Some((barrier, Configuration { administrator: order.key, ..next }));
-        }
-        counts
-    }
-
-    /// Applies an order for another scheduler at `place`. Returns whether the next configuration will have
-    /// it.
-    pub fn reschedule(&mut self, order: &NewScheduling, place: LogPosition, genesis: &Genesis) -> bool {
-        let NewScheduling { configuration, scheduling, .. } = order;
-        let counts = place.version >= scheduling.since()
-            && *configuration == self.current.number
-            && scheduling != self.last_scheduling()
-            && scheduling.config().is_ok()
-            && order.holds(genesis.service(), &self.current.administrator);
-        if counts {
-            let (barrier, next) = self.next.clone().unwrap_or_else(|| self.end_after(place, genesis));
-            self.next = Some((barrier, Configuration { scheduling: scheduling.clone(), ..next }));
-        }
-        counts
-    }
-
-    /// The scheduler of the last configuration that is known.
-    pub fn last_scheduling(&self) -> &Scheduling {
-        let last = self.next.as_ref().map_or(&self.current, |(_, next)| next);
-        &last.scheduling
+    /// The next configuration, for an order at `place` to change. The first order sets the barrier.
+    pub(crate) fn next_mut(&mut self, place: LogPosition, genesis: &Genesis) -> &mut Configuration {
+        let next = self.next.take().unwrap_or_else(|| self.end_after(place, genesis));
+        &mut self.next.insert(next).1
     }
 
     /// Checks that the next configuration may be the one that `order` asks for.
@@ -356,7 +314,7 @@ impl Configurations {
         if here == FaultModel::Crash && then != here && !self.current.certifies_replies(genesis) {
             return Err(Misfit::Believed);
         }
-        let is_signed = order.holds(genesis.service(), &self.current.administrator);
+        let is_signed = order.verify(genesis.service(), &self.current.administrator);
         if is_signed { Ok(()) } else { Err(Misfit::Unsigned) }
     }
 
@@ -376,12 +334,6 @@ impl Configurations {
             agreed.settings.insert(CERTIFIED_REPLIES.to_owned(), 1);
         }
         self.next = Some((barrier, Configuration { protocol, faults, members, next_member, agreed, ..next }));
-    }
-
-    /// The agreed settings of the last configuration that is known.
-    pub fn last_agreed(&self) -> &AgreedSettings {
-        let last = self.next.as_ref().map_or(&self.current, |(_, next)| next);
-        &last.agreed
     }
 
     /// The end of this configuration if it is decided at `place`, and the next one without changes.
@@ -477,69 +429,6 @@ pub(crate) mod tests {
         assert_eq!(incarnations(&configurations), [20, 50, 51].map(|seed| key(seed).public()));
         let group = configurations.current().group(genesis.service());
         assert_eq!((group.configuration, group.keys), (ConfigurationNumber(1), genesis.group().keys));
-    }
-
-    #[test]
-    fn the_next_configuration_has_the_settings_that_the_administrator_signed_for_it() {
-        let genesis = genesis(ProtocolName::Pbft, 1);
-        let mut configurations = Configurations::new(&genesis);
-        let order = |by, order, name: &str, value| {
-            let agreed = AgreedSettings { order, settings: [(name.into(), value)].into() };
-            NewSettings::sign(&key(by), genesis.service(), agreed)
-        };
-        let mut set =
-            |order: &NewSettings, slot| configurations.set(order, at(slot, Version::LATEST), &genesis);
-        for (bad, why) in [
-            (order(1, 1, "checkpoint_slots", 70), "signed by a replica"),
-            (order(99, 0, "checkpoint_slots", 70), "without a number"),
-            (order(99, 1, "checkpoint_slots", 0), "out of range"),
-            (order(99, 1, "patience_ms", 70), "not agreed"),
-        ] {
-            assert!(!set(&bad, 1), "{why}");
-        }
-        assert!(set(&order(99, 2, "checkpoint_slots", 70), 2));
-        assert!(!set(&order(99, 1, "checkpoint_slots", 60), 3), "an earlier order");
-        let end = configurations.barrier().expect("just ordered");
-        assert_eq!(configurations.current().config(&genesis), genesis.config);
-        assert!(configurations.end_slot(end.slot));
-        assert_eq!(configurations.current().config(&genesis).checkpoint_slots, 70);
-    }
-
-    #[test]
-    fn a_limit_of_the_state_is_ignored_until_all_replicas_know_it() {
-        let genesis = genesis(ProtocolName::Pbft, 1);
-        let agreed = AgreedSettings { order: 1, settings: [("state_bytes_max".into(), 70)].into() };
-        let order = NewSettings::sign(&key(99), genesis.service(), agreed);
-        let counts = |version| Configurations::new(&genesis).set(&order, at(1, version), &genesis);
-        assert_eq!([Version::V0_2_0, Version::V0_3_0].map(counts), [false, true]);
-    }
-
-    #[test]
-    fn the_administrator_hands_over_to_a_key_that_signs_as_well() {
-        let genesis = genesis(ProtocolName::Pbft, 1);
-        let order = |by, next, configuration| {
-            let number = ConfigurationNumber(configuration);
-            NewAdministrator::sign(&key(by), &key(next), genesis.service(), number)
-        };
-        let hands_over = |order: &NewAdministrator, version| {
-            let mut configurations = Configurations::new(&genesis);
-            configurations.hand_over(order, at(1, version), &genesis).then_some(configurations)
-        };
-        let unproven = NewAdministrator { key: key(60).public(), ..order(99, 61, 0) };
-        for (bad, why) in [
-            (order(1, 60, 0), "signed by a replica"),
-            (order(99, 60, 1), "for another configuration"),
-            (order(99, 99, 0), "it has that key"),
-            (unproven, "the new key has not signed"),
-        ] {
-            assert_eq!(hands_over(&bad, Version::LATEST), None, "{why}");
-        }
-        assert_eq!(hands_over(&order(99, 60, 0), Version::V0_1_0), None, "earlier releases ignore it");
-        let mut configurations = hands_over(&order(99, 60, 0), Version::LATEST).expect("it is right");
-        assert_eq!(configurations.current().administrator, key(99).public(), "until the barrier");
-        let end = configurations.barrier().expect("just ordered");
-        assert!(configurations.end_slot(end.slot));
-        assert_eq!(configurations.current().administrator, key(60).public());
     }
 
     #[test]

@@ -17,25 +17,21 @@ use smr_crypto::{Digest, PublicKey, Signature, dkg};
 use smr_wire::client::{CommandId, Contact};
 use smr_wire::{ClientId, ConfigurationNumber, Hint, ReplicaId, Reply, Slot, Timestamp};
 
-use crate::checkpoint_order::CheckpointOrder;
 use crate::genesis::{Genesis, Member};
 use crate::message::{Incoming, Message};
-use crate::new_administrator::NewAdministrator;
-use crate::new_settings::NewSettings;
-use crate::programs::Release;
+use crate::orders::Order;
 use crate::readmission_certificate::ReadmissionCertificate;
 use crate::reconfiguration::Reconfiguration;
 use crate::replies::Statement;
 use crate::restart_certificate::RestartCertificate;
-use crate::rights::NewRights;
-use crate::scheduling::{NewScheduling, Scheduling};
+use crate::scheduling::Scheduling;
 use crate::secrets::{KeyChange, Secrets};
 use crate::settings::Settings;
 use crate::settling::CommandRun;
 use crate::snapshot::Snapshot;
 use crate::status::{Flaw, Halt, NotRestarted};
 use crate::system::SystemState;
-use crate::version::{Upgrade, Version};
+use crate::version::Version;
 use crate::witness::Accepted;
 use crate::zone::ZoneReadmission;
 
@@ -94,14 +90,10 @@ pub enum Event {
     Finish,
     /// The administrator needs a checkpoint that covers all commands that were acknowledged so far.
     TakeCheckpoint,
-    /// The administrator allows a checkpoint before the next regular one.
-    Checkpoint(CheckpointOrder),
+    /// An order of the administrator. The replica offers it to the log until it is obsolete.
+    Order(Order),
     /// The replica is about to end. As the primary, it hands its role over.
     Resign,
-    /// The administrator says that all replicas follow a later version.
-    Upgrade(Upgrade),
-    /// The administrator names the program that executes from now on.
-    Release(Release),
     /// The administrator gives up the history that this replica witnessed, whose replay differs in `slot`.
     AcceptReplay {
         slot: Slot,
@@ -109,16 +101,6 @@ pub enum Event {
     },
     /// The administrator gives this replica other local settings.
     Adapt(Settings),
-    /// The administrator gives all replicas other agreed settings.
-    Settings(NewSettings),
-    /// The administrator wants another scheduler.
-    Schedule(NewScheduling),
-    /// The administrator gives clients other rights.
-    Rights(NewRights),
-    /// The administrator wants another group.
-    Reconfigure(Box<Reconfiguration>),
-    /// The administrator wants another key for itself.
-    Administrator(Box<NewAdministrator>),
     /// Result of [`Effect::ChangeKeys`]: the keys that are on disk now.
     Secrets(Secrets),
     /// Result of [`Effect::Deal`].

@@ -37,7 +37,6 @@
 extern crate self as smr_replica;
 
 pub mod checkpoint;
-pub mod checkpoint_order;
 #[cfg(test)]
 #[path = "../tests/common/mod.rs"]
 mod common;
@@ -52,8 +51,7 @@ pub mod genesis;
 pub mod incarnations;
 pub mod initial_state;
 pub mod message;
-pub mod new_administrator;
-pub mod new_settings;
+pub mod orders;
 pub mod parked;
 pub mod programs;
 pub mod quota;
@@ -73,6 +71,7 @@ mod sections;
 pub mod sessions;
 pub mod settings;
 pub mod settling;
+mod signed;
 pub mod signers;
 pub mod snapshot;
 pub mod state_size;
@@ -86,7 +85,6 @@ pub mod waiting;
 pub mod witness;
 pub mod zone;
 
-pub use checkpoint_order::CheckpointOrder;
 pub use config::Config;
 pub use configuration::{Configuration, Configurations};
 pub use effect::{ConnectionId, Effect, Event, Input, KnownReplicas, Observation, Timer};
@@ -95,18 +93,17 @@ pub use gate::Gate;
 pub use genesis::{FirstConfiguration, Genesis, Member};
 pub use incarnations::Incarnations;
 pub use message::{Incoming, Message};
-pub use new_administrator::NewAdministrator;
-pub use new_settings::{AgreedSettings, NewSettings};
+pub use orders::{CheckpointOrder, NewAdministrator, NewRights, NewScheduling, NewSettings, Order, Upgrade};
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
 pub use replica::{CannotGoOn, Found, Replica};
 pub use replies::Statement;
 pub use restart_certificate::RestartCertificate;
-pub use rights::{NewRights, Right, Rights};
-pub use scheduling::{NewScheduling, Scheduling};
+pub use rights::{Right, Rights};
+pub use scheduling::Scheduling;
 pub use secrets::{KeyChange, Secrets};
-pub use settings::Settings;
+pub use settings::{AgreedSettings, Settings};
 pub use snapshot::Snapshot;
 pub use status::{Flaw, Halt, Phase, Status};
-pub use version::{Upgrade, Version};
+pub use version::Version;
 pub use zone::{ZoneGrant, ZoneReadmission};

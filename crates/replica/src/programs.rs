@@ -17,8 +17,10 @@ use std::fmt;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
-use smr_wire::{ServiceId, Slot};
+use smr_crypto::Digest;
+use smr_wire::Slot;
+
+use crate::signed::signed;
 
 /// Most releases that the state lists. Only the last one matters for execution.
 const LISTED_MAX: usize = 8;
@@ -47,14 +49,15 @@ pub struct Released {
     pub builds: Vec<Digest>,
 }
 
-/// The administrator's signature that a program executes from the next slot on.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-pub struct Release {
-    /// Higher than those of earlier releases, so that none is used again.
-    pub number: u32,
-    pub begins: Begins,
-    pub builds: Vec<Digest>,
-    pub signature: Signature,
+signed! {
+    tag = "SMRCLOUD-RELEASE-V1";
+    /// The administrator's signature that a program executes from the next slot on.
+    pub struct Release {
+        /// Higher than those of earlier releases, so that none is used again.
+        pub number: u32,
+        pub begins: Begins,
+        pub builds: Vec<Digest>,
+    }
 }
 
 /// Where a program may begin.
@@ -192,29 +195,6 @@ impl Programs {
     }
 }
 
-impl Release {
-    pub fn sign(
-        administrator: &IdentityKey,
-        service: ServiceId,
-        number: u32,
-        begins: Begins,
-        builds: Vec<Digest>,
-    ) -> Release {
-        let signature = administrator.sign(&statement(service, number, begins, &builds));
-        Release { number, begins, builds, signature }
-    }
-
-    /// Whether the administrator of the service signed it.
-    pub fn holds(&self, service: ServiceId, administrator: &PublicKey) -> bool {
-        let statement = statement(service, self.number, self.begins, &self.builds);
-        administrator.verify(&statement, &self.signature)
-    }
-}
-
-fn statement(service: ServiceId, number: u32, begins: Begins, builds: &[Digest]) -> Digest {
-    Digest::of_value("SMRCLOUD-RELEASE-V1", &(service, number, begins, builds))
-}
-
 #[cfg(test)]
 mod tests {
     use smr_consensus::ProtocolName;
@@ -261,15 +241,15 @@ mod tests {
     fn a_release_counts_only_as_the_administrator_signed_it() {
         let genesis = genesis(ProtocolName::Pbft, 1);
         let signed = release(1, Begins::AtOnce, 1);
-        let holds = |release: &Release| release.holds(genesis.service(), &genesis.administrator);
-        assert!(holds(&signed));
+        let verify = |release: &Release| release.verify(genesis.service(), &genesis.administrator);
+        assert!(verify(&signed));
         let others = [
             Release { number: 2, ..signed.clone() },
             Release { begins: Begins::After(Slot(0)), ..signed.clone() },
             Release { builds: vec![build(2)], ..signed.clone() },
             Release::sign(&key(1), genesis.service(), 1, Begins::AtOnce, vec![build(1)]),
         ];
-        assert!(!others.iter().any(holds));
+        assert!(!others.iter().any(verify));
     }
 
     #[test]

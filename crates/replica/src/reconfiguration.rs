@@ -12,11 +12,12 @@ use std::collections::BTreeSet;
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_consensus::{Group, ProtocolName};
-use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
+use smr_crypto::PublicKey;
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId};
 
 use crate::genesis::{MEMBERS_MAX, Member};
+use crate::signed::signed;
 
 /// What a certificate of the members of a configuration is checked against.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
@@ -40,14 +41,15 @@ pub struct Membership {
     pub members: Vec<Member>,
 }
 
-/// "`configuration` has the voters `before`, and the next one has the members `next`." The first such order
-/// that the log accepts ends its configuration, so none can be used twice.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-pub struct Reconfiguration {
-    pub configuration: ConfigurationNumber,
-    pub before: Voters,
-    pub next: Membership,
-    pub signature: Signature,
+signed! {
+    tag = "SMRCLOUD-RECONFIGURATION-V1";
+    /// "`configuration` has the voters `before`, and the next one has the members `next`." The first such
+    /// order that the log accepts ends its configuration, so none can be used twice.
+    pub struct Reconfiguration {
+        pub configuration: ConfigurationNumber,
+        pub before: Voters,
+        pub next: Membership,
+    }
 }
 
 impl Membership {
@@ -169,22 +171,6 @@ impl Voters {
 }
 
 impl Reconfiguration {
-    pub fn sign(
-        administrator: &IdentityKey,
-        service: ServiceId,
-        configuration: ConfigurationNumber,
-        before: Voters,
-        next: Membership,
-    ) -> Reconfiguration {
-        let unsigned = Reconfiguration { configuration, before, next, signature: Signature([0; 64]) };
-        Reconfiguration { signature: administrator.sign(&unsigned.statement(service)), ..unsigned }
-    }
-
-    /// Whether the administrator of the service signed it.
-    pub fn holds(&self, service: ServiceId, administrator: &PublicKey) -> bool {
-        administrator.verify(&self.statement(service), &self.signature)
-    }
-
     /// Whether `replica`, with this identity key, belongs to the next configuration.
     pub fn names(&self, replica: ReplicaId, identity: &PublicKey) -> bool {
         self.next.members.get(replica.index()).is_some_and(|member| member.identity == *identity)
@@ -206,11 +192,6 @@ impl Reconfiguration {
     /// The groups that prove the state with which the next configuration begins, and later states in it.
     pub fn groups(&self, service: ServiceId) -> [Group; 2] {
         [&self.before, &self.next.voters()].map(|voters| voters.group(service, self.configuration))
-    }
-
-    fn statement(&self, service: ServiceId) -> Digest {
-        let content = (service, self.configuration, &self.before, &self.next);
-        Digest::of_value("SMRCLOUD-RECONFIGURATION-V1", &content)
     }
 }
 
@@ -269,6 +250,8 @@ mod protocol_name {
 
 #[cfg(test)]
 mod tests {
+    use smr_crypto::Digest;
+
     use super::*;
     use crate::common::{key, secrets};
 
@@ -349,10 +332,10 @@ mod tests {
         let (group, service) = (group(ProtocolName::Pbft, 1, &[0, 1, 2, 3]), ServiceId(Digest::default()));
         let order = Reconfiguration::sign(&key(79), service, ConfigurationNumber(3), group.voters(), group);
         let administrator = key(79).public();
-        assert!(order.holds(service, &administrator) && !order.holds(service, &key(78).public()));
-        assert!(!order.holds(ServiceId(Digest([1; 32])), &administrator));
+        assert!(order.verify(service, &administrator) && !order.verify(service, &key(78).public()));
+        assert!(!order.verify(ServiceId(Digest([1; 32])), &administrator));
         let other = Reconfiguration { configuration: ConfigurationNumber(4), ..order.clone() };
-        assert!(!other.holds(service, &administrator));
+        assert!(!other.verify(service, &administrator));
         let json = serde_json::to_string(&order).expect("plain data");
         assert_eq!(serde_json::from_str::<Reconfiguration>(&json).expect("just written"), order);
     }

@@ -2,8 +2,6 @@
 //! generation.
 
 mod adapting;
-mod administration;
-mod admitting;
 mod awaiting;
 mod checkpointing;
 mod client;
@@ -21,6 +19,7 @@ mod idling;
 mod keys;
 mod measuring;
 mod ordered;
+mod orders;
 mod overdue;
 mod peer;
 mod postponing;
@@ -32,11 +31,11 @@ mod rescheduling;
 mod rescue;
 mod settling;
 mod tuning;
-mod upgrading;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use borsh::BorshSerialize;
 use smr_app::state::Chunk;
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::protocol::EngineObservation;
@@ -62,12 +61,12 @@ use self::finishing::Finishing;
 use self::healing::{Healed, Healing};
 use self::idling::Idling;
 use self::keys::Keys;
+use self::orders::PendingOrder;
 use self::postponing::Postponed;
 use self::reading::Reading;
 use self::releasing::Releasing;
 use self::remembering::Remembering;
 use self::replaying::Replaying;
-use self::rescheduling::Rescheduling;
 use self::rescue::Restarting;
 use self::settling::Cases;
 use crate::checkpoint::Checkpoints;
@@ -80,8 +79,8 @@ use crate::message::{Incoming, Message, PeerMessage};
 use crate::quota::Quota;
 use crate::reconfiguration::Reconfiguration;
 use crate::replies::{Blocks, Key, Member, Shares, Statement};
-use crate::rights::NewRights;
 use crate::round_trips::RoundTrips;
+use crate::scheduling::Scheduling;
 use crate::secrets::Secrets;
 use crate::settings::Settings;
 use crate::settling::Settled;
@@ -89,7 +88,7 @@ use crate::signers::Signers;
 use crate::status::{Halt, Phase, Status};
 use crate::system::{SystemCommand, SystemState};
 use crate::transfer::Transfer;
-use crate::version::{Upgrade, Version};
+use crate::version::Version;
 use crate::waiting::Waiting;
 
 #[derive(Clone, Debug)]
@@ -176,14 +175,12 @@ pub struct Replica {
     restarting: Restarting,
     finishing: Finishing,
     covering: Covering,
-    /// The administrator's order for a later version, until it is in the log.
-    upgrade: Option<Upgrade>,
-    /// The administrator's order for other rights of clients, until it is in the log.
-    new_rights: Option<NewRights>,
+    orders: Vec<PendingOrder>,
     cases: Cases,
     comparing: Comparing,
     releasing: Releasing,
-    rescheduling: Rescheduling,
+    /// The scheduler of the current host.
+    hosted: Scheduling,
     remembering: Remembering,
     replaying: Replaying,
     idling: Idling,
@@ -311,12 +308,11 @@ impl Replica {
             restarting: Restarting::default(),
             finishing: Finishing::default(),
             covering: Covering::default(),
-            upgrade: None,
-            new_rights: None,
+            orders: Vec::new(),
             cases: Cases::at(genesis.version()),
             comparing: Comparing::default(),
             releasing: Releasing::default(),
-            rescheduling: Rescheduling::from(genesis.scheduling.clone()),
+            hosted: genesis.scheduling.clone(),
             remembering: Remembering::default(),
             replaying: Replaying::default(),
             idling: Idling::default(),
@@ -378,18 +374,11 @@ impl Replica {
             Event::Restart(restart_certificate) => self.on_restart(restart_certificate),
             Event::Finish => self.on_finish(),
             Event::TakeCheckpoint => self.on_checkpoint_asked(clock),
-            Event::Checkpoint(order) => self.on_checkpoint_order(order),
+            Event::Order(order) => self.on_order(order),
             Event::Resign if self.may_resign() => self.inbox.push_back(EngineEvent::Resign),
             Event::Resign => {}
-            Event::Upgrade(upgrade) => self.on_upgrade(upgrade),
-            Event::Release(release) => self.on_release(release),
             Event::AcceptReplay { slot, accepted } => self.on_replay_accepted(slot, accepted),
             Event::Adapt(settings) => self.adapt(&settings),
-            Event::Settings(order) => self.on_new_settings(order),
-            Event::Schedule(order) => self.on_new_scheduling(order),
-            Event::Rights(order) => self.on_new_rights(order),
-            Event::Reconfigure(order) => self.on_reconfigure(order),
-            Event::Administrator(order) => self.on_new_administrator(order),
             Event::Secrets(secrets) => self.on_secrets(secrets),
             Event::Dealt(answer) => self.on_dealt(answer),
             Event::Timer(timer) => self.on_timer(timer, clock),
@@ -447,7 +436,7 @@ impl Replica {
             version: self.system.version,
             agreed: self.system.configurations.current().agreed.settings.clone(),
             scheduling: self.system.configurations.current().scheduling.clone(),
-            next_agreed: self.system.configurations.last_agreed().clone(),
+            next_agreed: self.system.configurations.last().agreed.clone(),
             rights: self.system.rights.clone(),
             programs: self.system.programs.clone(),
             unreleased: self.other_program().is_some(),
@@ -628,7 +617,8 @@ impl Replica {
         }
     }
 
-    fn offer_system(&mut self, command: &SystemCommand) {
+    /// Offers a [`SystemCommand`] or an [`Order`](crate::Order) to the log.
+    fn offer_system(&mut self, command: &impl BorshSerialize) {
         let body = EntryBody::System(SystemEntry::sign(&self.local, smr_wire::encode(command)));
         let entry = Entry::new(body);
         // While execution stands still, repeats would use up the slots that are left.

@@ -5,50 +5,25 @@
 //! still on the disks of the replicas. So the administrator asks the replicas for their positions
 //! ([`crate::restart`]), and then signs the last slot.
 
-use borsh::{BorshDeserialize, BorshSerialize};
-use serde::{Deserialize, Serialize};
-use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
-use smr_wire::{ConfigurationNumber, ServiceId, Slot};
+use smr_crypto::PublicKey;
+use smr_wire::{ConfigurationNumber, Slot};
 
-/// "`configuration` has ended with `slot`, and `cores` are the trusted cores of the next one." Replicas treat
-/// the certificate as the content of the next slot. So each configuration that ends this way leads to a state
-/// of its own.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-pub struct RestartCertificate {
-    #[serde(rename = "generation")]
-    pub configuration: ConfigurationNumber,
-    /// The last slot of the configuration.
-    pub slot: Slot,
-    /// Keys of the new trusted cores, by replica.
-    pub cores: Vec<PublicKey>,
-    pub signature: Signature,
-}
+use crate::signed::signed;
 
-impl RestartCertificate {
-    /// Signs the certificate for `service`. The administrator must sign only one for each configuration,
-    /// since two of them could split the service.
-    pub fn sign(
-        administrator: &IdentityKey,
-        service: ServiceId,
-        configuration: ConfigurationNumber,
-        slot: Slot,
-        cores: Vec<PublicKey>,
-    ) -> RestartCertificate {
-        let unsigned = RestartCertificate { configuration, slot, cores, signature: Signature([0; 64]) };
-        RestartCertificate { signature: administrator.sign(&unsigned.digest(service)), ..unsigned }
-    }
-
-    /// Whether the administrator signed the certificate, and no two replicas have the same core.
-    pub fn holds(&self, service: ServiceId, administrator: &PublicKey) -> bool {
-        let mut cores = self.cores.iter().enumerate();
-        cores.all(|(place, core)| !self.cores[..place].contains(core))
-            && administrator.verify(&self.digest(service), &self.signature)
-    }
-
-    /// The signed digest. It also stands for the certificate in the history of the service.
-    pub fn digest(&self, service: ServiceId) -> Digest {
-        let content = (service, self.configuration, self.slot, &self.cores);
-        Digest::of_value("SMRCLOUD-MANIFEST-V1", &content)
+signed! {
+    tag = "SMRCLOUD-MANIFEST-V1";
+    /// "`configuration` has ended with `slot`, and `cores` are the trusted cores of the next one." Replicas
+    /// treat the certificate as the content of the next slot, and its digest enters the history. So each
+    /// configuration that ends this way leads to a state of its own.
+    ///
+    /// The administrator must sign only one for each configuration, since two could split the service.
+    pub struct RestartCertificate {
+        #[serde(rename = "generation")]
+        pub configuration: ConfigurationNumber,
+        /// The last slot of the configuration.
+        pub slot: Slot,
+        /// Keys of the new trusted cores, by replica.
+        pub cores: Vec<PublicKey>,
     }
 }
 
@@ -56,6 +31,7 @@ impl RestartCertificate {
 mod tests {
     use super::*;
     use crate::common::{genesis, key};
+    use crate::configuration::Configuration;
     use smr_consensus::ProtocolName;
 
     #[test]
@@ -67,10 +43,10 @@ mod tests {
                 RestartCertificate::sign(&key(by), genesis.service(), ConfigurationNumber(0), Slot(7), cores);
             let other = RestartCertificate { slot: Slot(8), ..certificate.clone() };
             assert!(
-                !other.holds(genesis.service(), &genesis.administrator),
+                !other.verify(genesis.service(), &genesis.administrator),
                 "it was signed for another slot"
             );
-            certificate.holds(genesis.service(), &genesis.administrator)
+            Configuration::first(&genesis).may_restart(&certificate, genesis.service())
         };
         assert!(of(99, &[50, 21, 52]));
         assert!(!of(1, &[50, 21, 52]), "signed by a replica");

@@ -2,9 +2,7 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
 use smr_uds::{BadConfig, Config, preset};
-use smr_wire::{ConfigurationNumber, ServiceId};
 
 use crate::version::Version;
 
@@ -71,36 +69,6 @@ impl Scheduling {
     }
 }
 
-/// The administrator's order for another scheduler. The configuration after the named one has it.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-pub struct NewScheduling {
-    /// The order counts only in this configuration, so no replica can bring an earlier one back.
-    pub configuration: ConfigurationNumber,
-    pub scheduling: Scheduling,
-    pub signature: Signature,
-}
-
-impl NewScheduling {
-    pub fn sign(
-        administrator: &IdentityKey,
-        service: ServiceId,
-        configuration: ConfigurationNumber,
-        scheduling: Scheduling,
-    ) -> NewScheduling {
-        let signature = administrator.sign(&statement(service, configuration, &scheduling));
-        NewScheduling { configuration, scheduling, signature }
-    }
-
-    /// Whether the administrator of the service signed it.
-    pub fn holds(&self, service: ServiceId, administrator: &PublicKey) -> bool {
-        administrator.verify(&statement(service, self.configuration, &self.scheduling), &self.signature)
-    }
-}
-
-fn statement(service: ServiceId, configuration: ConfigurationNumber, scheduling: &Scheduling) -> Digest {
-    Digest::of_value("SMRCLOUD-SCHEDULING-V1", &(service, configuration, scheduling))
-}
-
 /// Reason why the scheduler settings are invalid.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BadScheduling {
@@ -112,38 +80,7 @@ pub enum BadScheduling {
 
 #[cfg(test)]
 mod tests {
-    use smr_consensus::ProtocolName;
-    use smr_wire::{Slot, Timestamp};
-
     use super::*;
-    use crate::common::{ADMINISTRATOR, genesis, key};
-    use crate::configuration::Configurations;
-    use crate::sessions::LogPosition;
-
-    #[test]
-    fn the_next_configuration_has_the_scheduler_that_the_administrator_signed_for_it() {
-        let genesis = genesis(ProtocolName::Pbft, 1);
-        let order = |by, configuration, preset: &str| {
-            let scheduling = Scheduling { preset: preset.into(), primaries: 1, steps: 1 };
-            NewScheduling::sign(&key(by), genesis.service(), ConfigurationNumber(configuration), scheduling)
-        };
-        let at = |version| LogPosition { slot: Slot(9), now: Timestamp(9), version };
-        let mut configurations = Configurations::new(&genesis);
-        for (bad, version) in [
-            (order(1, 0, "mat"), Version::LATEST),
-            (order(ADMINISTRATOR, 1, "mat"), Version::LATEST),
-            (order(ADMINISTRATOR, 0, "lsa"), Version::LATEST),
-            (order(ADMINISTRATOR, 0, "mat"), Version::V0_1_0),
-            (order(ADMINISTRATOR, 0, AUTO), Version::V0_2_0),
-        ] {
-            assert!(!configurations.reschedule(&bad, at(version), &genesis), "{bad:?}");
-        }
-        let order = order(ADMINISTRATOR, 0, "mat");
-        assert!(configurations.reschedule(&order, at(Version::LATEST), &genesis));
-        assert!(!configurations.reschedule(&order, at(Version::LATEST), &genesis), "it comes already");
-        assert_ne!(configurations.current().scheduling, order.scheduling);
-        assert_eq!(*configurations.last_scheduling(), order.scheduling);
-    }
 
     #[test]
     fn every_preset_can_be_stated_and_others_cannot() {

@@ -8,6 +8,8 @@
 
 use std::collections::BTreeMap;
 
+use borsh::{BorshDeserialize, BorshSerialize};
+use serde::{Deserialize, Serialize};
 use smr_consensus::config::BadConfig;
 
 use crate::config::Config;
@@ -15,6 +17,15 @@ use crate::version::Version;
 
 /// Values of some settings, by name.
 pub type Settings = BTreeMap<String, u64>;
+
+/// Agreed settings, with the number of the order for them. A later order has a higher number, so a replica
+/// that was away cannot bring an earlier one back.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+pub struct AgreedSettings {
+    pub order: u32,
+    /// Those that differ from the settings of the genesis.
+    pub settings: Settings,
+}
 
 /// The agreed setting that has clients need the signature of the service for each reply.
 pub const CERTIFIED_REPLIES: &str = "certified_replies";

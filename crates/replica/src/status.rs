@@ -8,12 +8,11 @@ use smr_crypto::Digest;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::erasure::OldShares;
-use crate::new_settings::AgreedSettings;
 use crate::programs::{OtherProgram, Programs};
 use crate::reconfiguration::Misfit;
 use crate::rights::Rights;
 use crate::scheduling::Scheduling;
-use crate::settings::Settings;
+use crate::settings::{AgreedSettings, Settings};
 use crate::settling::ProgramFault;
 use crate::tuning::Tuned;
 use crate::version::{Outdated, Version};

@@ -12,24 +12,20 @@ use smr_crypto::threshold::GroupKey;
 use smr_wire::client::Endpoints;
 use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
 
-use crate::checkpoint_order::CheckpointOrder;
-use crate::configuration::Configurations;
+use crate::configuration::{Configuration, Configurations};
 use crate::erasure::{Erasure, NextKey};
 use crate::genesis::Genesis;
-use crate::new_administrator::NewAdministrator;
-use crate::new_settings::NewSettings;
 use crate::parked::Parked;
-use crate::programs::{Programs, Release};
+use crate::programs::Programs;
 use crate::readmission_certificate::ReadmissionCertificate;
 use crate::reconfiguration::{Misfit, Reconfiguration};
-use crate::rights::{NewRights, Rights};
-use crate::scheduling::NewScheduling;
+use crate::rights::Rights;
 use crate::sessions::{LogPosition, Sessions};
 use crate::settling::waits::Overdue;
 use crate::settling::{Report, Settled, Settling};
 use crate::state_size::StateSize;
 use crate::succession::Succession;
-use crate::version::{Upgrade, Version};
+use crate::version::Version;
 use crate::zone::ZoneReadmission;
 
 /// Equal on all correct replicas that have admitted the same slots. [`stored`] has the encoding.
@@ -63,51 +59,38 @@ pub struct SystemState {
     pub erasure: Erasure,
 }
 
-/// A command of a replica to the replicated system. A signed entry carries it.
+/// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
+/// missing here belong to the administrator's [orders](crate::orders), which such entries carry too.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum SystemCommand {
     /// A message of key generation. Boxed, because dealings are large.
-    Ceremony { attempt: u32, command: Box<dkg::Command> },
+    Ceremony { attempt: u32, command: Box<dkg::Command> } = 0,
     /// A fill marker: admitted commands no longer wait for later ones; see [`smr_app::SlotWork::fill`]. A
     /// replica offers it when its application stands still. So a primary cannot delay admitted commands by
     /// withholding others. `end` is the last slot that the author has admitted. It makes each marker
     /// different.
-    Fill { end: Slot },
+    Fill { end: Slot } = 1,
     /// Commands begin whose agreed time has come; see [`smr_app::SlotWork::timers`].
-    Timers { end: Slot },
+    Timers { end: Slot } = 2,
     /// The author has a new incarnation.
-    Rejoin(ReadmissionCertificate),
+    Rejoin(ReadmissionCertificate) = 3,
     /// The dealing of the author's trusted core.
-    Attested(Box<AttestedDealing>),
+    Attested(Box<AttestedDealing>) = 4,
     /// By the author's clock, the endpoint certificate issued at this time is to be renewed; see
     /// [`SystemState::is_renewal_due`].
-    Renew { issued: Timestamp },
-    /// All replicas follow a later version.
-    Upgrade(Upgrade),
+    Renew { issued: Timestamp } = 5,
     /// The author's result of a command that differs between replicas, or does not end.
-    Report(Box<Report>),
-    /// Another program executes from the next slot on.
-    Release(Release),
-    /// The next configuration has other agreed settings.
-    Settings(Box<NewSettings>),
+    Report(Box<Report>) = 7,
     /// The author has a new incarnation, according to the supervisor of its zone.
-    RejoinInZone(Box<ZoneReadmission>),
-    /// The next configuration has other members.
-    Reconfigure(Box<Reconfiguration>),
-    /// The administrator has another key from the next configuration on.
-    Administrator(Box<NewAdministrator>),
-    /// A checkpoint follows this slot.
-    Checkpoint(CheckpointOrder),
-    /// The next configuration has another scheduler.
-    Schedule(NewScheduling),
-    /// Other clients may do something from here on.
-    Rights(Box<NewRights>),
+    RejoinInZone(Box<ZoneReadmission>) = 10,
     /// The author has erased its earlier shares, and has a key for its next one.
-    NextKey(NextKey),
+    NextKey(NextKey) = 16,
     /// Cases are to be decided without their last reports.
-    Overdue(Overdue),
+    Overdue(Overdue) = 17,
     /// The size of the checkpoint after slot `last` is outdated at the author; see [`crate::state_size`].
-    Resized { last: Slot },
+    Resized { last: Slot } = 18,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -143,6 +126,11 @@ impl SystemState {
 
     pub fn place(&self) -> LogPosition {
         LogPosition { slot: self.slot, now: self.time, version: self.version }
+    }
+
+    /// The next configuration, for an order in the current slot to change.
+    pub(crate) fn next_configuration(&mut self, genesis: &Genesis) -> &mut Configuration {
+        self.configurations.next_mut(self.place(), genesis)
     }
 
     /// Admits the next slot.
@@ -186,28 +174,6 @@ impl SystemState {
                 let replaced = self.configurations.admit_in_zone(author, &readmission, place, genesis);
                 return replaced.then_some(Applied::Configures);
             }
-            SystemCommand::Settings(order) => {
-                let place = self.place();
-                return self.configurations.set(&order, place, genesis).then_some(Applied::Configures);
-            }
-            SystemCommand::Administrator(order) => {
-                let place = self.place();
-                return self.configurations.hand_over(&order, place, genesis).then_some(Applied::Configures);
-            }
-            SystemCommand::Schedule(order) => {
-                let place = self.place();
-                return self.configurations.reschedule(&order, place, genesis).then_some(Applied::Configures);
-            }
-            SystemCommand::Reconfigure(order) => {
-                self.may_become(&order, genesis).ok()?;
-                self.accept(order, self.place(), genesis);
-                return Some(Applied::Configures);
-            }
-            SystemCommand::Rights(order) => {
-                let administrator = self.configurations.current().administrator;
-                let follows = self.rights.follow(*order, self.version, genesis.service(), &administrator);
-                return follows.then_some(Applied::Rights);
-            }
             SystemCommand::NextKey(next) => {
                 return self.announce(author, next, genesis).then_some(Applied::NextKey);
             }
@@ -224,17 +190,6 @@ impl SystemState {
                     Applied::EndpointsRenewed
                 });
             }
-            SystemCommand::Upgrade(Upgrade { version, .. }) if version <= self.version => return None,
-            SystemCommand::Upgrade(upgrade) => {
-                return upgrade.holds(genesis.service(), &self.configurations.current().administrator).then(
-                    || {
-                        let number = self.configurations.number();
-                        self.succession.opening.get_or_insert((number, None));
-                        self.version = upgrade.version;
-                        Applied::Upgraded(upgrade.version)
-                    },
-                );
-            }
             SystemCommand::Report(_) if self.version < Version::V0_2_0 => return None,
             SystemCommand::Report(report) => {
                 let settled = self.settling.report(author, *report, self.place(), rules.group);
@@ -243,18 +198,6 @@ impl SystemState {
             SystemCommand::Overdue(overdue) => {
                 let settled = self.settling.overdue(author, overdue, self.place(), rules.group);
                 return (!settled.is_empty()).then_some(Applied::Settled(settled));
-            }
-            SystemCommand::Release(release) => {
-                let counts = self.version >= Version::V0_2_0
-                    && release.holds(genesis.service(), &self.configurations.current().administrator);
-                let begins = counts && self.programs.release(&release, self.slot);
-                return begins.then_some(Applied::Released);
-            }
-            SystemCommand::Checkpoint(order) => {
-                let counts = self.version >= Version::V0_2_0
-                    && self.programs.last_checkpoint() == Some(order.last)
-                    && order.holds(genesis.service(), &self.configurations.current().administrator);
-                return counts.then_some(Applied::Checkpoint);
             }
             SystemCommand::Ceremony { attempt, command } => self.unattested(attempt, *command)?,
             SystemCommand::Attested(dealing) => self.attested(author, *dealing, rules)?,
@@ -360,7 +303,7 @@ pub fn history_after(history: &Digest, slot: Slot, batch: &Digest) -> Digest {
     Digest::of("SMRCLOUD-HISTORY-V1", &[&history.0, &slot.0.to_le_bytes(), &batch.0])
 }
 
-/// The effect of a system command.
+/// The effect of a system command or an order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Applied {
     Fill,

@@ -18,8 +18,6 @@ use std::fmt;
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_app::host::JsonNumbers;
-use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
-use smr_wire::ServiceId;
 
 /// Part of the replicated state.
 #[derive(
@@ -50,9 +48,8 @@ impl Version {
     /// - The state contains whole configurations, and a configuration ends with reserved slots.
     /// - Members and protocol can change ([`crate::reconfiguration`]). Members then receive new shares under
     ///   new keys, and erase the earlier ones ([`crate::erasure`]).
-    /// - The administrator can order a checkpoint ([`crate::checkpoint_order`]), a new scheduler
-    ///   ([`crate::scheduling`]), and a new key of its own ([`crate::new_administrator`]). Supervisors of
-    ///   zones can readmit replicas ([`crate::zone`]).
+    /// - The administrator can [order](crate::orders) a checkpoint, a new scheduler, and a new key of its own.
+    ///   Supervisors of zones can readmit replicas ([`crate::zone`]).
     /// - Signatures are valid by another rule ([`smr_crypto::verifier`]).
     /// - If machines do not lie, the log accepts requests without a signature, and contacts answer some reads
     ///   without a slot. A primary of `paxos` sends a proposal while it writes it to disk.
@@ -138,82 +135,15 @@ impl Outdated {
     }
 }
 
-/// The administrator's signature that all replicas of a service follow a version.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-pub struct Upgrade {
-    pub version: Version,
-    pub signature: Signature,
-}
-
-impl Upgrade {
-    pub fn sign(administrator: &IdentityKey, service: ServiceId, version: Version) -> Upgrade {
-        Upgrade { version, signature: administrator.sign(&statement(service, version)) }
-    }
-
-    /// Whether the administrator of the service signed it.
-    pub fn holds(&self, service: ServiceId, administrator: &PublicKey) -> bool {
-        administrator.verify(&statement(service, self.version), &self.signature)
-    }
-}
-
-fn statement(service: ServiceId, version: Version) -> Digest {
-    Digest::of_value("SMRCLOUD-UPGRADE-V1", &(service, version))
-}
-
 #[cfg(test)]
 mod tests {
     use smr_app::state::{Chunk, Section};
     use smr_consensus::ProtocolName;
-    use smr_consensus::verified::Rules;
-    use smr_crypto::Verifier;
-    use smr_wire::ReplicaId;
 
     use super::*;
-    use crate::common::{genesis_at, key};
+    use crate::common::genesis_at;
     use crate::snapshot::{Snapshot, Unreadable};
-    use crate::system::{Applied, SystemCommand, SystemState};
-
-    #[test]
-    fn a_version_begins_once_with_the_administrators_signature_in_the_log() {
-        let genesis = genesis_at(Version::V0_1_0, ProtocolName::Minbft, 1);
-        let (group, verifier) = (genesis.group(), Verifier::new(8));
-        let rules = Rules { group: &group, config: &genesis.config.consensus, verifier: &verifier };
-        let mut state = SystemState::new(&genesis);
-        let mut apply = |upgrade| {
-            let command = smr_wire::encode(&SystemCommand::Upgrade(upgrade));
-            let applied = state.apply(ReplicaId(1), &command, &genesis, &rules);
-            (applied, state.version)
-        };
-        let word = |by, service, version| Upgrade::sign(&key(by), service, Version(version));
-        let service = genesis.service();
-        let second = word(99, service, 9);
-        for (bad, why) in [
-            (word(1, service, 9), "signed by a replica"),
-            (word(99, ServiceId(Digest::default()), 9), "for another service"),
-            (Upgrade { version: Version(10), ..second }, "for another version"),
-            (word(99, service, 1), "it has begun"),
-        ] {
-            assert_eq!(apply(bad), (None, Version(1)), "{why}");
-        }
-        assert_eq!(apply(second), (Some(Applied::Upgraded(Version(9))), Version(9)));
-        assert_eq!(apply(second), (None, Version(9)), "used up");
-        assert_eq!(apply(word(99, service, 10)), (Some(Applied::Upgraded(Version(10))), Version(10)));
-    }
-
-    #[test]
-    fn a_service_that_begins_at_a_version_has_the_state_of_one_that_is_upgraded_at_once() {
-        let genesis = genesis_at(Version::V0_1_0, ProtocolName::Pbft, 1);
-        let (group, verifier) = (genesis.group(), Verifier::new(8));
-        let rules = Rules { group: &group, config: &genesis.config.consensus, verifier: &verifier };
-        let mut upgraded = SystemState::new(&genesis);
-        assert_eq!(upgraded.version, Version::default());
-        let upgrade = SystemCommand::Upgrade(Upgrade::sign(&key(99), genesis.service(), Version::LATEST));
-        upgraded.apply(ReplicaId(1), &smr_wire::encode(&upgrade), &genesis, &rules);
-        let begun = SystemState::new(&genesis_at(Version::LATEST, ProtocolName::Pbft, 1));
-        // These depend on the id of the service.
-        let SystemState { history, results, ceremony, .. } = upgraded.clone();
-        assert_eq!(SystemState { history, results, ceremony, ..begun }, upgraded);
-    }
+    use crate::system::SystemState;
 
     #[test]
     fn replicas_share_the_latest_released_version_that_all_follow() {

@@ -11,34 +11,25 @@ use std::collections::BTreeSet;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
+use smr_crypto::PublicKey;
 use smr_wire::{ServiceId, Timestamp};
 
 use crate::readmission_certificate::ReadmissionCertificate;
+use crate::signed::signed;
 
-/// "Until `until`, `key` may readmit the replicas with these identity keys." So a grant does not extend to
-/// replicas that take their places later.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-pub struct ZoneGrant {
-    /// The public key of the zone's supervisor.
-    pub key: PublicKey,
-    pub replicas: BTreeSet<PublicKey>,
-    pub until: Timestamp,
-    pub signature: Signature,
+signed! {
+    tag = "SMRCLOUD-ZONE-V1";
+    /// "Until `until`, `key` may readmit the replicas with these identity keys." So a grant does not extend to
+    /// replicas that take their places later.
+    pub struct ZoneGrant {
+        /// The public key of the zone's supervisor.
+        pub key: PublicKey,
+        pub replicas: BTreeSet<PublicKey>,
+        pub until: Timestamp,
+    }
 }
 
 impl ZoneGrant {
-    pub fn sign(
-        administrator: &IdentityKey,
-        service: ServiceId,
-        key: PublicKey,
-        replicas: BTreeSet<PublicKey>,
-        until: Timestamp,
-    ) -> ZoneGrant {
-        let unsigned = ZoneGrant { key, replicas, until, signature: Signature([0; 64]) };
-        ZoneGrant { signature: administrator.sign(&unsigned.statement(service)), ..unsigned }
-    }
-
     /// Checks that the grant lets its key act on the replica with this identity key at the time `now`.
     ///
     /// # Errors
@@ -54,15 +45,11 @@ impl ZoneGrant {
             Err(BadGrant::OtherZone)
         } else if now > self.until {
             Err(BadGrant::Ended)
-        } else if !administrator.verify(&self.statement(service), &self.signature) {
+        } else if !self.verify(service, administrator) {
             Err(BadGrant::Forged)
         } else {
             Ok(())
         }
-    }
-
-    fn statement(&self, service: ServiceId) -> Digest {
-        Digest::of_value("SMRCLOUD-ZONE-V1", &(service, self.key, &self.replicas, self.until))
     }
 }
 
@@ -88,6 +75,7 @@ mod tests {
     use super::*;
     use crate::common::{genesis, key};
     use smr_consensus::ProtocolName;
+    use smr_crypto::Digest;
 
     #[test]
     fn a_grant_holds_for_its_service_its_replicas_and_its_time() {

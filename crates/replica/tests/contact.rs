@@ -97,7 +97,7 @@ impl Bench {
     fn upgrade(&mut self, version: Version) {
         let service = self.replica.system().endpoints.as_ref().expect("there is a key").service;
         let administrator = crate::common::key(crate::common::ADMINISTRATOR);
-        self.handle(Event::Upgrade(Upgrade::sign(&administrator, service, version)));
+        self.handle(Event::Order(Upgrade::sign(&administrator, service, version).into()));
     }
 
     fn open(&mut self) -> SessionId {
@@ -530,7 +530,7 @@ impl Bench {
         let clients = right.map(|right| (self.client.public(), right)).into_iter().collect();
         let rights = Rights { order, clients: Some(clients) };
         let administrator = crate::common::key(crate::common::ADMINISTRATOR);
-        self.handle(Event::Rights(NewRights::sign(&administrator, service, rights)));
+        self.handle(Event::Order(NewRights::sign(&administrator, service, rights).into()));
     }
 }
 

@@ -19,7 +19,7 @@ use smr_replica::settling::{Account, CommandRun, Finding, Report};
 use smr_replica::system::{SystemCommand, SystemState};
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Config, FirstConfiguration, Genesis, Member, Membership, Message,
-    NewAdministrator, NewRights, NewScheduling, NewSettings, ReadmissionCertificate, Reconfiguration,
+    NewAdministrator, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration,
     RestartCertificate, Right, Rights, Scheduling, Snapshot, Statement, Upgrade, Version, ZoneGrant,
     ZoneReadmission,
 };
@@ -166,7 +166,7 @@ fn encodings_are_those_of_before() {
     pins.add("state.digest", &snapshot.digest(), hash);
 
     let upgrade = Upgrade::sign(&administrator, genesis.service(), Version(2));
-    pins.add("system.upgrade", &SystemCommand::Upgrade(upgrade), hash);
+    pins.add("system.upgrade", &Order::from(upgrade), hash);
     let builds = vec![Digest([1; 32]), Digest([2; 32])];
     let mut programs = Programs::default();
     programs.released.push(Released { from: Slot(9), number: 1, builds: builds.clone() });
@@ -210,7 +210,7 @@ fn encodings_are_those_of_before() {
     }
     let agreed = AgreedSettings { order: 3, settings: [("checkpoint_slots".to_owned(), 70)].into() };
     let order = NewSettings::sign(&administrator, genesis.service(), agreed);
-    pins.add("system.settings", &SystemCommand::Settings(Box::new(order)), hash);
+    pins.add("system.settings", &Order::from(order), hash);
     let replicas = [core, administrator.public()].into();
     let grant = ZoneGrant::sign(&administrator, genesis.service(), core, replicas, Timestamp(9));
     let in_zone = SystemCommand::RejoinInZone(Box::new(ZoneReadmission { readmission, grant }));
@@ -224,21 +224,21 @@ fn encodings_are_those_of_before() {
     pins.add("peer.reconfigured", &Message::Peer(PeerMessage::Reconfigured(order.clone())), hash);
     let mut latest = state(&genesis, Version(9));
     latest.succession.order = Some(order.clone());
-    pins.add("system.reconfigure", &SystemCommand::Reconfigure(order), hash);
+    pins.add("system.reconfigure", &Order::Reconfigure(order), hash);
     let seed = |seed: u8| IdentityKey::from_seed(&[seed; 32]);
     let handed = NewAdministrator::sign(&seed(9), &seed(8), genesis.service(), ConfigurationNumber(3));
-    pins.add("system.administrator", &SystemCommand::Administrator(Box::new(handed)), hash);
+    pins.add("system.administrator", &Order::from(handed), hash);
     let order = CheckpointOrder::sign(&administrator, genesis.service(), Slot(8));
-    pins.add("system.checkpoint", &SystemCommand::Checkpoint(order), hash);
+    pins.add("system.checkpoint", &Order::from(order), hash);
     let sequential = Scheduling::sequential();
     let order = NewScheduling::sign(&administrator, genesis.service(), ConfigurationNumber(2), sequential);
-    pins.add("system.schedule", &SystemCommand::Schedule(order), hash);
+    pins.add("system.schedule", &Order::from(order), hash);
 
     let clients = [(core, Right::Read), (administrator.public(), Right::All)].into();
     let rights = Rights { order: 2, clients: Some(clients) };
     let latest = SystemState { rights: rights.clone(), ..latest };
     let order = NewRights::sign(&administrator, genesis.service(), rights);
-    pins.add("system.rights", &SystemCommand::Rights(Box::new(order)), hash);
+    pins.add("system.rights", &Order::from(order), hash);
     let key = DecryptionKey::from_seed(&[7; 32]).public();
     pins.add(
         "system.next-key",

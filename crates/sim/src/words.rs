@@ -19,7 +19,7 @@ use smr_replica::message::PeerMessage;
 use smr_replica::replies::Statement;
 use smr_replica::settling::Finding;
 use smr_replica::system::SystemCommand;
-use smr_replica::{Event, Message, Timer};
+use smr_replica::{Event, Message, Order, Timer};
 use smr_wire::{Call, ClientId, FromContact, Outcome, Slot, ToContact, View};
 
 use crate::clients::Told;
@@ -379,7 +379,11 @@ impl Words {
             }
             EntryBody::System(own) => {
                 let decoded = smr_wire::decode::<SystemCommand>(&own.payload, own.payload.len());
-                let said = decoded.map_or("what cannot be read".into(), |command| system(&command));
+                let said = match (decoded, Order::read(&own.payload)) {
+                    (Ok(command), _) => system(&command),
+                    (_, Some(ordered)) => order(&ordered),
+                    (Err(_), None) => "what cannot be read".into(),
+                };
                 format!("r{} {said}", own.author)
             }
         }
@@ -513,29 +517,35 @@ fn system(command: &SystemCommand) -> String {
             format!("has a new incarnation, in configuration {configuration}, by its zone")
         }
         SystemCommand::Timers { end } => format!("begins timed commands, at s{end}"),
-        SystemCommand::Upgrade(upgrade) => format!("upgrades to {}", upgrade.version),
         SystemCommand::Report(report) => {
             let (place, finding) = (&report.run.place, &report.finding);
             let how = if matches!(finding, Finding::Ended(_)) { "ended" } else { "does not end" };
             format!("reports that {}/{} {how} in s{}", place.slot, place.position, report.run.block)
         }
-        SystemCommand::Release(release) => format!("names the program of release {}", release.number),
-        SystemCommand::Checkpoint(order) => format!("orders a checkpoint, the next after s{}", order.last),
-        SystemCommand::Settings(order) => {
-            format!("names the settings of order {}", order.agreed.order)
-        }
-        SystemCommand::Schedule(order) => format!("names the scheduler {}", order.scheduling.preset),
-        SystemCommand::Rights(order) => format!("names the rights of order {}", order.rights.order),
-        SystemCommand::Reconfigure(order) => {
-            format!("orders {} members after configuration {}", order.next.members.len(), order.configuration)
-        }
-        SystemCommand::Administrator(order) => {
-            format!("names another administrator after configuration {}", order.configuration)
-        }
         SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Resized { last } => format!("finds the size of the state after s{last} outdated"),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),
+    }
+}
+
+fn order(order: &Order) -> String {
+    match order {
+        Order::Upgrade(upgrade) => format!("upgrades to {}", upgrade.version),
+        Order::Release(release) => format!("names the program of release {}", release.number),
+        Order::Checkpoint(order) => format!("orders a checkpoint, the next after s{}", order.last),
+        Order::Settings(order) => {
+            format!("names the settings of order {}", order.agreed.order)
+        }
+        Order::Schedule(order) => format!("names the scheduler {}", order.scheduling.preset),
+        Order::Rights(order) => format!("names the rights of order {}", order.rights.order),
+        Order::Reconfigure(order) => {
+            format!("orders {} members after configuration {}", order.next.members.len(), order.configuration)
+        }
+        Order::Administrator(order) => {
+            format!("names another administrator after configuration {}", order.configuration)
+        }
+        other => format!("orders {other:?}"),
     }
 }
 

@@ -218,7 +218,7 @@ impl World {
         self.plan(self.now_us, SimEvent::Event { machine, event: Event::Finish });
         if let Some(last) = self.replica(machine).system().programs.last_checkpoint() {
             let order = CheckpointOrder::sign(&self.administrator, self.group.service, last);
-            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Checkpoint(order) });
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Order(order.into()) });
         }
     }
 
@@ -227,7 +227,7 @@ impl World {
         let present = self.replica(0).system().configurations.number();
         let order = NewScheduling::sign(&self.administrator, self.group.service, present, scheduling.clone());
         for machine in 0..self.machines.len() {
-            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Schedule(order.clone()) });
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Order(order.clone().into()) });
         }
     }
 
@@ -235,7 +235,7 @@ impl World {
     pub fn agree_on(&mut self, agreed: AgreedSettings) {
         let order = NewSettings::sign(&self.administrator, self.group.service, agreed);
         for machine in 0..self.machines.len() {
-            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Settings(order.clone()) });
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Order(order.clone().into()) });
         }
     }
 
@@ -244,7 +244,7 @@ impl World {
         let builds = vec![Running::default().program];
         let release = Release::sign(&self.administrator, self.group.service, 1, Begins::AtOnce, builds);
         for machine in 0..self.machines.len() {
-            self.plan(at_us, SimEvent::Event { machine, event: Event::Release(release.clone()) });
+            self.plan(at_us, SimEvent::Event { machine, event: Event::Order(release.clone().into()) });
         }
     }
 
@@ -253,13 +253,13 @@ impl World {
     pub fn upgrade(&mut self, at_us: u64) {
         let upgrade = Upgrade::sign(&self.administrator, self.group.service, Version::LATEST);
         for machine in 0..self.machines.len() {
-            self.plan(at_us, SimEvent::Event { machine, event: Event::Upgrade(upgrade) });
+            self.plan(at_us, SimEvent::Event { machine, event: Event::Order(upgrade.into()) });
         }
     }
 
     /// The administrator gives clients other rights, and tells one replica.
     pub fn admit(&mut self, machine: usize, rights: Rights) {
-        let event = Event::Rights(NewRights::sign(&self.administrator, self.group.service, rights));
+        let event = Event::Order(NewRights::sign(&self.administrator, self.group.service, rights).into());
         self.plan(self.now_us, SimEvent::Event { machine, event });
     }
 

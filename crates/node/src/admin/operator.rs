@@ -71,15 +71,25 @@ pub enum Ask {
 
 /// Commands of the administrator since release 0.3.0. [`Ask`] and [`Order`] are released, so they get no
 /// further variants.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum LaterAsk {
     /// Gives up the history that the replica witnessed, if its replay differs in `slot`.
     AcceptReplay { slot: Slot, accepted: Accepted },
+    /// Any order for the log. One that [`Order`] has too is the same JSON, so earlier releases accept it.
+    Order(smr_replica::Order),
 }
 
-/// Steps that end a configuration. A service with trusted cores takes them after it lost the cores; see
-/// [`smr_replica::restart`].
+impl LaterAsk {
+    fn event(self) -> Event {
+        match self {
+            LaterAsk::AcceptReplay { slot, accepted } => Event::AcceptReplay { slot, accepted },
+            LaterAsk::Order(order) => Event::Order(order),
+        }
+    }
+}
+
+/// The orders of release 0.2.0. [`Client::submit`] sends any order for the log, also later ones.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Order {
@@ -90,7 +100,7 @@ pub enum Order {
         configuration: ConfigurationNumber,
         slot: Slot,
     },
-    /// Ends the configuration.
+    /// Ends a sealed configuration whose trusted cores are gone; see [`smr_replica::restart`].
     Restart(RestartCertificate),
     /// Accepts no more commands and writes a checkpoint that covers the accepted ones. The service is about
     /// to continue with another program.
@@ -124,14 +134,14 @@ impl Order {
             Order::Restart(certificate) => Event::Restart(certificate),
             Order::Finish => Event::Finish,
             Order::TakeCheckpoint => Event::TakeCheckpoint,
-            Order::Checkpoint(order) => Event::Checkpoint(order),
-            Order::Upgrade(upgrade) => Event::Upgrade(upgrade),
-            Order::Release(release) => Event::Release(release),
-            Order::Settings(order) => Event::Settings(order),
-            Order::Schedule(order) => Event::Schedule(order),
-            Order::Rights(order) => Event::Rights(order),
-            Order::Reconfigure(order) => Event::Reconfigure(order),
-            Order::Administrator(order) => Event::Administrator(order),
+            Order::Checkpoint(order) => Event::Order(order.into()),
+            Order::Upgrade(order) => Event::Order(order.into()),
+            Order::Release(order) => Event::Order(order.into()),
+            Order::Settings(order) => Event::Order(order.into()),
+            Order::Schedule(order) => Event::Order(order.into()),
+            Order::Rights(order) => Event::Order(order.into()),
+            Order::Reconfigure(order) => Event::Order((*order).into()),
+            Order::Administrator(order) => Event::Order((*order).into()),
         }
     }
 }
@@ -504,7 +514,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
             (Ok(ask), Asker::Administrator(_)) => answer(runtime, &mut backup, ask).await,
             (Ok(ask), Asker::Zone(grant)) => zone::answer(runtime, grant, ask).await,
             (Err(_), Asker::Administrator(_)) if let Ok(ask) = serde_json::from_slice(&bytes) => {
-                answer_later(runtime, ask).await
+                step(runtime, LaterAsk::event(ask)).await
             }
             (Err(error), _) => Some(Answer::Refused(error.to_string())),
         };
@@ -558,14 +568,7 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
             runtime.control.send(Control::Step(Event::Readmitted(readmission))).await.ok()?;
             Answer::Readmitted
         }
-        // In the log, it would halt every replica.
-        Ask::Order(Order::Upgrade(Upgrade { version, .. })) if version.is_unreleased() => Answer::Refused(
-            format!("this program cannot behave as under {version}: use `smrcloud` of a release"),
-        ),
-        Ask::Order(order) => {
-            runtime.control.send(Control::Step(order.event())).await.ok()?;
-            Answer::Ordered
-        }
+        Ask::Order(order) => step(runtime, order.event()).await?,
         Ask::Access(clients) => {
             adapt(runtime, |local| local.clients = clients);
             Answer::Ordered
@@ -573,8 +576,7 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
         Ask::Settings(settings) => match runtime.genesis.config.with(&settings) {
             Ok(_) => {
                 adapt(runtime, |local| local.settings.clone_from(&settings));
-                runtime.control.send(Control::Step(Event::Adapt(settings))).await.ok()?;
-                Answer::Ordered
+                step(runtime, Event::Adapt(settings)).await?
             }
             Err(bad) => Answer::Refused(bad.to_string()),
         },
@@ -593,9 +595,16 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
 }
 
 /// `None` if the replica is ending.
-async fn answer_later(runtime: &Runtime, ask: LaterAsk) -> Option<Answer> {
-    let LaterAsk::AcceptReplay { slot, accepted } = ask;
-    runtime.control.send(Control::Step(Event::AcceptReplay { slot, accepted })).await.ok()?;
+async fn step(runtime: &Runtime, event: Event) -> Option<Answer> {
+    // In the log, it would halt every replica.
+    if let Event::Order(smr_replica::Order::Upgrade(upgrade)) = &event
+        && upgrade.version.is_unreleased()
+    {
+        let version = upgrade.version;
+        let why = format!("this program cannot behave as under {version}: use `smrcloud` of a release");
+        return Some(Answer::Refused(why));
+    }
+    runtime.control.send(Control::Step(event)).await.ok()?;
     Some(Answer::Ordered)
 }
 
@@ -618,4 +627,35 @@ fn service(runtime: &Runtime) -> Option<SignedServiceStatement> {
     let (epoch, service_key) = runtime.published.borrow().key?;
     let statement = ServiceStatement { service: runtime.service, epoch, service_key };
     Some(statement.sign(&runtime.identity))
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_consensus::ProtocolName;
+    use smr_crypto::IdentityKey;
+    use smr_replica::Membership;
+    use smr_replica::programs::Begins;
+
+    use super::*;
+
+    #[test]
+    fn a_submitted_order_of_an_earlier_release_is_the_json_that_its_replicas_read() {
+        let (key, service) = (&IdentityKey::from_seed(&[9; 32]), ServiceId(Digest::default()));
+        let number = ConfigurationNumber(2);
+        let group = Membership { protocol: ProtocolName::Pbft, faults: 1, members: Vec::new() };
+        for released in [
+            Order::Checkpoint(CheckpointOrder::sign(key, service, Slot(8))),
+            Order::Upgrade(Upgrade::sign(key, service, Version::LATEST)),
+            Order::Release(Release::sign(key, service, 1, Begins::AtOnce, Vec::new())),
+            Order::Settings(NewSettings::sign(key, service, AgreedSettings::default())),
+            Order::Schedule(NewScheduling::sign(key, service, number, Scheduling::auto())),
+            Order::Rights(NewRights::sign(key, service, Rights::default())),
+            Order::Reconfigure(Box::new(Reconfiguration::sign(key, service, number, group.voters(), group))),
+            Order::Administrator(Box::new(NewAdministrator::sign(key, key, service, number))),
+        ] {
+            let Event::Order(order) = released.clone().event() else { panic!("{released:?}") };
+            let submitted = serde_json::to_string(&LaterAsk::Order(order)).unwrap();
+            assert_eq!(submitted, serde_json::to_string(&Ask::Order(released)).unwrap());
+        }
+    }
 }

@@ -32,7 +32,7 @@ pub fn read(dir: &Path, genesis: &Genesis) -> Result<Option<Box<Reconfiguration>
         smr_wire::decode(&bytes, BYTES_MAX).map_err(|error| FileError::malformed(&path, &error))?;
     // An earlier key of the administrator may have signed it.
     let later = administrator::read(dir)?;
-    let is_signed = |by: &PublicKey| order.holds(genesis.service(), by);
+    let is_signed = |by: &PublicKey| order.verify(genesis.service(), by);
     if later.is_some() || is_signed(&genesis.administrator) {
         Ok(Some(Box::new(order)))
     } else {

@@ -5,9 +5,7 @@ use smr_consensus::EngineEvent;
 use super::Replica;
 use crate::config::Config;
 use crate::effect::Timer;
-use crate::new_settings::NewSettings;
-use crate::settings::{Settings, version_needed};
-use crate::system::SystemCommand;
+use crate::settings::Settings;
 
 impl Replica {
     /// Uses these settings from now on. Those that do not fit change nothing, since the runtime has refused
@@ -26,25 +24,6 @@ impl Replica {
         }
         if self.config.consensus != before.consensus {
             self.inbox.push_back(EngineEvent::Adapt(self.config.consensus.clone()));
-        }
-    }
-
-    pub(super) fn on_new_settings(&mut self, order: NewSettings) {
-        let is_valid = self.genesis.config.agreeing_on(&order.agreed.settings).is_ok();
-        if is_valid && order.holds(self.service, &self.system.configurations.current().administrator) {
-            self.transition.settings = Some(order);
-            self.ask_for_settings();
-        }
-    }
-
-    /// Has the order put into the log, until it is there or void.
-    pub(super) fn ask_for_settings(&mut self) {
-        let last = self.system.configurations.last_agreed().order;
-        self.transition.settings.take_if(|order| order.agreed.order <= last);
-        if let Some(order) = self.transition.settings.clone()
-            && self.system.version >= version_needed(&order.agreed.settings)
-        {
-            self.offer_system(&SystemCommand::Settings(Box::new(order)));
         }
     }
 

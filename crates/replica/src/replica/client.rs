@@ -426,13 +426,11 @@ impl Replica {
         self.mind_results();
         self.mind_cases();
         self.mind_configurations();
+        self.tick_orders();
         self.mind_keys();
         self.mind_finishing();
         self.turn_away_postponed();
         self.mind_reads();
-        self.ask_to_upgrade();
-        self.ask_to_release();
-        self.ask_for_rights();
         self.mind_program();
         self.mind_memory();
         self.mind_signers();

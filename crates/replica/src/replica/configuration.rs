@@ -23,8 +23,7 @@ use crate::early::Early;
 use crate::effect::{Effect, KnownReplicas, Observation, Timer};
 use crate::genesis::{Genesis, Member};
 use crate::message::PeerMessage;
-use crate::new_administrator::NewAdministrator;
-use crate::new_settings::NewSettings;
+use crate::orders::Order;
 use crate::readmission_certificate::ReadmissionCertificate;
 use crate::reconfiguration::{Misfit, Reconfiguration};
 use crate::status::Halt;
@@ -52,20 +51,12 @@ pub(super) struct Transition {
     ahead: BTreeSet<ReplicaId>,
     /// Messages for the ordering in the next configuration.
     early: Early,
-    /// The administrator's order for other members, until it is in the log.
-    order: Option<Box<Reconfiguration>>,
-    /// Number of periods that have ended since it came.
-    order_age: u32,
-    /// The administrator's order for another key of its own, until it is in the log.
-    pub(super) successor: Option<Box<NewAdministrator>>,
     /// The administrator's key according to the directory of this replica, until it has a state.
     pub(super) administrator: Option<PublicKey>,
     /// The administrator's readmission certificate for the replica's incarnation.
     readmission: Option<ReadmissionCertificate>,
     /// The same, from the supervisor of the zone.
     zone_readmission: Option<ZoneReadmission>,
-    /// The administrator's order for other agreed settings, until it is in the log.
-    pub(super) settings: Option<NewSettings>,
     /// The certified state with which this configuration began. `None` for the first one.
     opening: Option<CheckpointCertificate>,
     /// Replicas that were sent `opening` in this period.
@@ -89,9 +80,6 @@ pub(super) struct Transition {
 /// Number of periods without progress after which a replica at the end of its configuration turns to the
 /// members of the next one, or back.
 const PERIODS_AT_AN_END: u32 = 10;
-
-/// Number of periods for which an order waits for the keys of members beyond the first n-f.
-const PERIODS_FOR_KEYS: u32 = 3;
 
 impl Transition {
     /// The members of the first configuration.
@@ -241,7 +229,7 @@ impl Replica {
         let is_new = order.configuration >= newest;
         if !(is_new || precedes)
             || !order.names(self.local.me, &self.secrets.identity.public())
-            || !self.is_signed(&order)
+            || !order.verify(self.service, &self.administrator())
         {
             return;
         }
@@ -253,16 +241,9 @@ impl Replica {
         }
     }
 
-    fn is_signed(&self, order: &Reconfiguration) -> bool {
-        order.holds(self.service, &self.administrator())
-    }
-
-    /// Handles the administrator's order for another group. If it names a replica that is about to join, that
+    /// Handles a verified order for another group. If it names a replica that is about to join, that
     /// one looks for the state among these members.
     pub(super) fn on_reconfigure(&mut self, order: Box<Reconfiguration>) {
-        if !self.is_signed(&order) {
-            return;
-        }
         let is_newer = self.transition.later.as_ref().is_some_and(|known| {
             order.configuration > known.configuration
                 && order.names(self.local.me, &self.secrets.identity.public())
@@ -273,37 +254,27 @@ impl Replica {
             self.on_reconfigured(order);
             self.transition.is_vouched = self.transition.told.is_some();
         } else {
-            let configuration = order.configuration;
-            if self.transition.order.replace(order).is_none_or(|last| last.configuration != configuration) {
-                self.transition.order_age = 0;
-            }
-            self.ask_to_reconfigure();
+            self.keep_order(Order::Reconfigure(order));
             self.mind_keys();
         }
     }
 
     /// Whether the administrator wants a resharing after the present configuration.
     pub(super) fn expects_resharing(&self) -> bool {
-        let mut orders = self.transition.order.iter().chain(&self.system.succession.order);
+        let mut orders = self.pending_reconfiguration().into_iter().chain(self.system.succession.order.as_deref());
         orders.any(|order| order.configuration == self.system.configurations.number())
     }
 
     /// Reason why the log would not accept the administrator's order now.
     pub(super) fn not_reconfigured(&self) -> Option<Misfit> {
-        let order = self.transition.order.as_ref()?;
-        self.system.may_become(order, &self.genesis).err()
+        self.system.may_become(self.pending_reconfiguration()?, &self.genesis).err()
     }
 
-    /// Has the order put into the log, until it is there or void.
-    pub(super) fn ask_to_reconfigure(&mut self) {
-        let here = self.system.configurations.number();
-        self.transition.order.take_if(|order| order.configuration < here);
-        if let Some(order) = self.transition.order.clone()
-            && (self.have_all_announced(&order) || self.transition.order_age >= PERIODS_FOR_KEYS)
-            && self.system.may_become(&order, &self.genesis).is_ok()
-        {
-            self.offer_system(&SystemCommand::Reconfigure(order));
-        }
+    fn pending_reconfiguration(&self) -> Option<&Reconfiguration> {
+        self.orders.iter().find_map(|pending| match &pending.order {
+            Order::Reconfigure(order) => Some(&**order),
+            _ => None,
+        })
     }
 
     /// Tells the runtime the members of the configuration, or of the later one from which this replica
@@ -375,12 +346,7 @@ impl Replica {
         if stands {
             self.turn_to_next_members(ahead.len() >= self.local.group.one_correct());
         }
-        self.transition.order_age = self.transition.order_age.saturating_add(1);
         self.ask_to_rejoin();
-        self.ask_to_reconfigure();
-        self.ask_for_administrator();
-        self.ask_for_settings();
-        self.ask_to_reschedule();
     }
 
     /// Fetches the state from the members of a later configuration, if one has begun. `are_ahead` tells
@@ -694,9 +660,9 @@ mod tests {
         let mut replica = waiting(&genesis);
         replica.on_reconfigured(order(3));
         assert!(!follows(&mut replica), "a single peer told it");
-        step(&mut replica, Event::Reconfigure(order(0)));
+        step(&mut replica, Event::Order(Order::Reconfigure(order(0))));
         assert!(!follows(&mut replica), "the log has yet to decide on it");
-        step(&mut replica, Event::Reconfigure(order(3)));
+        step(&mut replica, Event::Order(Order::Reconfigure(order(3))));
         assert!(follows(&mut replica));
     }
 

@@ -15,13 +15,13 @@
 //! decision has a quorum of votes. So if n-f replicas have finished after the same slot, no command lies
 //! above it.
 
-use smr_consensus::batch::{EntryBody, SystemEntry};
+use smr_consensus::batch::EntryBody;
 use smr_consensus::{Batch, Protocol, Record};
 use smr_wire::Slot;
 
 use super::Replica;
-use crate::checkpoint_order::CheckpointOrder;
-use crate::programs::{Begins, Release};
+use crate::orders::Order;
+use crate::programs::Begins;
 use crate::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 use crate::version::Version;
 
@@ -42,8 +42,6 @@ pub(super) struct Finishing {
     commands: Slot,
     /// The last slot after which a snapshot was begun.
     cut: Slot,
-    /// The administrator's order for a checkpoint, until it is used up.
-    order: Option<CheckpointOrder>,
     /// Number of the last fill marker. It makes each marker different.
     pub(super) marker: Slot,
 }
@@ -87,7 +85,7 @@ impl Finishing {
 pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
     batch.entries().iter().any(|entry| match entry.body() {
         EntryBody::Client(_) => true,
-        EntryBody::System(entry) => match read(entry) {
+        EntryBody::System(entry) => match smr_wire::decode(&entry.payload, SYSTEM_COMMAND_BYTES_MAX).ok() {
             Some(SystemCommand::Timers { .. } | SystemCommand::Report(_)) => true,
             Some(SystemCommand::Overdue(_)) => version >= Version::V0_3_0,
             _ => false,
@@ -101,27 +99,15 @@ fn names_program_at_once(batch: &Batch) -> bool {
     batch.entries().iter().any(|entry| match entry.body() {
         EntryBody::Client(_) => false,
         EntryBody::System(entry) => {
-            matches!(read(entry), Some(SystemCommand::Release(Release { begins: Begins::AtOnce, .. })))
+            matches!(Order::read(&entry.payload), Some(Order::Release(release)) if release.begins == Begins::AtOnce)
         }
     })
-}
-
-fn read(entry: &SystemEntry) -> Option<SystemCommand> {
-    smr_wire::decode(&entry.payload, SYSTEM_COMMAND_BYTES_MAX).ok()
 }
 
 impl Replica {
     pub(super) fn on_finish(&mut self) {
         self.finishing.periods_left = PERIODS;
         self.open_slots(MARKERS);
-    }
-
-    pub(super) fn on_checkpoint_order(&mut self, order: CheckpointOrder) {
-        if order.holds(self.service, &self.system.configurations.current().administrator) {
-            self.finishing.order = Some(order);
-            // The others offer it only if the primary does not.
-            self.go_on_finishing();
-        }
     }
 
     /// Offers the order for a checkpoint or the next marker, after a slot was admitted.
@@ -138,7 +124,7 @@ impl Replica {
         if self.needs_checkpoint()
             && let Some(order) = self.checkpoint_order()
         {
-            self.offer_system(&SystemCommand::Checkpoint(order));
+            self.offer_system(&order);
         } else {
             self.open_slots(1);
         }
@@ -152,10 +138,11 @@ impl Replica {
 
     /// The order for a checkpoint, if the service would follow it now, and if it is known what the checkpoint
     /// has to cover.
-    fn checkpoint_order(&self) -> Option<CheckpointOrder> {
+    fn checkpoint_order(&self) -> Option<Order> {
         let last = self.system.programs.last_checkpoint();
         let follows = self.system.version >= Version::V0_2_0 && self.covering.is_marked();
-        self.finishing.order.filter(|order| follows && last == Some(order.last))
+        let mut orders = self.orders.iter().map(|pending| &pending.order);
+        orders.find(|order| matches!(order, Order::Checkpoint(order) if follows && last == Some(order.last))).cloned()
     }
 
     /// Has the ordered checkpoint taken, or offers some fill markers, if the administrator waits for a
@@ -167,7 +154,7 @@ impl Replica {
         if let Some(order) = self.checkpoint_order() {
             // A command that is ordered later would need another checkpoint.
             if !self.finishing.is_asked() || self.engine.status().waiting == 0 {
-                self.offer_system(&SystemCommand::Checkpoint(order));
+                self.offer_system(&order);
             }
             return;
         }

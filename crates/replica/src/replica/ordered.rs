@@ -13,6 +13,7 @@ use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Times
 use super::finishing::has_commands;
 use super::{Executing, Replica};
 use crate::effect::Observation;
+use crate::orders::Order;
 use crate::replies::{Block, Key, Member, MemberState};
 use crate::rights::Right;
 use crate::sessions::{Opening, Verdict, bytes_of, fresh_id};
@@ -63,7 +64,8 @@ impl Replica {
                     fill = true;
                     let config = &self.config.consensus;
                     let rules = Rules { group: &self.local.group, config, verifier: &self.local.verifier };
-                    match self.system.apply(*author, payload, &self.genesis, &rules) {
+                    let applied = self.system.apply(*author, payload, &self.genesis, &rules);
+match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
                         Some(Applied::Timers) => timers = !is_reserved,
                         Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => is_ordered = true,
@@ -206,8 +208,12 @@ impl Replica {
                 self.show_barrier();
                 self.mind_keys();
             }
-            Applied::NextKey => self.ask_to_reconfigure(),
-            Applied::Upgraded(version) => self.on_upgraded(version),
+            Applied::NextKey => self.offer_orders(),
+            // Under a version that this program does not follow, its state would differ from the others'.
+            Applied::Upgraded(version) => match version.followed() {
+                Ok(version) => self.report(Observation::Upgraded(version)),
+                Err(outdated) => self.halt(outdated.into()),
+            },
             Applied::Released => self.report(Observation::Released(self.system.slot.next())),
             Applied::EndpointsRenewed => self.certify_endpoints(),
             Applied::CeremonyFailed(reason) => {

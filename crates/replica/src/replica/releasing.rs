@@ -14,10 +14,9 @@ use smr_wire::Slot;
 use super::Replica;
 use super::finishing::has_commands;
 use crate::effect::{Effect, WhichHost};
-use crate::programs::{OtherProgram, Release, Running};
+use crate::programs::{OtherProgram, Running};
 use crate::status::Halt;
-use crate::system::{SystemCommand, SystemState};
-use crate::version::Version;
+use crate::system::SystemState;
 
 /// The program of this replica, and its part in the service.
 #[derive(Clone, Debug, Default)]
@@ -25,8 +24,6 @@ pub(super) struct Releasing {
     running: Running,
     /// The application's part of the restored state, while another program is named.
     resting: Option<Vec<Chunk>>,
-    /// The administrator's order for another program, until it is in the log.
-    order: Option<Release>,
 }
 
 impl Replica {
@@ -55,24 +52,6 @@ impl Replica {
     pub(super) fn takes_no_commands(&self) -> bool {
         let replays = self.replaying.withholds_votes();
         self.finishing.is_asked() || self.restoring.is_some() || self.other_program().is_some() || replays
-    }
-
-    pub(super) fn on_release(&mut self, release: Release) {
-        if release.holds(self.service, &self.system.configurations.current().administrator) {
-            self.releasing.order = Some(release);
-            self.ask_to_release();
-        }
-    }
-
-    /// Has the order put into the log, until it is there or void.
-    pub(super) fn ask_to_release(&mut self) {
-        let next = self.system.programs.next_number();
-        self.releasing.order.take_if(|order| order.number < next);
-        if let Some(order) = self.releasing.order.clone()
-            && self.system.version >= Version::V0_2_0
-        {
-            self.offer_system(&SystemCommand::Release(order));
-        }
     }
 
     /// Notes the state that the application restores. It rests if another program is named there.
@@ -145,7 +124,8 @@ mod tests {
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key, secrets};
     use crate::effect::{Event, Input, Timer};
-    use crate::programs::{Begins, Right};
+    use crate::orders::Order;
+    use crate::programs::{Begins, Release, Right};
 
     const fn build(seed: u8) -> Digest {
         Digest([seed; 32])
@@ -190,7 +170,7 @@ mod tests {
         let mut replica = resting();
         assert!(decides(&mut replica, 9, None).is_empty());
         assert_eq!(replica.status().executed, Slot(9));
-        let command = SystemCommand::Release(release(&replica, 2, Begins::After(Slot(8))));
+        let command = Order::from(release(&replica, 2, Begins::After(Slot(8))));
         let entry = SystemEntry::sign(&replica.local, smr_wire::encode(&command));
         assert_eq!(decides(&mut replica, 10, Some(EntryBody::System(entry))), [("restores", 10)]);
         assert_eq!(decides(&mut replica, 11, None), [("executes", 11)]);

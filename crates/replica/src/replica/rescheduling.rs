@@ -11,68 +11,30 @@ use smr_wire::Slot;
 use super::Replica;
 use super::durable::Restoring;
 use crate::effect::{Effect, WhichHost};
-use crate::scheduling::{NewScheduling, Scheduling};
-use crate::system::{SystemCommand, SystemState};
-use crate::version::Version;
-
-#[derive(Clone, Debug)]
-pub(super) struct Rescheduling {
-    /// The scheduler of the present host.
-    hosted: Scheduling,
-    /// The administrator's order for another one, until it is in the log.
-    order: Option<NewScheduling>,
-}
-
-impl Rescheduling {
-    /// The first host has this scheduler.
-    pub(super) fn from(hosted: Scheduling) -> Rescheduling {
-        Rescheduling { hosted, order: None }
-    }
-}
+use crate::system::SystemState;
 
 impl Replica {
-    pub(super) fn on_new_scheduling(&mut self, order: NewScheduling) {
-        if order.holds(self.service, &self.system.configurations.current().administrator) {
-            self.rescheduling.order = Some(order);
-            self.ask_to_reschedule();
-        }
-    }
-
-    /// Has the order put into the log, until it is there or void.
-    pub(super) fn ask_to_reschedule(&mut self) {
-        let configurations = &self.system.configurations;
-        self.rescheduling.order.take_if(|order| {
-            order.configuration < configurations.number()
-                || order.scheduling == *configurations.last_scheduling()
-        });
-        if let Some(order) = self.rescheduling.order.clone()
-            && self.system.version >= Version::V0_2_0
-        {
-            self.offer_system(&SystemCommand::Schedule(order));
-        }
-    }
-
     /// The host for a state. `usual` if the present one has the right scheduler.
     pub(super) fn host_for(&mut self, system: &SystemState, usual: WhichHost) -> WhichHost {
         let needed = &system.configurations.current().scheduling;
-        if self.rescheduling.hosted == *needed {
+        if self.hosted == *needed {
             return usual;
         }
-        self.rescheduling.hosted = needed.clone();
+        self.hosted = needed.clone();
         WhichHost::Scheduled(needed.clone())
     }
 
     /// Replaces the host if the configuration that begins after `slot` has another scheduler.
     pub(super) fn change_host(&mut self, slot: Slot) {
         let needed = self.system.configurations.current().scheduling.clone();
-        if self.rescheduling.hosted == needed {
+        if self.hosted == needed {
             return;
         }
         let image =
             self.checkpoints.image(slot).expect("a configuration begins with a state that is on disk");
         match image.read(&self.genesis) {
             Ok((_, chunks)) => {
-                self.rescheduling.hosted = needed.clone();
+                self.hosted = needed.clone();
                 self.restoring = Some(Restoring::Rescheduled(slot));
                 self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::Scheduled(needed) });
             }

@@ -19,6 +19,7 @@ use super::Replica;
 use super::comparing::RESULTS_KEPT;
 use super::durable::Restoring;
 use super::overdue::Waited;
+use crate::orders::Order;
 use crate::config::ENDLESS_MS;
 use crate::effect::{Effect, Observation, WhichHost};
 use crate::replies::{BlockProof, Statement};
@@ -235,8 +236,8 @@ impl Replica {
                     }
                     continue;
                 }
-                Ok(SystemCommand::Upgrade(upgrade))
-                    if upgrade.holds(self.service, &self.system.configurations.current().administrator) =>
+                Err(_) if let Some(Order::Upgrade(upgrade)) = Order::read(payload)
+                    && upgrade.verify(self.service, &self.system.configurations.current().administrator) =>
                 {
                     self.cases.position.version = at.version.max(upgrade.version);
                     continue;

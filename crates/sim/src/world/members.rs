@@ -201,7 +201,7 @@ impl World {
             self.start_spare(ReplicaId::at(place), &order);
         }
         for machine in 0..self.machines.len() {
-            let event = Event::Reconfigure(Box::new(order.clone()));
+            let event = Event::Order(order.clone().into());
             self.plan(self.now_us, SimEvent::Event { machine, event });
         }
     }

@@ -110,7 +110,7 @@ impl World {
         let release =
             Release::sign(&self.administrator, self.service(), programs.next_number(), begins, vec![program]);
         for machine in self.roster() {
-            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Release(release.clone()) });
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Order(release.clone().into()) });
         }
     }
 }

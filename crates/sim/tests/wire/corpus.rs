@@ -6,10 +6,12 @@ use std::sync::OnceLock;
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Message as Ordering, ProtocolName, lanes, pbft};
+use smr_crypto::IdentityKey;
 use smr_mutate::Encoding;
 use smr_replica::sessions::Session;
 use smr_replica::system::{SystemCommand, SystemState};
-use smr_replica::{Genesis, Message, Version};
+use smr_replica::programs::{Begins, Release};
+use smr_replica::{AgreedSettings, Configuration, Genesis, Message, NewRights, NewScheduling, NewSettings, Order, Reconfiguration, Right, Rights, Scheduling, Version};
 use smr_sim::trace::{Said, Trace};
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{World, hasty_config};
@@ -56,6 +58,7 @@ pub(crate) struct Corpus {
     pub(crate) to_contact: Vec<Encoding>,
     pub(crate) from_contact: Vec<Encoding>,
     pub(crate) system: Vec<Encoding>,
+    pub(crate) orders: Vec<Encoding>,
     pub(crate) states: Vec<Encoding>,
     /// That of the service with these states.
     pub(crate) genesis: Option<Genesis>,
@@ -122,11 +125,26 @@ impl Corpus {
             to_contact: all(to),
             from_contact: all(from),
             system: all(system),
+            orders: orders(world(SPOKEN[0].0).genesis()).iter().map(Encoding::of).collect(),
             states: all(states),
             genesis: Some(world(SPOKEN[0].0).genesis().clone()),
             sessions: all(sessions),
         }
     }
+}
+
+/// The orders that contain lists or text. The recorded runs have none.
+fn orders(genesis: &Genesis) -> [Order; 5] {
+    let (key, service, first) = (&IdentityKey::from_seed(&[9; 32]), genesis.service(), Configuration::first(genesis));
+    let agreed = AgreedSettings { order: 1, settings: [("checkpoint_slots".into(), 70)].into() };
+    let rights = Rights { order: 1, clients: Some([(key.public(), Right::Read)].into()) };
+    [
+        Release::sign(key, service, 1, Begins::AtOnce, vec![service.0]).into(),
+        NewSettings::sign(key, service, agreed).into(),
+        NewRights::sign(key, service, rights).into(),
+        NewScheduling::sign(key, service, first.number, Scheduling::auto()).into(),
+        Reconfiguration::sign(key, service, first.number, first.membership().voters(), first.membership()).into(),
+    ]
 }
 
 /// A request for a proposed batch and its answer, which are rare in runs.

@@ -5,7 +5,7 @@ use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_mutate::{Dice, Encoding, runs};
-use smr_replica::Message;
+use smr_replica::{Message, Order};
 use smr_replica::sessions::Session;
 use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
 use smr_wire::{FromContact, ToContact};
@@ -103,6 +103,7 @@ fn no_bytes_make_a_decoder_panic_or_take_more_memory_than_they_pay_for() {
     fuzz::<ToContact>("of clients", &corpus.to_contact, FRAME);
     fuzz::<FromContact>("of contacts", &corpus.from_contact, FRAME);
     fuzz::<SystemCommand>("commands to the system", &corpus.system, SYSTEM_COMMAND_BYTES_MAX);
+    fuzz::<Order>("orders", &corpus.orders, SYSTEM_COMMAND_BYTES_MAX);
     fuzz::<State>("states", &corpus.states, FRAME);
     fuzz::<Session>("sessions", &corpus.sessions, FRAME);
 }

@@ -62,7 +62,7 @@ impl Client {
         time_limit: Duration,
     ) -> Result<Client, OperatorError> {
         let mut client = Client::connect(address, replica, key, time_limit).await?;
-        client.submit(Ask::Zone(Box::new(grant)), &Answer::Granted).await?;
+        client.send(Ask::Zone(Box::new(grant)), &Answer::Granted).await?;
         Ok(client)
     }
 
@@ -94,7 +94,7 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn readmit(&mut self, readmission: ReadmissionCertificate) -> Result<(), OperatorError> {
-        self.submit(Ask::Readmit(readmission), &Answer::Readmitted).await
+        self.send(Ask::Readmit(readmission), &Answer::Readmitted).await
     }
 
     /// Sends an order to the replica.
@@ -102,7 +102,16 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn order(&mut self, order: Order) -> Result<(), OperatorError> {
-        self.submit(Ask::Order(order), &Answer::Ordered).await
+        self.send(Ask::Order(order), &Answer::Ordered).await
+    }
+
+    /// Sends a signed order, which the replica offers to the log until it has taken effect.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica refuses. A replica of an earlier release may not know the order
+    /// ([`OperatorError::is_unknown`]).
+    pub async fn submit(&mut self, order: impl Into<smr_replica::Order>) -> Result<(), OperatorError> {
+        self.send(LaterAsk::Order(order.into()), &Answer::Ordered).await
     }
 
     /// Orders a replica whose replay differs in `slot` to give up the history that it witnessed.
@@ -110,7 +119,7 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn accept_replay(&mut self, slot: Slot, accepted: Accepted) -> Result<(), OperatorError> {
-        self.submit(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
+        self.send(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
     }
 
     /// Configures the clients that the replica accepts, and its local settings.
@@ -123,13 +132,13 @@ impl Client {
         for (ask, is_usual) in
             [(Ask::Access(local.clients), accepts_all), (Ask::Settings(local.settings), has_own)]
         {
-            match self.submit(ask, &Answer::Ordered).await {
+            match self.send(ask, &Answer::Ordered).await {
                 Err(error) if is_usual && error.is_unknown() => {}
                 answered => answered?,
             }
         }
         let Some(checkpoints) = local.checkpoints else { return Ok(()) };
-        self.submit(Ask::Checkpoints(checkpoints), &Answer::Ordered).await
+        self.send(Ask::Checkpoints(checkpoints), &Answer::Ordered).await
     }
 
     /// Sends the replica the current addresses of all members, ordered by id, each as `host:port`. It holds
@@ -139,7 +148,7 @@ impl Client {
     /// The connection fails, or the replica refuses. Replicas of earlier releases do not know the question
     /// ([`OperatorError::is_unknown`]); they read only the file of [`crate::dir::addresses::write()`].
     pub async fn addresses(&mut self, addresses: Vec<String>) -> Result<(), OperatorError> {
-        self.submit(Ask::Addresses(addresses), &Answer::Ordered).await
+        self.send(Ask::Addresses(addresses), &Answer::Ordered).await
     }
 
     /// Stops the replica.
@@ -147,11 +156,11 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn stop(&mut self) -> Result<(), OperatorError> {
-        self.submit(Ask::Stop, &Answer::Stopping).await
+        self.send(Ask::Stop, &Answer::Stopping).await
     }
 
     /// Sends an order, and waits for its confirmation.
-    async fn submit(&mut self, ask: impl Serialize, confirmation: &Answer) -> Result<(), OperatorError> {
+    async fn send(&mut self, ask: impl Serialize, confirmation: &Answer) -> Result<(), OperatorError> {
         let answer = self.ask(ask).await?;
         if answer == *confirmation { Ok(()) } else { Err(unexpected(answer)) }
     }

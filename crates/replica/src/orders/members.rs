@@ -1,0 +1,27 @@
+//! The order for another group; see [`crate::reconfiguration`].
+
+use super::Kind;
+use crate::genesis::Genesis;
+use crate::reconfiguration::Reconfiguration;
+use crate::system::{Applied, SystemState};
+use crate::version::Version;
+
+impl Kind for Reconfiguration {
+    fn since(&self) -> Version {
+        Version::V0_2_0
+    }
+
+    fn is_obsolete(&self, state: &SystemState) -> bool {
+        self.configuration < state.configurations.number()
+    }
+
+    fn apply(&self, state: &mut SystemState, genesis: &Genesis) -> Option<Applied> {
+        state.may_become(self, genesis).ok()?;
+        state.accept(Box::new(self.clone()), state.place(), genesis);
+        Some(Applied::Configures)
+    }
+
+    fn number(&self) -> u32 {
+        self.configuration.0
+    }
+}

@@ -1,0 +1,21 @@
+//! The order for another program; see [`crate::programs`].
+
+use super::Kind;
+use crate::genesis::Genesis;
+use crate::programs::Release;
+use crate::system::{Applied, SystemState};
+use crate::version::Version;
+
+impl Kind for Release {
+    fn since(&self) -> Version {
+        Version::V0_2_0
+    }
+
+    fn is_obsolete(&self, state: &SystemState) -> bool {
+        self.number < state.programs.next_number()
+    }
+
+    fn apply(&self, state: &mut SystemState, _: &Genesis) -> Option<Applied> {
+        state.programs.release(self, state.slot).then_some(Applied::Released)
+    }
+}
