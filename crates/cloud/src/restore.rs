@@ -16,7 +16,7 @@ use smr_node::files::{self, FileError, Secrecy};
 use smr_node::identity::write_seeds;
 use smr_node::{Public, clock};
 use smr_plan::{Blueprint, ServiceName};
-use smr_replica::restored::after_unused_slots;
+use smr_replica::restore::after_unused_slots;
 use smr_wire::ReplicaId;
 
 use crate::backup::after;
@@ -53,7 +53,7 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
 }
 
 /// Creates the files of the old service under the name in `blueprint`, as if it was stopped with the state
-/// of the backup; see [`smr_replica::restored`].
+/// of the backup; see [`smr_replica::restore`].
 ///
 /// # Errors
 /// The service still runs, the passphrase is wrong, or an IO error. Nothing is left then.

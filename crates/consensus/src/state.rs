@@ -4,7 +4,7 @@
 mod distance;
 mod gathering;
 mod outline;
-mod patience;
+mod request_timer;
 mod proposing;
 mod step;
 mod views;
@@ -17,7 +17,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp, View};
 use self::distance::Distance;
 use self::gathering::Gathering;
 pub use self::outline::BasisOutline;
-use self::patience::Patience;
+use self::request_timer::Patience;
 pub(crate) use self::step::on_sync;
 use crate::batch::{Batch, Entry};
 use crate::catch_up::CatchUp;

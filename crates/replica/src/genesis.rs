@@ -18,9 +18,9 @@ use smr_wire::client::Contact;
 use smr_wire::codec::CodecError;
 use smr_wire::{ReplicaId, ServiceId};
 
-use crate::config::Config;
-use crate::scheduling::{BadScheduling, Scheduling};
-use crate::version::{Outdated, Version};
+use crate::parameters::config::Config;
+use crate::parameters::scheduling::{BadScheduling, Scheduling};
+use crate::parameters::version::{Outdated, Version};
 
 /// The first configuration with its stored bytes and their digest. The digest is never computed from the
 /// fields, so a later release may read the same bytes into another type.

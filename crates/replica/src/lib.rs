@@ -10,6 +10,21 @@
 //! A replica resumes after a crash ([`Replica::resume`]) from its records ([`Effect::Persist`]) and snapshots
 //! ([`Effect::Keep`]).
 //!
+//! # Layers
+//!
+//! A folder imports only from the rows below it. Other crates name a module without its folder.
+//!
+//! ```text
+//!   replica       the one value and its `step`
+//!   recovery      restart, restore, rescue        checkpoints   votes for snapshots, state transfer
+//!   interface     events, effects, messages, status
+//!   orders        the administrator's orders      replies       blocks and their signatures
+//!   state         the replicated state, and its snapshots
+//!   membership    members, their keys and certificates
+//!   genesis       the first configuration
+//!   parameters    version, scheduler, settings    signed, witness
+//! ```
+//!
 //! # The loop that drives a replica
 //!
 //! The real runtime (`node`) and the simulator run the same value. They carry out the effects and return the
@@ -36,58 +51,32 @@
 #[cfg(test)]
 extern crate self as smr_replica;
 
-pub mod checkpoint;
+mod checkpoints;
 #[cfg(test)]
 #[path = "../tests/common/mod.rs"]
 mod common;
-pub mod config;
-pub mod configuration;
-pub mod early;
-pub mod effect;
-pub mod epoch;
-pub mod erasure;
-pub mod gate;
 pub mod genesis;
-pub mod incarnations;
-pub mod initial_state;
-pub mod message;
+mod interface;
+mod membership;
 pub mod orders;
-pub mod parked;
-pub mod programs;
-pub mod quota;
-pub mod readmission_certificate;
-pub mod reconfiguration;
+mod parameters;
+mod recovery;
 pub mod replica;
 pub mod replies;
-pub mod rescued;
-pub mod restart;
-pub mod restart_certificate;
-pub mod restored;
-pub mod rights;
-pub mod round_trips;
-pub mod scheduling;
-pub mod secrets;
-mod sections;
-pub mod sessions;
-pub mod settings;
-pub mod settling;
 mod signed;
-pub mod signers;
-pub mod snapshot;
-pub mod state_size;
-pub mod status;
-pub mod succession;
-pub mod system;
-pub mod transfer;
-pub mod tuning;
-pub mod version;
-pub mod waiting;
+mod state;
 pub mod witness;
-pub mod zone;
+
+pub use checkpoints::{checkpoint, transfer};
+pub use interface::{effect, gate, message, status};
+pub use membership::{incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone};
+pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
+pub use recovery::{initial_state, rescue, restart, restore};
+pub use state::{configuration, erasure, parked, programs, rights, sessions, settling, snapshot, state_size, resharing, system};
 
 pub use config::Config;
 pub use configuration::{Configuration, Configurations};
-pub use effect::{ConnectionId, Effect, Event, Input, KnownReplicas, Observation, Timer};
+pub use effect::{Effect, Event, Input, KnownReplicas, Observation, Timer};
 pub use erasure::OldShares;
 pub use gate::Gate;
 pub use genesis::{FirstConfiguration, Genesis, Member};
@@ -98,6 +87,7 @@ pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
 pub use replica::{CannotGoOn, Found, Replica};
 pub use replies::Statement;
+pub use replies::waiting::ConnectionId;
 pub use restart_certificate::RestartCertificate;
 pub use rights::{Right, Rights};
 pub use scheduling::Scheduling;

@@ -28,10 +28,10 @@ pub use self::scheduler::NewScheduling;
 pub use self::settings::NewSettings;
 pub use self::upgrade::Upgrade;
 use crate::genesis::Genesis;
-use crate::programs::Release;
-use crate::reconfiguration::Reconfiguration;
-use crate::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
-use crate::version::Version;
+use crate::state::programs::Release;
+use crate::membership::reconfiguration::Reconfiguration;
+use crate::state::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
+use crate::parameters::version::Version;
 
 /// The rules of one kind of order. [`Order::apply`] checks the signature.
 pub(crate) trait Kind {
@@ -124,7 +124,7 @@ impl Order {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::system::SystemCommand;
+    use crate::state::system::SystemCommand;
 
     /// Applies an order as the log delivers it. Returns whether it has an effect.
     pub(super) fn applies(order: impl Into<Order>, state: &mut SystemState, genesis: &Genesis) -> bool {

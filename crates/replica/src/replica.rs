@@ -1,35 +1,37 @@
 //! The replica itself: one `step` over ordering, sessions, replies, checkpoints, state transfer and key
 //! generation.
 
-mod adapting;
-mod awaiting;
-mod checkpointing;
+mod settings;
+mod share_timeout;
+mod checkpoints;
 mod client;
-mod comparing;
+mod result_comparison;
 mod configuration;
-mod covering;
-mod durable;
+mod checkpoint_on_demand;
+mod stored_snapshots;
+pub mod early_messages;
 mod endpoints;
-mod erasing;
-mod expiry;
-mod fetch;
-mod finishing;
-mod healing;
-mod idling;
+pub mod key_generation;
+mod share_erasure;
+mod reply_expiry;
+mod transfer;
+mod program_end;
+mod state_repair;
+mod idle_checkpoint;
 mod keys;
-mod measuring;
-mod ordered;
+mod state_size;
+mod execution;
 mod orders;
-mod overdue;
+mod overdue_cases;
 mod peer;
-mod postponing;
-mod reading;
-mod releasing;
-mod remembering;
-mod replaying;
-mod rescheduling;
-mod rescue;
-mod settling;
+mod postponed_requests;
+mod reads;
+mod program;
+mod rollback_detection;
+mod replay;
+mod scheduler;
+mod restart;
+mod cases;
 mod tuning;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -51,45 +53,47 @@ use smr_crypto::{Digest, Verifier};
 use smr_wire::client::Endpoints;
 use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
-use self::awaiting::Awaiting;
-use self::comparing::Comparing;
+use self::share_timeout::Awaiting;
+use self::result_comparison::Comparing;
 use self::configuration::Transition;
-use self::covering::Covering;
-pub use self::durable::{CannotGoOn, Found};
-use self::durable::{Keeping, Restoring};
-use self::finishing::Finishing;
-use self::healing::{Healed, Healing};
-use self::idling::Idling;
+use self::checkpoint_on_demand::Covering;
+pub use self::stored_snapshots::{CannotGoOn, Found};
+use self::stored_snapshots::{Keeping, Restoring};
+use self::program_end::Finishing;
+use self::state_repair::{Healed, Healing};
+use self::idle_checkpoint::Idling;
 use self::keys::Keys;
 use self::orders::PendingOrder;
-use self::postponing::Postponed;
-use self::reading::Reading;
-use self::releasing::Releasing;
-use self::remembering::Remembering;
-use self::replaying::Replaying;
-use self::rescue::Restarting;
-use self::settling::Cases;
-use crate::checkpoint::Checkpoints;
-use crate::config::Config;
-use crate::effect::{ConnectionId, Effect, Event, Input, Observation, Timer};
-use crate::epoch::{Voice, Wants};
+use self::postponed_requests::Postponed;
+use self::reads::Reading;
+use self::program::Releasing;
+use self::rollback_detection::Remembering;
+use self::replay::Replaying;
+use self::restart::Restarting;
+use self::cases::Cases;
+use crate::checkpoints::checkpoint::Checkpoints;
+use crate::parameters::config::Config;
+use crate::interface::effect::{Effect, Event, Input, Observation, Timer};
+use crate::replies::waiting::ConnectionId;
+use crate::replica::key_generation::{Voice, Wants};
 use crate::genesis::Genesis;
-use crate::incarnations::Incarnations;
-use crate::message::{Incoming, Message, PeerMessage};
-use crate::quota::Quota;
-use crate::reconfiguration::Reconfiguration;
-use crate::replies::{Blocks, Key, Member, Shares, Statement};
-use crate::round_trips::RoundTrips;
-use crate::scheduling::Scheduling;
-use crate::secrets::Secrets;
-use crate::settings::Settings;
-use crate::settling::Settled;
-use crate::signers::Signers;
-use crate::status::{Halt, Phase, Status};
-use crate::system::{SystemCommand, SystemState};
-use crate::transfer::Transfer;
-use crate::version::Version;
-use crate::waiting::Waiting;
+use crate::membership::incarnations::Incarnations;
+use crate::interface::message::{Incoming, Message, PeerMessage};
+use crate::replies::quota::Quota;
+use crate::membership::reconfiguration::Reconfiguration;
+use crate::replies::{Blocks, Member, Shares, Statement};
+use crate::state::sessions::Key;
+use crate::parameters::round_trips::RoundTrips;
+use crate::parameters::scheduling::Scheduling;
+use crate::membership::secrets::Secrets;
+use crate::parameters::settings::Settings;
+use crate::state::settling::Settled;
+use crate::replies::signers::Signers;
+use crate::interface::status::{Halt, Phase, Status};
+use crate::state::system::{SystemCommand, SystemState};
+use crate::checkpoints::transfer::Transfer;
+use crate::parameters::version::Version;
+use crate::replies::waiting::Waiting;
 
 #[derive(Clone, Debug)]
 pub struct Replica {
@@ -448,7 +452,7 @@ impl Replica {
             sealed: ordering.sealed.map(|sealed| sealed.slot),
             not_restarted: self.restarting.refused,
             not_reconfigured: self.not_reconfigured(),
-            reshares: self.system.succession.pending.is_some(),
+            reshares: self.system.resharing.pending.is_some(),
             finished: self.finished().filter(|_| self.finishing.is_asked()),
             view: ordering.view,
             primary: ordering.primary,
@@ -603,7 +607,7 @@ impl Replica {
 
     /// Whether key generation or a resharing goes on.
     fn makes_shares(&self) -> bool {
-        self.keys.present().is_none() || self.system.succession.pending.is_some()
+        self.keys.present().is_none() || self.system.resharing.pending.is_some()
     }
 
     /// Has the dealing of the trusted core ordered. Other replicas ignore it if its attempt is over.

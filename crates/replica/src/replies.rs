@@ -9,6 +9,9 @@
 //! checks the shares, finds the bad one, and sends the reply again.
 
 mod places;
+pub mod quota;
+pub mod signers;
+pub mod waiting;
 
 use std::collections::BTreeMap;
 
@@ -19,8 +22,8 @@ use smr_wire::client::CommandId;
 use smr_wire::{ClientId, Epoch, Outcome, Refusal, ReplicaId, Reply, ReplyProof, ServiceId, Slot, Timestamp};
 
 use self::places::Places;
-use crate::sessions::bytes_of;
-use crate::waiting::Waiting;
+use self::waiting::Waiting;
+use crate::state::sessions::{Key, bytes_of};
 
 /// A statement for the service to sign. Statements of one kind are ordered by age.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
@@ -142,8 +145,6 @@ impl Member {
         }
     }
 }
-
-pub type Key = (ClientId, CommandId);
 
 /// The latest blocks, with an index from commands to replies.
 #[derive(Clone, Debug)]

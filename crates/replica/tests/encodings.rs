@@ -223,7 +223,7 @@ fn encodings_are_those_of_before() {
     let order = Box::new(order);
     pins.add("peer.reconfigured", &Message::Peer(PeerMessage::Reconfigured(order.clone())), hash);
     let mut latest = state(&genesis, Version(9));
-    latest.succession.order = Some(order.clone());
+    latest.resharing.order = Some(order.clone());
     pins.add("system.reconfigure", &Order::Reconfigure(order), hash);
     let seed = |seed: u8| IdentityKey::from_seed(&[seed; 32]);
     let handed = NewAdministrator::sign(&seed(9), &seed(8), genesis.service(), ConfigurationNumber(3));

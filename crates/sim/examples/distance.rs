@@ -17,7 +17,7 @@ use smr_sim::observe::Violation;
 use smr_sim::regions::Regions;
 use smr_sim::times::Times;
 use smr_sim::trace::Trace;
-use smr_sim::world::rest::{Awakening, Rest};
+use smr_sim::world::prepared::{Awakening, Rest};
 use smr_sim::world::{Setting, World};
 use smr_wire::View;
 

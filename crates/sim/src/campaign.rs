@@ -20,7 +20,7 @@ use crate::setting::hasty_client;
 use crate::threshold::Scheme;
 use crate::trace::Trace;
 use crate::transfers::TRANSFERS;
-use crate::world::rest::{Awakening, Rest};
+use crate::world::prepared::{Awakening, Rest};
 use crate::world::{Setting, World, cramped_config, hasty_config};
 
 /// Simulated time during which faults occur, in microseconds.

@@ -24,6 +24,7 @@ pub mod check;
 pub mod clients;
 pub mod disk;
 mod durable;
+pub mod event;
 pub mod history;
 mod host;
 pub mod network;

@@ -31,7 +31,7 @@ use crate::run::{Demand, Summary, check, summary};
 use crate::threshold::Scheme;
 use crate::trace::Trace;
 use crate::world::faults::Fault;
-use crate::world::rest::{Awakening, Rest};
+use crate::world::prepared::{Awakening, Rest};
 use crate::world::{Setting, World, hasty_config};
 
 pub use space::{Copies, ROUNDS_MAX, Scenario, Space};

@@ -24,7 +24,7 @@ use smr_wire::{Call, ClientId, FromContact, Outcome, Slot, ToContact, View};
 
 use crate::clients::Told;
 use crate::setting::START;
-use crate::world::event::{DiskWork, Letter, SimEvent};
+use crate::event::{DiskWork, Letter, SimEvent};
 
 /// The kinds of messages. The description of a message begins with its kind.
 pub const KINDS: [&str; 34] = [

@@ -41,7 +41,7 @@ fn page() -> String {
     let client = smr_client::Config::default();
     let sections = [
         section("Ordering", "", "consensus/src/config.rs", &replica.consensus),
-        section("Replica", "", "replica/src/config.rs", &replica),
+        section("Replica", "", "replica/src/parameters/config.rs", &replica),
         section("Connections", "Each replica has its own.", "node/src/net/limits.rs", &node),
         section("Client", "A program may choose others.", "client/src/config.rs", &client),
     ];

@@ -14,7 +14,7 @@ use smr_node::backup::Restored;
 use smr_node::files::{self, FileError, Secrecy};
 use smr_node::identity::{fresh_seed, stored_identity};
 use smr_node::{Identity, Public, administrator, clock, members};
-use smr_replica::rescued::with_members;
+use smr_replica::rescue::with_members;
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};
 use smr_wire::ReplicaId;
 

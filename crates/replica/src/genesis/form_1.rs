@@ -5,8 +5,8 @@ use std::io::{self, Read, Write};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use crate::config::Config;
-use crate::settings::{get, set};
+use crate::parameters::config::Config;
+use crate::parameters::settings::{get, set};
 
 /// Name and number of bytes of each setting, in their order. `checkpoints` is no number.
 const SETTINGS: [(&str, usize); 35] = [

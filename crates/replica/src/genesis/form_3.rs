@@ -10,7 +10,7 @@ use borsh::BorshDeserialize;
 use smr_crypto::Digest;
 
 use super::{FirstConfiguration, UnreadableGenesis};
-use crate::version::Version;
+use crate::parameters::version::Version;
 
 const MARK: [u8; 4] = [0xfe, 0xff, 0xff, 0xff];
 
@@ -38,7 +38,7 @@ mod tests {
     use crate::Genesis;
     use crate::common::genesis;
     use crate::genesis::form_2;
-    use crate::version::Outdated;
+    use crate::parameters::version::Outdated;
 
     fn first() -> FirstConfiguration {
         FirstConfiguration::clone(&genesis(ProtocolName::Pbft, 1))

@@ -6,8 +6,8 @@ use smr_wire::Slot;
 use super::Kind;
 use crate::genesis::Genesis;
 use crate::signed::signed;
-use crate::system::{Applied, SystemState};
-use crate::version::Version;
+use crate::state::system::{Applied, SystemState};
+use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-CHECKPOINT-ORDER-V1";
@@ -40,7 +40,7 @@ mod tests {
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};
-    use crate::programs::{Begins, Release};
+    use crate::state::programs::{Begins, Release};
     use crate::orders::tests::applies;
 
     #[test]

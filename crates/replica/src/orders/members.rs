@@ -2,9 +2,9 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::reconfiguration::Reconfiguration;
-use crate::system::{Applied, SystemState};
-use crate::version::Version;
+use crate::membership::reconfiguration::Reconfiguration;
+use crate::state::system::{Applied, SystemState};
+use crate::parameters::version::Version;
 
 impl Kind for Reconfiguration {
     fn since(&self) -> Version {

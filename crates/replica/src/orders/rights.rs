@@ -2,10 +2,10 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::rights::Rights;
+use crate::state::rights::Rights;
 use crate::signed::signed;
-use crate::system::{Applied, SystemState};
-use crate::version::Version;
+use crate::state::system::{Applied, SystemState};
+use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-RIGHTS-V1";
@@ -40,7 +40,7 @@ mod tests {
 
     use super::*;
     use crate::common::{genesis, key};
-    use crate::rights::Right;
+    use crate::state::rights::Right;
     use crate::orders::tests::applies;
 
     fn client(seed: u8) -> ClientId {

@@ -4,10 +4,10 @@ use smr_wire::ConfigurationNumber;
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::scheduling::Scheduling;
+use crate::parameters::scheduling::Scheduling;
 use crate::signed::signed;
-use crate::system::{Applied, SystemState};
-use crate::version::Version;
+use crate::state::system::{Applied, SystemState};
+use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-SCHEDULING-V1";
@@ -46,7 +46,7 @@ mod tests {
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};
-    use crate::scheduling::AUTO;
+    use crate::parameters::scheduling::AUTO;
     use crate::orders::tests::applies;
 
     #[test]

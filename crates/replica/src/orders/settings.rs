@@ -2,10 +2,10 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::settings::{AgreedSettings, version_needed};
+use crate::parameters::settings::{AgreedSettings, version_needed};
 use crate::signed::signed;
-use crate::system::{Applied, SystemState};
-use crate::version::Version;
+use crate::state::system::{Applied, SystemState};
+use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-SETTINGS-V1";

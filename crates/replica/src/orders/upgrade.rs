@@ -3,8 +3,8 @@
 use super::Kind;
 use crate::genesis::Genesis;
 use crate::signed::signed;
-use crate::system::{Applied, SystemState};
-use crate::version::Version;
+use crate::state::system::{Applied, SystemState};
+use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-UPGRADE-V1";
@@ -25,7 +25,7 @@ impl Kind for Upgrade {
     }
 
     fn apply(&self, state: &mut SystemState, _: &Genesis) -> Option<Applied> {
-        state.succession.opening.get_or_insert((state.configurations.number(), None));
+        state.resharing.opening.get_or_insert((state.configurations.number(), None));
         state.version = self.version;
         Some(Applied::Upgraded(self.version))
     }

@@ -11,11 +11,13 @@ use smr_wire::client::{CommandId, FaultModel};
 use smr_wire::{Call, EndpointCertificate, Hint, ReplicaId, Slot};
 
 use super::{Offering, Replica};
-use crate::effect::{ConnectionId, Effect, Observation};
-use crate::message::PeerMessage;
-use crate::replies::{BlockProof, Enough, Key, Statement};
-use crate::signers::BLOCKS_CHECKED;
-use crate::version::Version;
+use crate::interface::effect::{Effect, Observation};
+use crate::replies::waiting::ConnectionId;
+use crate::interface::message::PeerMessage;
+use crate::replies::{BlockProof, Enough, Statement};
+use crate::state::sessions::Key;
+use crate::replies::signers::BLOCKS_CHECKED;
+use crate::parameters::version::Version;
 
 impl Replica {
     /// Handles a verified request of a client. Stored replies are sent at once, and other commands are

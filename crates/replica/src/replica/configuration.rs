@@ -17,19 +17,19 @@ use smr_wire::client::{Contact, FaultModel};
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
 
 use super::Replica;
-use super::rescue::Restarting;
-use crate::configuration::Configuration;
-use crate::early::Early;
-use crate::effect::{Effect, KnownReplicas, Observation, Timer};
+use super::restart::Restarting;
+use crate::state::configuration::Configuration;
+use crate::replica::early_messages::Early;
+use crate::interface::effect::{Effect, KnownReplicas, Observation, Timer};
 use crate::genesis::{Genesis, Member};
-use crate::message::PeerMessage;
+use crate::interface::message::PeerMessage;
 use crate::orders::Order;
-use crate::readmission_certificate::ReadmissionCertificate;
-use crate::reconfiguration::{Misfit, Reconfiguration};
-use crate::status::Halt;
-use crate::system::{SystemCommand, SystemState};
-use crate::version::Version;
-use crate::zone::ZoneReadmission;
+use crate::membership::readmission_certificate::ReadmissionCertificate;
+use crate::membership::reconfiguration::{Misfit, Reconfiguration};
+use crate::interface::status::Halt;
+use crate::state::system::{SystemCommand, SystemState};
+use crate::parameters::version::Version;
+use crate::membership::zone::ZoneReadmission;
 
 /// The configuration of a replica, and its knowledge of later ones.
 #[derive(Clone, Debug, Default)]
@@ -123,16 +123,16 @@ impl Beginning {
         let configuration = system.configurations.current().clone();
         let group = configuration.group(service);
         // Only the state with which a configuration begins does not contain the statement about itself.
-        let opening = match system.succession.opening {
+        let opening = match system.resharing.opening {
             _ if system.version < Version::V0_2_0 => None,
             Some((number, opening)) if number == group.configuration => opening,
             _ => {
                 let opening = Some(certificate.checkpoint.statement(&group));
-                system.succession.opening = Some((group.configuration, opening));
+                system.resharing.opening = Some((group.configuration, opening));
                 opening
             }
         };
-        let order = system.succession.begun(&configuration).cloned().map(Box::new);
+        let order = system.resharing.begun(&configuration).cloned().map(Box::new);
         Beginning { configuration, group: Group { opening, ..group }, order }
     }
 }
@@ -210,7 +210,7 @@ impl Replica {
             && self.transition.shown.insert(from)
         {
             let current = self.system.configurations.current();
-            let order = self.system.succession.begun(current).cloned().map(Box::new);
+            let order = self.system.resharing.begun(current).cloned().map(Box::new);
             if let Some(order) = order.filter(|order| order.configuration >= configuration) {
                 self.send(from, PeerMessage::Reconfigured(order));
             }
@@ -261,7 +261,7 @@ impl Replica {
 
     /// Whether the administrator wants a resharing after the present configuration.
     pub(super) fn expects_resharing(&self) -> bool {
-        let mut orders = self.pending_reconfiguration().into_iter().chain(self.system.succession.order.as_deref());
+        let mut orders = self.pending_reconfiguration().into_iter().chain(self.system.resharing.order.as_deref());
         orders.any(|order| order.configuration == self.system.configurations.number())
     }
 
@@ -391,7 +391,7 @@ impl Replica {
 
     /// Whether the log that this replica executed ends with the order of which it was told.
     fn is_told_by_log(&self) -> bool {
-        let begun = self.system.succession.begun(self.system.configurations.current());
+        let begun = self.system.resharing.begun(self.system.configurations.current());
         self.is_at_the_end() && begun.is_some() && begun == self.transition.told.as_deref()
     }
 
@@ -535,10 +535,10 @@ mod tests {
     use super::*;
     use crate::Genesis;
     use crate::common::{genesis, key, secrets};
-    use crate::configuration::tests::{at, readmission};
-    use crate::effect::{Event, Input};
-    use crate::message::Message;
-    use crate::system::SystemState;
+    use crate::state::configuration::tests::{at, readmission};
+    use crate::interface::effect::{Event, Input};
+    use crate::interface::message::Message;
+    use crate::state::system::SystemState;
     use smr_consensus::checkpoint::Checkpoint;
     use smr_consensus::sync::SyncMessage;
     use smr_consensus::{Entry, EntryBody, ProtocolName, pbft};

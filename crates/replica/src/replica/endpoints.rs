@@ -8,9 +8,9 @@
 use smr_wire::Timestamp;
 
 use super::Replica;
-use crate::message::PeerMessage;
+use crate::interface::message::PeerMessage;
 use crate::replies::Statement;
-use crate::system::SystemCommand;
+use crate::state::system::SystemCommand;
 
 /// Pause between two requests for a renewal, in ms of the replica's clock. A replica with a wrong clock asks
 /// in vain, and each request costs a slot.

@@ -7,7 +7,7 @@ use smr_crypto::threshold::{GroupKey, KeyShare};
 use smr_wire::{Epoch, ReplicaId, Slot};
 
 use super::Replica;
-use crate::effect::{Effect, Observation};
+use crate::interface::effect::{Effect, Observation};
 use crate::replies::Statement;
 
 /// Number of blocks whose clients may not have checked the signature yet.
@@ -68,7 +68,7 @@ impl Replica {
     /// Takes the service key and this replica's present share from the replicated state.
     pub(super) fn take_key(&mut self) {
         if let Some(key) = self.system.key.clone() {
-            let (epoch, since) = (self.system.epoch(), self.system.succession.since);
+            let (epoch, since) = (self.system.epoch(), self.system.resharing.since);
             let share = self.system.key_share(self.local.me, &self.secrets);
             let share = share.ok().map(Arc::new);
             self.keys.add(Held { epoch, since, key: Arc::new(key), share });

@@ -97,8 +97,8 @@ mod tests {
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
     use crate::orders::{NewAdministrator, NewRights, Upgrade};
-    use crate::rights::Rights;
-    use crate::version::Version;
+    use crate::state::rights::Rights;
+    use crate::parameters::version::Version;
 
     fn replica(version: Version) -> Replica {
         let genesis = Arc::new(genesis_at(version, ProtocolName::Pbft, 1));

@@ -5,7 +5,7 @@ use smr_crypto::threshold::SignatureShare;
 use smr_wire::ReplicaId;
 
 use super::Replica;
-use crate::message::PeerMessage;
+use crate::interface::message::PeerMessage;
 use crate::replies::Statement;
 
 impl Replica {

@@ -4,10 +4,10 @@ use smr_consensus::{EngineEvent, Tuning};
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::Replica;
-use crate::message::PeerMessage;
-use crate::settings;
-use crate::tuning::{self, Tuned};
-use crate::version::Version;
+use crate::interface::message::PeerMessage;
+use crate::parameters::settings;
+use crate::parameters::tuning::{self, Tuned};
+use crate::parameters::version::Version;
 
 impl Replica {
     /// Ends a period. The ordering gets the values in each one, since a new configuration or other local

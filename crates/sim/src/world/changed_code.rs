@@ -9,7 +9,7 @@ use smr_replica::{Event, Flaw, Observation};
 use smr_wire::Slot;
 
 use super::World;
-use super::event::SimEvent;
+use crate::event::SimEvent;
 use crate::observe::Violation;
 
 /// Time from the end of a process to the start of the next one, in microseconds.

@@ -3,7 +3,7 @@
 use smr_consensus::{Protocol as _, Record};
 use smr_replica::{CannotGoOn, Effect, Event, Found, Incarnations, Replica};
 
-use super::event::{DiskWork, Fault, Note, Party, SimEvent};
+use crate::event::{DiskWork, Fault, Note, Party, SimEvent};
 use super::{World, idle_core};
 use crate::durable::Back;
 use crate::host::{Health, Machine};

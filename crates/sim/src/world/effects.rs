@@ -8,7 +8,8 @@ use smr_consensus::protocol::EngineObservation;
 use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::{Entry, EntryBody, Message as Ordering, pbft};
 use smr_replica::config::{COMMAND_MS, ENDLESS_MS};
-use smr_replica::effect::{ConnectionId, Observation, WhichHost};
+use smr_replica::effect::{Observation, WhichHost};
+use smr_replica::ConnectionId;
 use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemState;
 use smr_replica::{Effect, Event, Message, Snapshot};
@@ -16,7 +17,7 @@ use smr_wire::client::{FaultModel, WIRE_VERSION, channel_statement};
 use smr_wire::{Call, FromContact, Hint, ReplicaId, Reply, Slot, ToContact};
 
 use super::World;
-use super::event::{Letter, Note, Party, SimEvent};
+use crate::event::{Letter, Note, Party, SimEvent};
 use crate::careless;
 use crate::clients::CHANNEL;
 use crate::host::Machine;

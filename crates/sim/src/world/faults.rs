@@ -5,13 +5,13 @@ use smr_replica::{Config, Event, Genesis, Settings};
 use smr_wire::client::FaultModel;
 
 use super::World;
-use super::event::{Note, Party, SimEvent};
+use crate::event::{Note, Party, SimEvent};
 use crate::adversary::{Adversary, Misdeed};
 use crate::host::Health;
 use crate::network::Weather;
 use crate::rng::Rng;
 
-pub use super::event::Fault;
+pub use crate::event::Fault;
 
 /// Local settings with random valid values.
 fn drawn(rng: &mut Rng, config: &Config) -> Settings {

@@ -13,7 +13,7 @@ use smr_replica::{
 use smr_wire::client::{EndpointCertificate, FaultModel, WIRE_VERSION};
 use smr_wire::{Epoch, FromContact, ReplicaId};
 
-use super::event::{Fault, SimEvent};
+use crate::event::{Fault, SimEvent};
 use super::{World, idle_core, secrets};
 use crate::durable::Durable;
 use crate::host::{Health, Machine};
@@ -159,7 +159,7 @@ impl World {
         let (system, number) = (replica.system(), replica.group().configuration);
         if system.configurations.barrier().is_some()
             || system.configurations.number() != number
-            || system.succession.pending.is_some()
+            || system.resharing.pending.is_some()
             || system.key.is_none()
         {
             return;

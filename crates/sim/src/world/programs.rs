@@ -11,7 +11,7 @@ use smr_replica::{Event, Halt};
 use smr_wire::Slot;
 
 use super::World;
-use super::event::SimEvent;
+use crate::event::SimEvent;
 use crate::host::Health;
 use crate::observe::Violation;
 

@@ -14,7 +14,7 @@ use smr_wire::Timestamp;
 use smr_wire::client::FaultModel;
 
 use super::World;
-use super::event::SimEvent;
+use crate::event::SimEvent;
 use crate::durable::Durable;
 use crate::host::{Health, Machine};
 

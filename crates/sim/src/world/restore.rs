@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use smr_app::state::Chunk;
-use smr_replica::restored::{after_unused_slots, certified};
+use smr_replica::restore::{after_unused_slots, certified};
 use smr_replica::system::SystemState;
 use smr_replica::{Event, RestartCertificate};
 use smr_wire::{ConfigurationNumber, ReplicaId};
 
 use super::World;
-use super::event::{Fault, SimEvent};
+use crate::event::{Fault, SimEvent};
 use crate::durable::Durable;
 use crate::observe::Violation;
 

@@ -4,7 +4,7 @@
 use smr_replica::Halt;
 
 use super::World;
-use super::event::Fault;
+use crate::event::Fault;
 use crate::durable::Durable;
 
 /// The contents of a disk at an earlier time.

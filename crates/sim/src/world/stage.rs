@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use smr_replica::{Event, Message, Timer};
 use smr_wire::View;
 
-use super::event::{Fault, Letter, Note, Party, SimEvent};
+use crate::event::{Fault, Letter, Note, Party, SimEvent};
 use super::{Setting, World};
 use crate::adversary::{Adversary, Twist};
 use crate::history::Ask;

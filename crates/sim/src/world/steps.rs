@@ -7,7 +7,7 @@ use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Epoch, FromContact, Slot};
 
 use super::World;
-use super::event::{Letter, Note, Party, SimEvent};
+use crate::event::{Letter, Note, Party, SimEvent};
 use crate::careless::CARELESS;
 use crate::clients::CHANNEL;
 use crate::host::Health;
@@ -126,7 +126,7 @@ impl World {
         let clock = self.clock();
         let mut effects = Vec::new();
         let heals_already = self.heals(machine);
-        let last_of_old_share = self.replica(machine).system().succession.since;
+        let last_of_old_share = self.replica(machine).system().resharing.since;
         let had_old_share = self.replica(machine).has_share_for(last_of_old_share);
         self.machines[machine].replica.step(Input { clock, event }, &mut effects);
         if had_old_share {

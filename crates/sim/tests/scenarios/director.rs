@@ -12,7 +12,7 @@ use smr_sim::check::linear;
 use smr_sim::history::{Ask, BankOp, Record};
 use smr_sim::words;
 use smr_sim::world::World;
-use smr_sim::world::event::{Letter, Note, Party};
+use smr_sim::event::{Letter, Note, Party};
 
 /// Maximum number of deliveries in a step. It ends exchanges that would continue for ever.
 const DELIVERIES_MAX: usize = 20_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use smr_sim::words::KINDS;
-use smr_sim::world::event::{Note, Party};
+use smr_sim::event::{Note, Party};
 
 /// An event at some replicas or clients, and its effects at each of them.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 
 use smr_sim::words::KINDS;
 use smr_sim::world::World;
-use smr_sim::world::event::Party;
+use smr_sim::event::Party;
 
 /// The replicas and clients that these names currently denote.
 pub(crate) fn parties(names: &[&str], world: &World) -> Result<Vec<Party>, String> {

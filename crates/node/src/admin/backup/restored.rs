@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
-use smr_replica::restored::certified;
+use smr_replica::restore::certified;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 use smr_wire::ReplicaId;
@@ -66,7 +66,7 @@ impl Restored {
         let place = (me, member.incarnation);
         create(dir, &self.genesis, place, &self.certificate, self.snapshot.clone())?;
         let present = self.system.configurations.current();
-        self.system.succession.begun(present).map_or(Ok(()), |order| members::write(dir, order))?;
+        self.system.resharing.begun(present).map_or(Ok(()), |order| members::write(dir, order))?;
         administrator::write_later(dir, &self.genesis, &present.administrator)?;
         files::write_atomically(&dir.join(RAN_FILE), b"", Secrecy::Public)?;
         files::write_atomically(&dir.join(GENESIS_FILE), self.genesis.bytes(), Secrecy::Public)?;

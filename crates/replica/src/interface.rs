@@ -1,0 +1,6 @@
+//! What enters and leaves a replica: events, effects, messages of peers, and the status.
+
+pub mod effect;
+pub mod gate;
+pub mod message;
+pub mod status;

@@ -1,0 +1,135 @@
+//! The state with which a service continues under its key after a restore.
+//!
+//! The old service decided slots after its backup, and so did each earlier restore. Clients still hold
+//! sessions of these lost histories, and a session has its id from its slot. In a slot that is used again,
+//! a command would pass for the repeat of another one. The service key would also sign that slot twice.
+//!
+//! No file tells how far a lost history went, so the clock gives the bound:
+//!
+//! ```text
+//!   backup   old service     first restore       second restore
+//!     |------------>   ...   |------>     ...    |------>          slots
+//!     |<- SKIPPED_SLOTS + SLOTS_PER_MS for each ms since the backup ->|
+//! ```
+
+use smr_app::state::{Chunk, Section};
+use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
+use smr_crypto::{Digest, IdentityKey};
+use smr_wire::{ReplicaId, Slot, Timestamp};
+
+use crate::genesis::Genesis;
+use crate::state::snapshot::Snapshot;
+use crate::state::system::{SystemState, history_after};
+
+/// Slots that are skipped whatever the clock says. A service needs weeks to decide so many.
+const SKIPPED_SLOTS: u64 = 1_000_000_000;
+
+/// More slots than a service on disk decides in a millisecond, on average. A larger value takes the ids of
+/// sessions sooner beyond 2^53, which some readers of JSON round.
+const SLOTS_PER_MS: u64 = 10;
+
+/// The first slot equals the clock, counted in slots, modulo this number. So restores of different backups
+/// stay as far apart as those of one. It is a power of two, and lasts five days.
+const CYCLE_SLOTS: u64 = 1 << 32;
+
+/// A slot above all that the service can have decided since this state, if it is `clock` now.
+pub(crate) fn far_above(system: &SystemState, clock: Timestamp) -> Slot {
+    let passed = clock.since(system.time).saturating_mul(SLOTS_PER_MS);
+    let least = system.slot.plus(SKIPPED_SLOTS).plus(passed);
+    least.plus(clock.0.wrapping_mul(SLOTS_PER_MS).wrapping_sub(least.0) % CYCLE_SLOTS)
+}
+
+/// The state of a backup after empty slots up to one that no history of the service has used. If the log has
+/// decided on the next configuration, that one has begun.
+#[must_use]
+pub fn after_unused_slots(mut system: SystemState, genesis: &Genesis, clock: Timestamp) -> SystemState {
+    if let Some(barrier) = system.configurations.barrier() {
+        system.end_configuration(barrier.slot, genesis);
+    }
+    let slot = far_above(&system, clock);
+    let skipped = Digest::of("SMRCLOUD-RESTORE-V1", &[]);
+    (system.slot, system.history) = (slot, history_after(&system.history, slot, &skipped));
+    system.programs.note_checkpoint(slot);
+    system
+}
+
+/// The snapshot of a state that the administrator has computed, certified with the identity keys of its
+/// members. The caller gives at least n-f `keys`, in the order of the members.
+pub fn certified<'a>(
+    system: &SystemState,
+    application: &[Chunk],
+    genesis: &Genesis,
+    keys: impl IntoIterator<Item = (ReplicaId, &'a IdentityKey)>,
+) -> (CheckpointCertificate, Snapshot) {
+    let snapshot = Snapshot::new(system, Section::of_all(application));
+    let checkpoint = Checkpoint { slot: system.slot, digest: snapshot.digest() };
+    let group = system.configurations.current().group(genesis.service());
+    let statement = checkpoint.statement(&group);
+    let keys = keys.into_iter().take(group.checkpoint_votes());
+    let votes = keys.map(|(member, key)| (member, key.sign(&statement))).collect();
+    (CheckpointCertificate { checkpoint, votes }, snapshot)
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_consensus::ProtocolName;
+    use smr_wire::{ConfigurationNumber, SessionId};
+
+    use super::*;
+    use crate::common::{genesis, genesis_at, key};
+    use crate::state::configuration::tests::readmission;
+    use crate::parameters::version::Version;
+
+    const MADE: Timestamp = Timestamp(1_800_000_000_000);
+
+    const DAY_MS: u64 = 86_400_000;
+
+    fn first_slot(slot: u64, made: Timestamp, clock: Timestamp) -> Slot {
+        let system = SystemState::new(&genesis(ProtocolName::Pbft, 1));
+        far_above(&SystemState { slot: Slot(slot), time: made, ..system }, clock)
+    }
+
+    #[test]
+    fn each_restore_of_a_backup_begins_above_all_that_the_earlier_ones_can_have_decided() {
+        let mut earlier = (Slot(70), MADE);
+        for later_ms in [1, 1_000, DAY_MS, 4 * DAY_MS, 6 * DAY_MS, 100 * DAY_MS] {
+            let clock = MADE.plus_ms(later_ms);
+            let slot = first_slot(70, MADE, clock);
+            assert!(slot >= earlier.0.plus(clock.since(earlier.1) * SLOTS_PER_MS), "{later_ms}");
+            assert!(SessionId::opened(slot, 0).0 < 1 << 53, "{later_ms}");
+            earlier = (slot, clock);
+        }
+    }
+
+    #[test]
+    fn restores_of_different_backups_begin_apart_though_the_backups_are_equally_old() {
+        let (first, second) = (MADE, MADE.plus_ms(5_000));
+        let [first, second] = [first, second].map(|made| first_slot(70, made, made.plus_ms(60_000)));
+        assert!(first.0.abs_diff(second.0) >= 5_000 * SLOTS_PER_MS);
+    }
+
+    #[test]
+    fn a_clock_that_is_behind_the_backup_still_gives_other_slots_far_above_it() {
+        let [first, second] = [0, 1_000].map(|clock| first_slot(70, MADE, Timestamp(clock)));
+        assert!(first > Slot(SKIPPED_SLOTS) && second == first.plus(1_000 * SLOTS_PER_MS));
+    }
+
+    #[test]
+    fn a_configuration_whose_end_is_decided_ends_below_the_skipped_slots_under_each_version() {
+        for version in [Version::V0_1_0, Version::V0_2_0, Version::LATEST] {
+            let genesis = genesis_at(version, ProtocolName::Pbft, 1);
+            let mut system = SystemState::new(&genesis);
+            let (order, place) = (readmission(&genesis, 99, 1, 0, 50), system.place());
+            assert!(system.configurations.admit(ReplicaId(1), &order, place, &genesis));
+            let system = after_unused_slots(system, &genesis, MADE);
+            let configurations = &system.configurations;
+            assert_eq!((configurations.number(), configurations.barrier()), (ConfigurationNumber(1), None));
+            let keys = [0, 1, 2, 3].map(key);
+            let (certificate, snapshot) = certified(&system, &[], &genesis, (0..).map(ReplicaId).zip(&keys));
+            assert_eq!((certificate.checkpoint.slot, certificate.votes.len()), (system.slot, 3));
+            // A snapshot gives the size of the state when it is read.
+            let size = crate::state::state_size::StateSize::new(&system, 0);
+            assert_eq!(snapshot.read(&genesis).expect("a state").0, SystemState { size, ..system });
+        }
+    }
+}

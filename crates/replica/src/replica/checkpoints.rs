@@ -1,0 +1,107 @@
+//! Checkpoints of this replica, from the application's state to the certificate; see [`crate::checkpoint`].
+
+use smr_app::state::Taken;
+use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_consensus::{EngineEvent, Record};
+use smr_wire::Slot;
+
+use super::Replica;
+use crate::interface::effect::{Effect, Observation};
+use crate::state::snapshot::Snapshot;
+use crate::state::state_size::StateSize;
+use crate::interface::status::Flaw;
+
+impl Replica {
+    /// Asks the application for its state after `slot`. No later slot is admitted until it has answered.
+    pub(super) fn begin_checkpoint(&mut self, slot: Slot) {
+        self.draining = Some(slot);
+        self.since_checkpoint = 0;
+        self.system.programs.note_checkpoint(slot);
+        self.bring_up_to(slot);
+        self.effects.push(Effect::Checkpoint { slot, strategy: self.config.checkpoints });
+        self.finishing.note_cut(slot);
+    }
+
+    /// Continues with the application's state after `slot`. All slots up to it are executed, and no later one
+    /// is admitted.
+    pub(super) fn on_checkpointed(&mut self, slot: Slot, state: Result<Taken, String>) {
+        if self.draining != Some(slot) {
+            return;
+        }
+        assert!(self.executed == slot, "a state after {slot}, but executed is {}", self.executed);
+        self.draining = None;
+        let application = match state {
+            Ok(state) => state,
+            Err(why) => return self.heal(Flaw::NoState(slot, why)),
+        };
+        self.system.size = StateSize::new(&self.system, application.state_bytes());
+        if !self.is_silent() {
+            // A vote promises to serve all decisions up to the slot, so they must be on disk first. The
+            // others may drop them after the vote.
+            self.persist(Record::Reached(slot));
+            let (turn, system) = (self.turn, Box::new(self.system.clone()));
+            self.effects.push(Effect::Chunk { slot, turn, system, application });
+        }
+        self.admit_decided();
+    }
+
+    /// Votes for the snapshot after `slot`, unless a later checkpoint is stable already.
+    pub(super) fn on_chunked(&mut self, slot: Slot, turn: u64, state: Result<Snapshot, String>) {
+        if self.is_silent() || turn != self.turn || slot <= self.checkpoints.stable() {
+            return;
+        }
+        let image = match state {
+            Ok(image) => image,
+            Err(why) => return self.heal(Flaw::NoState(slot, why)),
+        };
+        self.checkpoints.keep(slot, image);
+        self.vote_for(slot);
+        if let Some(certificate) = self.checkpoints.certified(&self.local.group) {
+            self.settle_checkpoint(certificate);
+        }
+    }
+
+    /// Votes for the stored snapshot after `slot`, unless it may rest on a command that is not settled.
+    pub(super) fn vote_for(&mut self, slot: Slot) {
+        if self.cases.holds_vote(slot) {
+            return;
+        }
+        if let Some(vote) = self.checkpoints.vote(slot, &self.local) {
+            self.note_checkpoint_vote(slot);
+            self.broadcast(vote);
+        }
+    }
+
+    pub(super) fn settle_checkpoint(&mut self, certificate: CheckpointCertificate) {
+        let checkpoint = certificate.checkpoint;
+        if checkpoint.slot <= self.checkpoints.stable() || self.has_forgotten(&certificate) {
+            return;
+        }
+        if self.weighs_certificate(&certificate) {
+            return;
+        }
+        if self.healing.is_some() || self.executes_again() {
+            self.inbox.push_back(EngineEvent::Stable(certificate));
+            return;
+        }
+        // The checkpoint lies ahead. This replica will reach it by execution or transfer. Until then, only
+        // the ordering notes it.
+        let Some(own) = self.checkpoints.own_digest(checkpoint.slot) else {
+            self.inbox.push_back(EngineEvent::Stable(certificate));
+            return;
+        };
+        if own != checkpoint.digest {
+            let (slot, certified) = (checkpoint.slot, checkpoint.digest);
+            self.report(Observation::Diverged { slot, certified, own });
+            self.heal(Flaw::Diverged(slot));
+            return;
+        }
+        certificate.votes.iter().for_each(|(author, _)| self.shares.forgive(*author));
+        self.admitted.retain(|(admitted, _)| *admitted > checkpoint.slot);
+        self.checkpoints.stabilise(certificate);
+        self.initial = Vec::new();
+        self.report(Observation::Stable(checkpoint.slot));
+        self.release_up_to(checkpoint.slot);
+        self.keep_newest();
+    }
+}

@@ -1,0 +1,387 @@
+//! Admits decided slots, and handles their execution.
+
+use std::collections::BTreeSet;
+
+use smr_app::reply_room::ReplyRoom;
+use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork};
+use smr_consensus::batch::{EntryBody, SystemEntry};
+use smr_consensus::verified::Rules;
+use smr_consensus::{Batch, EngineEvent};
+use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TimedCommand};
+use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
+
+use super::program_end::has_commands;
+use super::{Executing, Replica};
+use crate::interface::effect::Observation;
+use crate::orders::Order;
+use crate::replies::{Block, Member, MemberState};
+use crate::state::sessions::Key;
+use crate::state::rights::Right;
+use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
+use crate::state::settling::Settled;
+use crate::state::system::Applied;
+use crate::parameters::version::Version;
+
+impl Replica {
+    /// Admits decided slots in order. They wait while a snapshot is taken or a state is installed.
+    pub(super) fn admit_decided(&mut self) {
+        while self.draining.is_none()
+            && self.restoring.is_none()
+            && self.healing.is_none()
+            && !self.lacks_state()
+            && !self.is_at_the_end()
+            && !self.is_barred()
+            && let Some((slot, batch)) = self.decided.pop_front()
+        {
+            self.admit(slot, &batch);
+        }
+    }
+
+    fn admit(&mut self, slot: Slot, batch: &Batch) {
+        let is_idle = self.ends_pause(batch);
+        self.system.begin_slot(slot, &batch.digest(), batch.time());
+        if has_commands(batch, self.system.version) {
+            self.system.programs.note_command(slot);
+        }
+        let (mut members, mut commands, mut settled) = (Vec::new(), Commands::default(), Vec::new());
+        // Slots up to a barrier may be empty. So each acts as a fill marker: no scheduler round may wait for
+        // more commands.
+        let (mut fill, mut timers) = (self.system.configurations.barrier().is_some(), false);
+        fill |= self.system.configurations.current().scheduling.fills_each_slot();
+        let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
+        for (index, entry) in batch.entries().iter().enumerate() {
+            let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
+            match entry.body() {
+                // Only a faulty primary orders such a request. Its client repeats it.
+                EntryBody::Client(_) if is_reserved => {}
+                EntryBody::Client(request) => {
+                    self.admit_request(slot, index, request, &mut members, &mut commands);
+                }
+                EntryBody::System(system) => {
+                    self.note_marker(slot, system);
+                    let SystemEntry { author, payload, .. } = system;
+                    // A system command may have opened this slot for waiting commands. It must not leave them
+                    // waiting.
+                    fill = true;
+                    let config = &self.config.consensus;
+                    let rules = Rules { group: &self.local.group, config, verifier: &self.local.verifier };
+                    let applied = self.system.apply(*author, payload, &self.genesis, &rules);
+match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
+                        Some(Applied::Timers) => timers = !is_reserved,
+                        Some(Applied::Settled(decisions)) => settled.extend(decisions),
+                        Some(Applied::Checkpoint) => is_ordered = true,
+                        Some(Applied::Fill) | None => {}
+                        Some(applied) => self.on_applied(applied),
+                    }
+                }
+            }
+        }
+        if self.lacks_state() {
+            return;
+        }
+        let (time, seed) = (self.system.time, self.system.history);
+        let Commands { commands, deadlines, readers, over_limit } = commands;
+        let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
+        let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
+        let mut rules = SlotRules::new(self.system.version.json_numbers());
+        rules.over_limit = over_limit;
+        let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
+        // The next checkpoint shows whether the states are equal again.
+        let is_corrected = settled.iter().any(Settled::changes_state);
+        let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
+        self.executing.insert(slot, Executing { batch: batch.digest(), members, history: seed, settled });
+        self.execute(work, rules);
+        let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
+        let ends_configuration = self.system.end_configuration(slot, &self.genesis);
+        self.since_checkpoint += batch.bytes() as u64;
+        self.admitted.push_back((slot, batch.clone()));
+        let config = &self.config;
+        let is_due = slot.0.is_multiple_of(config.checkpoint_slots)
+            || self.since_checkpoint >= config.checkpoint_bytes;
+        // Members erase their earlier keys once this state is on disk.
+        let is_reshared = self.system.resharing.since == slot;
+        if ends_configuration || is_last || is_due || is_corrected || is_ordered || is_reshared {
+            self.begin_checkpoint(slot);
+        }
+        if self.cases.are_urgent() {
+            // Execution waits for the log, so the log must not wait for execution. Barriers are safe, because
+            // the slot was admitted.
+            self.inbox.push_back(EngineEvent::Executed(slot));
+        }
+        self.go_on_finishing();
+    }
+
+    /// Checks each command of a request. These checks are the decisive ones, since a faulty primary can put
+    /// any request into the log. They have the same result on all replicas.
+    fn admit_request(
+        &mut self,
+        slot: Slot,
+        index: u16,
+        request: &Request,
+        members: &mut Vec<Member>,
+        commands: &mut Commands,
+    ) {
+        // Without a service key, no reply could be certified.
+        if self.system.key.is_none() {
+            return;
+        }
+        let client = request.client;
+        match &request.call {
+            Call::Open { nonce, .. } if self.system.rights.of(client).is_none() => {
+                let state = MemberState::Ended(Outcome::Fault(NO_RIGHTS.into()));
+                members.push(Member { client, about: CommandId::opening(*nonce), state, ran: None });
+            }
+            Call::Open { nonce, window } => {
+                let fresh = fresh_id(self.system.place(), &self.system.history, index);
+                let opening = Opening { nonce: *nonce, window: *window, fresh };
+                let place = self.system.place();
+                let opened = self.system.sessions.open(client, opening, place, &self.config);
+                let state = MemberState::Ended(opened.map_or_else(Outcome::Refused, Outcome::Opened));
+                members.push(Member { client, about: CommandId::opening(*nonce), state, ran: None });
+            }
+            Call::Commands { session, commands: asked, .. } => {
+                for command in asked {
+                    let about = CommandId { session: *session, number: command.number };
+                    let state = self.judge(client, about, &command.bytes, None, commands);
+                    members.push(Member { client, about, state, ran: None });
+                }
+            }
+            Call::TimedCommands { session, commands: asked, .. }
+                if self.system.version >= Version::V0_2_0 =>
+            {
+                for TimedCommand { command, deadline_ms } in asked {
+                    let about = CommandId { session: *session, number: command.number };
+                    let deadline = self.system.sessions.deadline(*session, *deadline_ms);
+                    let state = self.judge(client, about, &command.bytes, Some(deadline), commands);
+                    members.push(Member { client, about, state, ran: None });
+                }
+            }
+            Call::Close { session } if self.system.version >= Version::V0_2_0 => {
+                self.system.sessions.close(client, *session, slot);
+            }
+            // Release 0.1.0 cannot read these calls, so they have no effect under its version.
+            Call::Close { .. } | Call::TimedCommands { .. } => {}
+        }
+    }
+
+    fn judge(
+        &mut self,
+        client: ClientId,
+        about: CommandId,
+        bytes: &[u8],
+        deadline: Option<Timestamp>,
+        commands: &mut Commands,
+    ) -> MemberState {
+        let (place, right) = (self.system.place(), self.system.rights.of(client));
+        let (sessions, CommandId { session, number }) = (&mut self.system.sessions, about);
+        let verdict = match right {
+            Some(_) => sessions.admit(client, session, number, place, &self.config),
+            None => sessions.admit_unlisted(client, session, number),
+        };
+        match verdict {
+            Verdict::Refused(refusal) => MemberState::Ended(Outcome::Refused(refusal)),
+            Verdict::Repeat => MemberState::Repeat,
+            Verdict::Run if right.is_none() => MemberState::Unlisted,
+            Verdict::Run if bytes.len() > self.config.command_bytes_max as usize => MemberState::TooLarge,
+            Verdict::Run if deadline.is_some_and(|deadline| deadline <= place.now) => MemberState::Expired,
+            Verdict::Run => {
+                let command = HostCommand { caller: client, command: bytes.to_vec() };
+                let position = commands.push(command, deadline, right);
+                if right == Some(Right::All) && self.system.size.exceeds(&self.config) {
+                    commands.over_limit.insert(u32::try_from(position).expect("a batch has fewer commands"));
+                    return MemberState::RunningOverLimit(position);
+                }
+                MemberState::Running(position)
+            }
+        }
+    }
+
+    /// Reacts to an ordered system command.
+    fn on_applied(&mut self, applied: Applied) {
+        match applied {
+            Applied::CeremonyProgressed
+            | Applied::Fill
+            | Applied::Timers
+            | Applied::Rights
+            | Applied::Settled(_)
+            | Applied::Checkpoint => {}
+            Applied::Configures => {
+                self.show_barrier();
+                self.mind_keys();
+            }
+            Applied::NextKey => self.offer_orders(),
+            // Under a version that this program does not follow, its state would differ from the others'.
+            Applied::Upgraded(version) => match version.followed() {
+                Ok(version) => self.report(Observation::Upgraded(version)),
+                Err(outdated) => self.halt(outdated.into()),
+            },
+            Applied::Released => self.report(Observation::Released(self.system.slot.next())),
+            Applied::EndpointsRenewed => self.certify_endpoints(),
+            Applied::CeremonyFailed(reason) => {
+                self.report(Observation::Ceremony(reason));
+            }
+            Applied::CoresBroken(dealers) => {
+                let broken: Vec<ReplicaId> = dealers.into_iter().map(ReplicaId).collect();
+                self.accused.extend(&broken);
+                self.report(Observation::CoresBroken(broken));
+            }
+            Applied::KeyGenerated { qualified, excluded } => {
+                self.take_key();
+                self.report_key(qualified, excluded);
+            }
+        }
+        self.speak(false);
+    }
+
+    /// Handles the outcomes of `slot`, and closes its block of replies.
+    pub(super) fn on_executed(
+        &mut self,
+        slot: Slot,
+        outcomes: Vec<Option<CommandOutcome>>,
+        late: Vec<LateOutcome>,
+        results: Vec<u64>,
+    ) {
+        // The slot may belong to a state that was replaced meanwhile.
+        let Some(Executing { batch, members, history, settled }) = self.executing.remove(&slot) else {
+            return;
+        };
+        assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
+        self.executed = slot;
+        let members = self.end_members(slot, members, outcomes, late);
+        self.system.sessions.end_slot(slot);
+        if !members.is_empty() {
+            self.finishing.note_command(slot);
+        }
+        let block = Block::close(members);
+        self.system.end_slot(slot, &batch, &block.root());
+        self.witness_slot(slot, &history, &results);
+        self.close_block(slot, block);
+        self.end_cases(settled, history);
+        // Peers would open a case, and its verdict would void the digests.
+        if !self.replaying.differs() {
+            self.note_results(slot, results);
+        }
+        self.erase_shares();
+        self.watch_limit();
+        self.inbox.push_back(EngineEvent::Executed(slot));
+    }
+
+    /// The replies of a slot's block: of its own commands, except those that wait on a condition, and of
+    /// earlier commands that were woken in it.
+    fn end_members(
+        &mut self,
+        slot: Slot,
+        members: Vec<Member>,
+        outcomes: Vec<Option<CommandOutcome>>,
+        late: Vec<LateOutcome>,
+    ) -> Vec<Member> {
+        let waits: Vec<bool> = outcomes.iter().map(Option::is_none).collect();
+        let mut own = outcomes.into_iter().flatten().map(outcome_of);
+        let mut woken = Vec::new();
+        for late in late {
+            let (client, about) = self.key_of(slot, &members, &late);
+            let outcome = outcome_of(late.outcome);
+            self.system.sessions.ended(about.session, about.number, &outcome, &self.config);
+            let ran = Some((late.slot, late.position));
+            woken.push(Member { client, about, state: MemberState::Ended(outcome), ran });
+        }
+        let mut repeats = ReplyRoom::new(self.config.slot_reply_bytes_max.into());
+        let mut kept: Vec<Member> = Vec::with_capacity(members.len() + woken.len());
+        for Member { client, about, state, .. } in members {
+            let CommandId { session, number } = about;
+            let mut ran = None;
+            let outcome = match state {
+                MemberState::Ended(_) => {
+                    kept.push(Member { client, about, state, ran });
+                    continue;
+                }
+                MemberState::Running(command) | MemberState::RunningOverLimit(command) if waits[command] => {
+                    let position = u32::try_from(command).expect("a batch has fewer commands");
+                    self.system.parked.park(slot, position, (client, about));
+                    self.tell_parked((client, about));
+                    continue;
+                }
+                MemberState::Running(command) | MemberState::RunningOverLimit(command) => {
+                    ran = Some((slot, u32::try_from(command).expect("a batch has fewer commands")));
+                    match (own.next().expect("each command is one member's, in their order"), state) {
+                        // The host has one fault for all commands that it does not allow.
+                        (Outcome::Fault(why), MemberState::RunningOverLimit(_)) if why == READS_ONLY => {
+                            Outcome::Fault(STATE_FULL.into())
+                        }
+                        (outcome, _) => outcome,
+                    }
+                }
+                MemberState::TooLarge => Outcome::Refused(Refusal::TooLarge),
+                MemberState::Expired => Outcome::Fault(EXPIRED.into()),
+                MemberState::Unlisted => Outcome::Fault(NO_RIGHTS.into()),
+                // The command still waits. Its client will get the reply when it is woken.
+                MemberState::Repeat if self.system.parked.contains(&(client, about)) => continue,
+                MemberState::Repeat => {
+                    let outcome = self.system.sessions.outcome(session, number);
+                    let crowded_out = repeats.take_in(kept.len(), bytes_of(&outcome));
+                    kept.push(Member { client, about, state: MemberState::Ended(outcome), ran });
+                    for index in crowded_out {
+                        kept[index].state = MemberState::Ended(Outcome::Refused(Refusal::Stale));
+                    }
+                    continue;
+                }
+            };
+            self.system.sessions.ended(session, number, &outcome, &self.config);
+            kept.push(Member { client, about, state: MemberState::Ended(outcome), ran });
+        }
+        kept.append(&mut woken);
+        kept
+    }
+
+    /// The command that was woken in `slot`, given the slot's `members`. It may belong to the same slot, or
+    /// even to a later one that is still being executed.
+    fn key_of(&mut self, slot: Slot, members: &[Member], late: &LateOutcome) -> Key {
+        if let Some(key) = self.system.parked.take(late.slot, late.position) {
+            return key;
+        }
+        self.system.parked.ends_early(late.slot, late.position);
+        let later = self.executing.get(&late.slot).map(|executing| executing.members.as_slice());
+        let of_slot = if late.slot == slot { members } else { later.unwrap_or_default() };
+        let command = late.position as usize;
+        let states = [MemberState::Running(command), MemberState::RunningOverLimit(command)];
+        let found = of_slot.iter().find(|member| states.contains(&member.state));
+        let Member { client, about, .. } = found.expect("the host executes what it was given");
+        (*client, *about)
+    }
+
+    fn close_block(&mut self, slot: Slot, block: Block) {
+        let lost = self.blocks.add(slot, block);
+        self.forget(&lost);
+        self.shares.prune(self.blocks.oldest(), self.endpoints_statement());
+        self.certify(slot);
+        self.report_settled();
+    }
+}
+
+/// The commands of a slot that run, with the deadlines of some, and those whose clients may only read.
+#[derive(Default)]
+struct Commands {
+    commands: Vec<HostCommand>,
+    deadlines: Deadlines,
+    readers: BTreeSet<u32>,
+    over_limit: BTreeSet<u32>,
+}
+
+impl Commands {
+    /// Adds a command, and returns its position.
+    fn push(&mut self, command: HostCommand, deadline: Option<Timestamp>, right: Option<Right>) -> usize {
+        let position = self.commands.len();
+        let key = u32::try_from(position).expect("a batch has fewer commands");
+        self.deadlines.extend(deadline.map(|deadline| (key, deadline)));
+        self.readers.extend((right == Some(Right::Read)).then_some(key));
+        self.commands.push(command);
+        position
+    }
+}
+
+fn outcome_of(outcome: CommandOutcome) -> Outcome {
+    match outcome {
+        CommandOutcome::Answer(bytes) => Outcome::Answer(bytes),
+        CommandOutcome::Fault(fault) => Outcome::Fault(fault.to_string()),
+    }
+}

@@ -1,0 +1,262 @@
+//! Answers reads without a slot, and so without a disk, if machines do not lie.
+//!
+//! ```text
+//!   reads arrive --ReadQuery--> all --ReadIndex: my last proposed slot--> a quorum has told
+//!     --> execution has reached the highest of these slots --> the application reads at rest --> replies
+//! ```
+//!
+//! A quorum has voted for each command whose client had its answer before the read arrived. That quorum and
+//! the one that tells have a replica in common, so the state contains the command. No clock is involved. One
+//! query serves all reads that have arrived since the last one.
+//!
+//! If anything is unusual, a read goes through the log like any other command: while the view or the
+//! configuration changes, if too few replicas tell in time, or if the application is not at rest.
+//!
+//! Source: the read index of Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.4. Here each
+//! contact asks a quorum itself, so it works without a primary.
+
+use std::collections::BTreeSet;
+
+use smr_app::HostCommand;
+use smr_consensus::{Entry, EntryBody};
+use smr_crypto::Digest;
+use smr_wire::client::{CommandId, FaultModel};
+use smr_wire::{ConfigurationNumber, Hint, Outcome, ReplicaId, Reply, ReplyProof, Request, Slot};
+
+use super::Replica;
+use crate::interface::effect::Effect;
+use crate::replies::waiting::ConnectionId;
+use crate::interface::message::PeerMessage;
+use crate::state::sessions::Key;
+use crate::state::sessions::room::ACTIVE_MS;
+use crate::parameters::version::Version;
+
+/// Most bytes of a command that needs no slot. With `waiting_max`, it limits the memory of waiting reads.
+const READ_BYTES_MAX: u32 = 4 << 10;
+
+/// Only commands in the log keep a session active. So a read goes there if less than this is left, in ms.
+const ACTIVE_MS_MIN: u64 = ACTIVE_MS / 2;
+
+/// Requests that wait for a quorum or for execution. Their commands are in [`Replica::waiting`], whose limit
+/// holds for them too.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reading {
+    /// Requests that came after the last query.
+    next: Vec<Read>,
+    /// Queries in their order. Only the last one may lack a quorum.
+    rounds: Vec<Round>,
+}
+
+#[derive(Clone, Debug)]
+struct Read {
+    connection: ConnectionId,
+    entry: Entry,
+}
+
+/// A query, and the requests that came before it.
+#[derive(Clone, Debug)]
+struct Round {
+    /// Digest of the requests. An answer that names it was given after their clients had sent them, even if
+    /// this replica has restarted in between.
+    name: Digest,
+    configuration: ConfigurationNumber,
+    reads: Vec<Read>,
+    /// Replicas that have told their last proposed slot, and the highest of these.
+    told: BTreeSet<ReplicaId>,
+    slot: Slot,
+    /// Whether it was here already when the last period ended.
+    is_old: bool,
+}
+
+impl Replica {
+    /// Handles a request whose commands the application can all answer at rest.
+    pub(super) fn on_reads(&mut self, connection: ConnectionId, entry: Entry) {
+        let keys = keys_of(&entry);
+        // A client that repeats a request has waited for long, and the log is the surer way.
+        let is_new = keys.iter().all(|key| !self.waiting.contains(key));
+        let fits = entry.bytes() <= self.config.request_bytes_max as usize
+            && self.waiting.len_with(&keys) <= self.config.waiting_max as usize;
+        if !(is_new && fits && self.is_allowed(&entry) && self.may_read() && self.last_proposed().is_some()) {
+            return self.on_request(connection, entry);
+        }
+        keys.into_iter().for_each(|key| self.waiting.add(key, connection));
+        self.reading.next.push(Read { connection, entry });
+    }
+
+    /// The highest slot for which this replica may have voted in its configuration, if it remembers all its
+    /// votes and others may count on its word.
+    fn last_proposed(&self) -> Option<Slot> {
+        let is_believed =
+            self.local.group.model == FaultModel::Crash && self.system.version >= Version::V0_2_0;
+        let remembers = self.local.votes && self.halted.is_none() && !self.replaying.withholds_votes();
+        let is_voter = remembers && !self.transition.fetches() && !self.is_at_the_end();
+        self.engine.lanes().filter(|_| is_believed && is_voter)?.last_proposed()
+    }
+
+    /// Whether the state of this replica may answer clients, and no later configuration can have begun with
+    /// it.
+    fn may_read(&self) -> bool {
+        let ends = self.system.configurations.barrier().is_some() || self.is_at_the_end();
+        let is_closed = self.is_silent() || self.takes_no_commands() || self.transfer.is_wanted();
+        self.config.certified_replies == 0 && self.endpoints.is_some() && !ends && !is_closed
+    }
+
+    pub(super) fn on_read_query(&mut self, from: ReplicaId, round: Digest) {
+        if let Some(slot) = self.last_proposed() {
+            let configuration = self.local.group.configuration;
+            self.send(from, PeerMessage::ReadIndex { round, configuration, slot });
+        }
+    }
+
+    pub(super) fn on_read_index(
+        &mut self,
+        from: ReplicaId,
+        (name, configuration): (Digest, ConfigurationNumber),
+        slot: Slot,
+    ) {
+        let quorum = self.local.group.quorum();
+        if let Some(round) = self.reading.rounds.last_mut()
+            && (round.name, round.configuration) == (name, configuration)
+            && round.told.len() < quorum
+        {
+            round.told.insert(from);
+            // Slots that are decided here are executed soon, and the application is not at rest before.
+            round.slot = round.slot.max(slot).max(self.system.slot);
+        }
+    }
+
+    /// Has the application answer the reads that are due, and asks for those that have come since.
+    pub(super) fn go_on_reading(&mut self) {
+        let (quorum, executed) = (self.local.group.quorum(), self.executed);
+        let is_due = |round: &mut Round| round.told.len() >= quorum && round.slot <= executed;
+        let due: Vec<Round> = self.reading.rounds.extract_if(.., is_due).collect();
+        due.into_iter().for_each(|round| self.read(round));
+        if !self.reading.next.is_empty() && self.open_query().is_none() {
+            self.ask_for_index();
+        }
+    }
+
+    fn ask_for_index(&mut self) {
+        let reads = std::mem::take(&mut self.reading.next);
+        let Some(slot) = self.last_proposed() else {
+            return reads.into_iter().for_each(|read| self.order_read(read));
+        };
+        let digests: Vec<Digest> = reads.iter().map(|read| read.entry.digest()).collect();
+        let name = Digest::of_value("SMRCLOUD-READS-V1", &digests);
+        let (configuration, told) = (self.local.group.configuration, BTreeSet::from([self.local.me]));
+        self.reading.rounds.push(Round { name, configuration, reads, told, slot, is_old: false });
+        self.broadcast(PeerMessage::ReadQuery { round: name });
+    }
+
+    fn read(&mut self, Round { configuration, reads, .. }: Round) {
+        let is_at_rest =
+            self.executing.is_empty() && self.draining.is_none() && !self.cases.holds_back(self.executed);
+        let is_current = is_at_rest && self.may_read() && configuration == self.local.group.configuration;
+        let (allowed, others): (Vec<Read>, Vec<Read>) =
+            reads.into_iter().partition(|read| is_current && self.is_allowed(&read.entry));
+        others.into_iter().for_each(|read| self.order_read(read));
+        let commands: Vec<HostCommand> = allowed.iter().flat_map(|read| commands_of(&read.entry)).collect();
+        if !commands.is_empty() {
+            let requests = allowed.into_iter().map(|read| (read.connection, read.entry)).collect();
+            self.effects.push(Effect::Read { slot: self.executed, requests, commands });
+        }
+    }
+
+    /// Whether the log would run the commands of a request, and their session does not need it.
+    fn is_allowed(&self, entry: &Entry) -> bool {
+        let Some(Request { client, call, .. }) = request_of(entry) else { return false };
+        let bytes_max = self.config.command_bytes_max.min(READ_BYTES_MAX) as usize;
+        let until = self.clock.max(self.system.time).plus_ms(ACTIVE_MS_MIN);
+        let is_active = |session| self.system.sessions.is_active(*client, session, until, &self.config);
+        self.system.rights.of(*client).is_some()
+            && call.commands().next().is_some_and(|(session, _)| is_active(session))
+            && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
+    }
+
+    /// Handles the result of [`Effect::Read`]. The answers end at a command that cannot be answered at rest,
+    /// whose request then goes through the log, or where they fill the room of a slot. The log would turn as
+    /// many into faults, so the clients of all other commands are asked to repeat them.
+    pub(super) fn on_read(
+        &mut self,
+        slot: Slot,
+        requests: Vec<(ConnectionId, Entry)>,
+        answers: Vec<Vec<u8>>,
+    ) {
+        let bytes = answers.iter().map(Vec::len).sum::<usize>() + self.config.reply_bytes_max as usize;
+        // If the room may be full, a repeat shows whether the next command fails.
+        let mut next_needs_log = bytes <= self.config.slot_reply_bytes_max as usize;
+        let mut answers = answers.into_iter();
+        for (connection, entry) in requests {
+            let keys = keys_of(&entry);
+            let own: Vec<Vec<u8>> = answers.by_ref().take(keys.len()).collect();
+            if self.is_silent() || (own.len() < keys.len() && std::mem::take(&mut next_needs_log)) {
+                self.order_read(Read { connection, entry });
+                continue;
+            }
+            let (answered, rest) = keys.split_at(own.len());
+            for (&key, answer) in answered.iter().zip(own) {
+                let (outcome, proof) = (Outcome::Answer(answer), ReplyProof::Channel { slot });
+                let reply = Reply { about: key.1, outcome, proof };
+                self.effects
+                    .extend(self.waiting.take(&key).map(|connection| Effect::Reply { connection, reply }));
+            }
+            if let Some(key) = rest.iter().find(|key| self.waiting.connection(key) == Some(connection)) {
+                self.forget(rest);
+                self.effects.push(Effect::Hint { connection, about: Some(key.1), hint: Hint::Busy });
+            }
+        }
+    }
+
+    /// Sends a read through the log, if its client still waits on the same connection.
+    fn order_read(&mut self, Read { connection, entry }: Read) {
+        let keys = keys_of(&entry);
+        if keys.iter().any(|key| self.waiting.connection(key) == Some(connection)) {
+            self.forget(&keys);
+            self.on_request(connection, entry);
+        }
+    }
+
+    /// Ends a period. Reads that waited for all of it go through the log, and so do those behind a query
+    /// without a quorum. A younger query is repeated, since it may have been lost.
+    pub(super) fn mind_reads(&mut self) {
+        let mut late = Vec::new();
+        match self.open_query().map(|round| (round.is_old, round.name)) {
+            Some((true, _)) => late.append(&mut self.reading.next),
+            Some((false, round)) => self.broadcast(PeerMessage::ReadQuery { round }),
+            None => {}
+        }
+        let is_old = |round: &mut Round| std::mem::replace(&mut round.is_old, true);
+        late.extend(self.reading.rounds.extract_if(.., is_old).flat_map(|round| round.reads));
+        late.into_iter().for_each(|read| self.order_read(read));
+    }
+
+    /// The query that lacks a quorum.
+    fn open_query(&self) -> Option<&Round> {
+        self.reading.rounds.last().filter(|round| round.told.len() < self.local.group.quorum())
+    }
+
+    pub(super) fn drop_reads_of(&mut self, closed: ConnectionId) {
+        let Reading { next, rounds } = &mut self.reading;
+        for reads in rounds.iter_mut().map(|round| &mut round.reads).chain([next]) {
+            reads.retain(|read| read.connection != closed);
+        }
+    }
+}
+
+fn request_of(entry: &Entry) -> Option<&Request> {
+    if let EntryBody::Client(request) = entry.body() { Some(request) } else { None }
+}
+
+fn keys_of(entry: &Entry) -> Vec<Key> {
+    let keys = |request: &Request| {
+        CommandId::all(&request.call).into_iter().map(|id| (request.client, id)).collect()
+    };
+    request_of(entry).map_or_else(Vec::new, keys)
+}
+
+fn commands_of(entry: &Entry) -> impl Iterator<Item = HostCommand> {
+    request_of(entry).into_iter().flat_map(|request| {
+        let commands = request.call.commands();
+        commands.map(|(_, command)| HostCommand { caller: request.client, command: command.bytes.clone() })
+    })
+}

@@ -1,0 +1,14 @@
+//! The replicated state besides that of the application, and its snapshots. Only the log changes it.
+
+pub mod configuration;
+pub mod erasure;
+pub mod parked;
+pub mod programs;
+pub mod resharing;
+pub mod rights;
+pub(crate) mod sections;
+pub mod sessions;
+pub mod settling;
+pub mod snapshot;
+pub mod state_size;
+pub mod system;

@@ -1,0 +1,264 @@
+//! Which program executes from which slot. A program is identified by the SHA-256 of its file.
+//!
+//! Another program may answer a command differently, so each command is executed by the program that the log
+//! names. A *release* names the next one, signed by the administrator:
+//!
+//! ```text
+//!   old program: takes no more commands, checkpoint after slot s            replica/program_end.rs
+//!   new program: restores it, orders slots, and executes nothing            replica/program.rs
+//!     <- Release (administrator: "program p, after s")                      from any replica into the log
+//!   slot r: program p executes from slot r+1 on, with the state after s
+//! ```
+//!
+//! A release has no effect if a command lies between s and r. So the new program executes no command that the
+//! old one has answered. Until slot r, the old program may continue instead.
+
+use std::fmt;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use serde::{Deserialize, Serialize};
+use smr_crypto::Digest;
+use smr_wire::Slot;
+
+use crate::signed::signed;
+
+/// Most releases that the state lists. Only the last one matters for execution.
+const LISTED_MAX: usize = 8;
+
+/// Most builds of one version.
+pub const BUILDS_MAX: usize = 16;
+
+/// Part of the replicated state. Empty until the first release is ordered; until then, any program executes.
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+pub struct Programs {
+    /// The last releases, in the order of their slots.
+    pub released: Vec<Released>,
+    /// The last slot with a checkpoint.
+    checkpoint: Slot,
+    /// The last slot with a command.
+    command: Slot,
+}
+
+/// A program, and the slots that it executes.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+pub struct Released {
+    /// Its first slot.
+    pub from: Slot,
+    pub number: u32,
+    /// The builds of this version. Their answers are equal.
+    pub builds: Vec<Digest>,
+}
+
+signed! {
+    tag = "SMRCLOUD-RELEASE-V1";
+    /// The administrator's signature that a program executes from the next slot on.
+    pub struct Release {
+        /// Higher than those of earlier releases, so that none is used again.
+        pub number: u32,
+        pub begins: Begins,
+        pub builds: Vec<Digest>,
+    }
+}
+
+/// Where a program may begin.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Begins {
+    /// With the state of this checkpoint, if no command lies above it.
+    After(Slot),
+    /// Anywhere, because this program executes already: the service had no release before, the administrator
+    /// has replaced a program that could not finish, or the release only adds or removes builds.
+    AtOnce,
+}
+
+/// The program of a replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Running {
+    pub program: Digest,
+    pub right: Right,
+}
+
+/// The commands that a replica may execute.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Right {
+    /// Those for which the log names its program.
+    #[default]
+    Released,
+    /// All. The administrator has replaced a program that could not finish, and the next one executes its
+    /// last commands again.
+    All,
+}
+
+/// The log names another program than the one that this replica runs.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "this replica runs the program {runs}, but from slot {from} on the service executes the program {needs}{}: \
+     `smrcloud up` with the description of the service starts the right one",
+    unreadable.as_ref().map(|why| format!(", whose state it cannot read ({why})")).unwrap_or_default()
+)]
+pub struct OtherProgram {
+    pub runs: Digest,
+    pub needs: Digest,
+    pub from: Slot,
+    /// Why the application could not restore the state.
+    pub unreadable: Option<String>,
+}
+
+impl Released {
+    /// The number of the release that follows `last`.
+    pub fn number_after(last: Option<&Released>) -> u32 {
+        last.map_or(1, |last| last.number.saturating_add(1))
+    }
+}
+
+/// With the first characters of each digest, so that it fits into a line.
+impl fmt::Display for Released {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let builds: Vec<String> =
+            self.builds.iter().map(|build| build.to_string()[..16].to_owned()).collect();
+        write!(f, "{} since slot {}", builds.join(" and "), self.from)
+    }
+}
+
+impl Programs {
+    /// The program that executes the next slot. `None` before the first release.
+    pub fn last(&self) -> Option<&Released> {
+        self.released.last()
+    }
+
+    /// The number of the next release.
+    pub fn next_number(&self) -> u32 {
+        Released::number_after(self.last())
+    }
+
+    /// Fails if `running` must not execute the next slot.
+    pub fn allow(&self, running: Running) -> Result<(), OtherProgram> {
+        match self.last() {
+            Some(Released { from, builds, .. })
+                if running.right == Right::Released && !builds.contains(&running.program) =>
+            {
+                let needs = builds.first().copied().unwrap_or_default();
+                Err(OtherProgram { runs: running.program, needs, from: *from, unreadable: None })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The last checkpoint, if no command lies above it. Another program may begin with its state.
+    pub fn rests_after(&self) -> Option<Slot> {
+        (!self.released.is_empty() && self.command <= self.checkpoint).then_some(self.checkpoint)
+    }
+
+    /// The last slot with a checkpoint, or 0.
+    pub fn checkpoint(&self) -> Slot {
+        self.checkpoint
+    }
+
+    /// The last slot with a checkpoint. `None` before the first release: earlier checkpoints are not counted.
+    pub fn last_checkpoint(&self) -> Option<Slot> {
+        (!self.released.is_empty()).then_some(self.checkpoint)
+    }
+
+    /// Applies a valid release in `slot`. Returns whether it has an effect.
+    pub(crate) fn release(&mut self, release: &Release, slot: Slot) -> bool {
+        let Release { number, begins, builds, .. } = release;
+        let may_begin = match begins {
+            Begins::After(checkpoint) => self.rests_after() == Some(*checkpoint),
+            Begins::AtOnce => true,
+        };
+        if *number < self.next_number() || !may_begin || !(1..=BUILDS_MAX).contains(&builds.len()) {
+            return false;
+        }
+        if self.released.is_empty() {
+            // Earlier commands were not counted.
+            self.command = slot;
+        }
+        self.released.push(Released { from: slot.next(), number: *number, builds: builds.clone() });
+        let surplus = self.released.len().saturating_sub(LISTED_MAX);
+        self.released.drain(..surplus);
+        true
+    }
+
+    /// Notes that `slot` has a command.
+    pub(crate) fn note_command(&mut self, slot: Slot) {
+        if !self.released.is_empty() {
+            self.command = slot;
+        }
+    }
+
+    /// Notes that the state after `slot` is a checkpoint.
+    pub(crate) fn note_checkpoint(&mut self, slot: Slot) {
+        if !self.released.is_empty() {
+            self.checkpoint = slot;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_consensus::ProtocolName;
+
+    use super::*;
+    use crate::common::{ADMINISTRATOR, genesis, key};
+
+    fn build(seed: u8) -> Digest {
+        Digest([seed; 32])
+    }
+
+    fn release(number: u32, begins: Begins, seed: u8) -> Release {
+        let service = genesis(ProtocolName::Pbft, 1).service();
+        Release::sign(&key(ADMINISTRATOR), service, number, begins, vec![build(seed)])
+    }
+
+    fn runs(seed: u8) -> Running {
+        Running { program: build(seed), right: Right::Released }
+    }
+
+    #[test]
+    fn another_program_begins_only_where_no_command_lies_above_a_checkpoint() {
+        let mut programs = Programs::default();
+        assert!(programs.allow(runs(1)).is_ok() && programs.rests_after().is_none(), "any program executes");
+        programs.note_checkpoint(Slot(4));
+        assert_eq!(programs, Programs::default(), "counted from the first release on");
+        assert!(programs.release(&release(1, Begins::AtOnce, 1), Slot(5)));
+        assert!(programs.allow(runs(1)).is_ok() && programs.allow(runs(2)).is_err());
+        let after = |slot| release(2, Begins::After(Slot(slot)), 2);
+        assert!(!programs.release(&after(4), Slot(6)), "earlier commands were not counted");
+        programs.note_checkpoint(Slot(8));
+        programs.note_command(Slot(9));
+        assert!(!programs.release(&after(8), Slot(10)), "a command lies above the checkpoint");
+        programs.note_checkpoint(Slot(16));
+        assert!(!programs.release(&after(8), Slot(17)), "signed for another state");
+        assert!(programs.release(&after(16), Slot(18)));
+        assert!(programs.allow(runs(1)).is_err() && programs.allow(runs(2)).is_ok());
+        assert!(!programs.release(&release(1, Begins::AtOnce, 1), Slot(19)), "used up");
+        let replacing = Running { right: Right::All, ..runs(3) };
+        assert!(programs.allow(replacing).is_ok(), "the administrator lets it");
+    }
+
+    #[test]
+    fn a_release_counts_only_as_the_administrator_signed_it() {
+        let genesis = genesis(ProtocolName::Pbft, 1);
+        let signed = release(1, Begins::AtOnce, 1);
+        let verify = |release: &Release| release.verify(genesis.service(), &genesis.administrator);
+        assert!(verify(&signed));
+        let others = [
+            Release { number: 2, ..signed.clone() },
+            Release { begins: Begins::After(Slot(0)), ..signed.clone() },
+            Release { builds: vec![build(2)], ..signed.clone() },
+            Release::sign(&key(1), genesis.service(), 1, Begins::AtOnce, vec![build(1)]),
+        ];
+        assert!(!others.iter().any(verify));
+    }
+
+    #[test]
+    fn the_state_lists_the_last_releases() {
+        let mut programs = Programs::default();
+        for number in 1..20 {
+            assert!(programs.release(&release(number, Begins::AtOnce, 1), Slot(number.into())));
+        }
+        assert_eq!(programs.released.len(), LISTED_MAX);
+        assert_eq!(programs.last().map(|last| last.from), Some(Slot(20)));
+    }
+}

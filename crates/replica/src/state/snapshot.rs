@@ -1,0 +1,208 @@
+//! Snapshots: the state at a slot, in chunks. Up to [`SECTION_CHUNKS_MAX`] neighbouring chunks form a
+//! section, and a Merkle tree covers the sections. Checkpoints, storage and transfer all use this form.
+//!
+//! ```text
+//!   digest of a checkpoint = H(number of sections, root of their tree)
+//!   sections: system state | sessions of clients | the application's host | the application
+//! ```
+//!
+//! Each session has sections of its own. Chunks of tables share memory with the application until it writes
+//! to them. So a snapshot costs only what has changed since.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
+use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_crypto::{Digest, merkle};
+
+use crate::genesis::Genesis;
+use crate::state::sections::sections_of;
+use crate::state::sessions::Sessions;
+use crate::state::state_size::StateSize;
+use crate::state::system::SystemState;
+use crate::parameters::version::{Outdated, Version};
+
+/// A snapshot, with the Merkle tree that proves each section.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    sections: Vec<Section>,
+    /// Number of chunks up to the end of each section.
+    ends: Vec<usize>,
+    bytes: u64,
+    tree: merkle::Tree,
+}
+
+/// A transfer sends the leaves of the tree in blocks of `2^BLOCK_HEIGHT`, which is 128 KiB.
+pub const BLOCK_HEIGHT: u32 = 12;
+
+/// The digest that a checkpoint certifies, for a snapshot with `count` sections under `root`.
+pub fn digest(count: u32, root: &Digest) -> Digest {
+    Digest::of("SMRCLOUD-STATE-V1", &[&count.to_le_bytes(), &root.0])
+}
+
+/// Number of a chunk for questions of replicas. Each section takes up [`SECTION_CHUNKS_MAX`] numbers, however
+/// many chunks it has.
+pub fn place(section: u32, chunk: usize) -> u32 {
+    section * SECTION_PLACES + u32::try_from(chunk).expect("a section has few chunks")
+}
+
+/// Section and chunk of a [`place`].
+pub fn at_place(place: u32) -> (usize, usize) {
+    ((place / SECTION_PLACES) as usize, (place % SECTION_PLACES) as usize)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "it is 64")]
+const SECTION_PLACES: u32 = SECTION_CHUNKS_MAX as u32;
+
+/// Most sections of a snapshot, so that a [`place`] fits into 32 bits.
+pub const SECTIONS_MAX: u32 = u32::MAX / SECTION_PLACES;
+
+impl Snapshot {
+    /// The snapshot of a service whose application has the sections `application`.
+    pub fn new(system: &SystemState, application: Vec<Section>) -> Snapshot {
+        let mut sections = sections_of(system);
+        sections.extend(system.sessions.sections());
+        sections.extend(application);
+        Snapshot::of_sections(sections)
+    }
+
+    pub fn of_sections(sections: Vec<Section>) -> Snapshot {
+        let tree = merkle::Tree::new(sections.iter().map(Section::digest).collect());
+        let ends = sections.iter().scan(0, |end, section| {
+            *end += section.chunks().len();
+            Some(*end)
+        });
+        let bytes = sections.iter().map(Section::bytes).sum();
+        Snapshot { ends: ends.collect(), bytes, sections, tree }
+    }
+
+    /// The digest that a checkpoint certifies.
+    pub fn digest(&self) -> Digest {
+        digest(self.count(), &self.root())
+    }
+
+    pub fn root(&self) -> Digest {
+        self.tree.root()
+    }
+
+    /// Number of sections, at least one.
+    pub fn count(&self) -> u32 {
+        self.tree.count()
+    }
+
+    pub fn sections(&self) -> &[Section] {
+        &self.sections
+    }
+
+    pub fn chunk(&self, place: u32) -> Option<&Chunk> {
+        let (section, chunk) = at_place(place);
+        self.sections.get(section)?.chunks().get(chunk)
+    }
+
+    /// Bytes of all chunks.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub fn chunk_count(&self) -> usize {
+        self.ends.last().copied().unwrap_or_default()
+    }
+
+    /// The chunk at `index`, counted over all sections.
+    ///
+    /// # Panics
+    /// If the snapshot has no such chunk.
+    pub fn nth_chunk(&self, index: usize) -> &Chunk {
+        let section = self.ends.partition_point(|end| *end <= index);
+        let chunks = self.sections[section].chunks();
+        &chunks[index + chunks.len() - self.ends[section]]
+    }
+
+    /// The system state of the service with this genesis, and the chunks of the application.
+    ///
+    /// # Errors
+    /// The chunks are no valid state. If they are certified, this replica runs another version of the program
+    /// than the others.
+    pub fn read(&self, genesis: &Genesis) -> Result<(SystemState, Vec<Chunk>), Unreadable> {
+        let chunks = Section::flat(&self.sections);
+        let (bytes, others) = Chunk::split_others(&chunks).ok_or("it ends too soon".to_owned())?;
+        // The version stands first, so that it is found whatever else a later one has changed.
+        if let Ok(version) = Version::deserialize(&mut &bytes[..]) {
+            version.followed()?;
+        }
+        let system = SystemState::read(&bytes, genesis).map_err(|error| error.to_string())?;
+        let (sessions, application) = Sessions::read(others)?;
+        let size = StateSize::new(&system, state_bytes(application));
+        Ok((SystemState { sessions, size, ..system }, application.to_vec()))
+    }
+
+    /// A block of the tree's leaves, with its Merkle path.
+    pub fn leaves(&self, block: u32) -> Option<(Vec<Digest>, merkle::Path)> {
+        let (leaves, path) = self.tree.block(BLOCK_HEIGHT, block)?;
+        Some((leaves.to_vec(), path))
+    }
+
+    /// The header that precedes the chunks on disk. [`Snapshot::of_kept`] needs it to restore the sections.
+    pub fn header(&self, certificate: &CheckpointCertificate) -> Vec<u8> {
+        let length =
+            |section: &Section| u8::try_from(section.chunks().len()).expect("a section has few chunks");
+        let lengths = self.sections.iter().map(length).collect();
+        smr_wire::encode(&Header { certificate: certificate.clone(), lengths })
+    }
+
+    /// Restores a snapshot and its certificate from disk.
+    pub fn of_kept(
+        header: &[u8],
+        chunks: Vec<Chunk>,
+        genesis: &Genesis,
+    ) -> Result<(CheckpointCertificate, Snapshot), NoState> {
+        let Header { certificate, lengths } =
+            smr_wire::decode(header, header.len()).map_err(|error| NoState::Foreign(error.to_string()))?;
+        let fits = lengths.iter().all(|length| (1..=SECTION_CHUNKS_MAX).contains(&usize::from(*length)));
+        if !fits || lengths.iter().map(|length| usize::from(*length)).sum::<usize>() != chunks.len() {
+            return Err(NoState::Changed);
+        }
+        let mut chunks = chunks.into_iter();
+        let section = |length: u8| Section::new(chunks.by_ref().take(length.into()).collect());
+        let state = Snapshot::of_sections(lengths.into_iter().map(section).collect());
+        if state.digest() != certificate.checkpoint.digest {
+            return Err(NoState::Changed);
+        }
+        state.read(genesis).map_err(|error| NoState::Foreign(error.to_string()))?;
+        Ok((certificate, state))
+    }
+}
+
+/// Reason why this program cannot continue from a certified state.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Unreadable {
+    /// It is of a service that behaves by a later version.
+    #[error(transparent)]
+    Outdated(#[from] Outdated),
+    /// It is no state here, in words.
+    #[error("{0}")]
+    Foreign(String),
+}
+
+impl From<String> for Unreadable {
+    fn from(why: String) -> Unreadable {
+        Unreadable::Foreign(why)
+    }
+}
+
+/// Reason why a snapshot on disk cannot be used.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NoState {
+    /// The snapshot is certified, but this version of the program cannot read it.
+    #[error("the snapshot was written by another version of this program: {0}")]
+    Foreign(String),
+    /// The snapshot differs from the certified one.
+    #[error("the snapshot differs from its certificate; memory may have failed before it was written")]
+    Changed,
+}
+
+#[derive(BorshSerialize, BorshDeserialize)]
+struct Header {
+    certificate: CheckpointCertificate,
+    /// Number of chunks of each section.
+    lengths: Vec<u8>,
+}

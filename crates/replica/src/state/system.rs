@@ -1,0 +1,338 @@
+//! The replicated state besides that of the application. Only the log changes it, and checkpoints cover it.
+
+pub(crate) mod stored;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_consensus::batch::SYSTEM_ENTRY_BYTES_MAX;
+use smr_consensus::trusted_core::{AttestedDealing, Scope};
+use smr_consensus::verified::Rules;
+use smr_crypto::Digest;
+use smr_crypto::dkg::{self, Assurance, Ceremony, Outcome, Progress};
+use smr_crypto::threshold::GroupKey;
+use smr_wire::client::Endpoints;
+use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
+
+use crate::state::configuration::{Configuration, Configurations};
+use crate::state::erasure::{Erasure, NextKey};
+use crate::genesis::Genesis;
+use crate::state::parked::Parked;
+use crate::state::programs::Programs;
+use crate::membership::readmission_certificate::ReadmissionCertificate;
+use crate::membership::reconfiguration::{Misfit, Reconfiguration};
+use crate::state::rights::Rights;
+use crate::state::sessions::{LogPosition, Sessions};
+use crate::state::settling::waits::Overdue;
+use crate::state::settling::{Report, Settled, Settling};
+use crate::state::state_size::StateSize;
+use crate::state::resharing::ResharingState;
+use crate::parameters::version::Version;
+use crate::membership::zone::ZoneReadmission;
+
+/// Equal on all correct replicas that have admitted the same slots. [`stored`] has the encoding.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SystemState {
+    /// Version of the service's behaviour. An ordered command raises it.
+    pub version: Version,
+    /// The last slot admitted.
+    pub slot: Slot,
+    /// Agreed time: never runs backwards.
+    pub time: Timestamp,
+    /// Digest over all admitted batches. Random numbers of the application are derived from it.
+    pub history: Digest,
+    /// Digest over all batches and replies up to the last executed slot.
+    pub results: Digest,
+    /// The transcript of key generation. It stays, so that a late replica finds its first share.
+    pub ceremony: Ceremony,
+    /// Number of attempts at key generation and resharing before the present one.
+    pub attempt: u32,
+    pub key: Option<GroupKey>,
+    /// The current contacts, once there is a key to certify them.
+    pub endpoints: Option<Endpoints>,
+    pub sessions: Sessions,
+    pub size: StateSize,
+    pub parked: Parked,
+    pub configurations: Configurations,
+    pub settling: Settling,
+    pub programs: Programs,
+    pub resharing: ResharingState,
+    pub rights: Rights,
+    pub erasure: Erasure,
+}
+
+/// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
+/// missing here belong to the administrator's [orders](crate::orders), which such entries carry too.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
+pub enum SystemCommand {
+    /// A message of key generation. Boxed, because dealings are large.
+    Ceremony { attempt: u32, command: Box<dkg::Command> } = 0,
+    /// A fill marker: admitted commands no longer wait for later ones; see [`smr_app::SlotWork::fill`]. A
+    /// replica offers it when its application stands still. So a primary cannot delay admitted commands by
+    /// withholding others. `end` is the last slot that the author has admitted. It makes each marker
+    /// different.
+    Fill { end: Slot } = 1,
+    /// Commands begin whose agreed time has come; see [`smr_app::SlotWork::timers`].
+    Timers { end: Slot } = 2,
+    /// The author has a new incarnation.
+    Rejoin(ReadmissionCertificate) = 3,
+    /// The dealing of the author's trusted core.
+    Attested(Box<AttestedDealing>) = 4,
+    /// By the author's clock, the endpoint certificate issued at this time is to be renewed; see
+    /// [`SystemState::is_renewal_due`].
+    Renew { issued: Timestamp } = 5,
+    /// The author's result of a command that differs between replicas, or does not end.
+    Report(Box<Report>) = 7,
+    /// The author has a new incarnation, according to the supervisor of its zone.
+    RejoinInZone(Box<ZoneReadmission>) = 10,
+    /// The author has erased its earlier shares, and has a key for its next one.
+    NextKey(NextKey) = 16,
+    /// Cases are to be decided without their last reports.
+    Overdue(Overdue) = 17,
+    /// The size of the checkpoint after slot `last` is outdated at the author; see [`crate::state_size`].
+    Resized { last: Slot } = 18,
+}
+
+/// Most bytes of a system command, so that its entry has room for author and signature.
+pub const SYSTEM_COMMAND_BYTES_MAX: usize = SYSTEM_ENTRY_BYTES_MAX - 128;
+
+impl SystemState {
+    /// The first state of a service.
+    pub fn new(genesis: &Genesis) -> SystemState {
+        let (version, configurations) = (genesis.version(), Configurations::new(genesis));
+        // No state precedes the first configuration, so there is no statement about one.
+        let opening = (version >= Version::V0_2_0).then(|| (configurations.number(), None));
+        SystemState {
+            version,
+            slot: Slot(0),
+            time: Timestamp(0),
+            history: genesis.service().0,
+            results: genesis.service().0,
+            ceremony: Ceremony::new(genesis.ceremony(0)),
+            attempt: 0,
+            key: None,
+            endpoints: None,
+            sessions: Sessions::default(),
+            size: StateSize::default(),
+            parked: Parked::default(),
+            configurations,
+            settling: Settling::default(),
+            programs: Programs::default(),
+            resharing: ResharingState { opening, ..ResharingState::default() },
+            rights: Rights::default(),
+            erasure: Erasure::default(),
+        }
+    }
+
+    pub fn place(&self) -> LogPosition {
+        LogPosition { slot: self.slot, now: self.time, version: self.version }
+    }
+
+    /// The next configuration, for an order in the current slot to change.
+    pub(crate) fn next_configuration(&mut self, genesis: &Genesis) -> &mut Configuration {
+        self.configurations.next_mut(self.place(), genesis)
+    }
+
+    /// Admits the next slot.
+    pub fn begin_slot(&mut self, slot: Slot, batch: &Digest, proposed: Timestamp) {
+        assert!(slot == self.slot.next(), "slot {slot} admitted after {}", self.slot);
+        self.slot = slot;
+        self.time = self.time.max(proposed);
+        self.history = history_after(&self.history, slot, batch);
+    }
+
+    /// Adds the replies of an executed slot.
+    pub fn end_slot(&mut self, slot: Slot, batch: &Digest, replies: &Digest) {
+        let parts: [&[u8]; 4] = [&self.results.0, &slot.0.to_le_bytes(), &batch.0, &replies.0];
+        self.results = Digest::of("SMRCLOUD-RESULTS-V1", &parts);
+    }
+
+    /// Begins the digest of results anew, after replicas had different ones. `history` covers the log up to
+    /// the executed slot.
+    pub fn restart_results(&mut self, history: &Digest) {
+        self.results = Digest::of("SMRCLOUD-SETTLED-V1", &[&history.0]);
+    }
+
+    /// Applies a command of `author`. `None` if it has no effect now.
+    pub fn apply(
+        &mut self,
+        author: ReplicaId,
+        payload: &[u8],
+        genesis: &Genesis,
+        rules: &Rules<'_>,
+    ) -> Option<Applied> {
+        let command = match smr_wire::decode(payload, SYSTEM_COMMAND_BYTES_MAX).ok()? {
+            SystemCommand::Fill { .. } => return Some(Applied::Fill),
+            SystemCommand::Timers { .. } => return Some(Applied::Timers),
+            SystemCommand::Rejoin(readmission) => {
+                let place = self.place();
+                let replaced = self.configurations.admit(author, &readmission, place, genesis);
+                return replaced.then_some(Applied::Configures);
+            }
+            SystemCommand::RejoinInZone(readmission) => {
+                let place = self.place();
+                let replaced = self.configurations.admit_in_zone(author, &readmission, place, genesis);
+                return replaced.then_some(Applied::Configures);
+            }
+            SystemCommand::NextKey(next) => {
+                return self.announce(author, next, genesis).then_some(Applied::NextKey);
+            }
+            SystemCommand::Resized { .. } if self.version < Version::V0_3_0 => return None,
+            SystemCommand::Resized { last } => {
+                let voters = self.size.vote(author, last);
+                return (voters >= rules.group.one_correct()).then_some(Applied::Checkpoint);
+            }
+            SystemCommand::Renew { .. } => {
+                // By agreed time: the author's clock may be wrong, or the certificate already renewed.
+                let valid_ms = self.configurations.current().config(genesis).endpoints_valid_ms;
+                return self.is_renewal_due(self.time, valid_ms).then(|| {
+                    self.issue_endpoints(genesis);
+                    Applied::EndpointsRenewed
+                });
+            }
+            SystemCommand::Report(_) if self.version < Version::V0_2_0 => return None,
+            SystemCommand::Report(report) => {
+                let settled = self.settling.report(author, *report, self.place(), rules.group);
+                return settled.map(|settled| Applied::Settled(vec![settled]));
+            }
+            SystemCommand::Overdue(overdue) => {
+                let settled = self.settling.overdue(author, overdue, self.place(), rules.group);
+                return (!settled.is_empty()).then_some(Applied::Settled(settled));
+            }
+            SystemCommand::Ceremony { attempt, command } => self.unattested(attempt, *command)?,
+            SystemCommand::Attested(dealing) => self.attested(author, *dealing, rules)?,
+        };
+        let progress = match (&mut self.resharing.pending, &mut self.resharing.shares) {
+            (Some(resharing), _) | (None, Some(resharing)) => resharing.apply(author.0, command),
+            (None, None) => self.ceremony.apply(author.0, command),
+        };
+        match progress.ok()? {
+            Progress::Closed(Outcome { group, qualified, excluded }) => {
+                self.key = Some(group);
+                if let Some(resharing) = self.resharing.pending.take() {
+                    self.resharing.shares = Some(resharing);
+                    self.resharing.reshared += 1;
+                    self.resharing.since = self.slot;
+                }
+                self.issue_endpoints(genesis);
+                Some(Applied::KeyGenerated { qualified, excluded })
+            }
+            Progress::Failed(reason) => {
+                match self.resharing.pending.take() {
+                    Some(failed) => {
+                        let receivers = failed.ceremony().setup().encryption_keys.clone();
+                        self.reshare(failed.barred_next(), receivers, genesis);
+                    }
+                    None => {
+                        self.attempt += 1;
+                        let current = self.configurations.current();
+                        let setup = current.ceremony(genesis.service(), Epoch(1), self.attempt);
+                        self.ceremony = Ceremony::new(setup);
+                    }
+                }
+                Some(Applied::CeremonyFailed(reason.to_string()))
+            }
+            Progress::Broken { dealers, .. } if !dealers.is_empty() => Some(Applied::CoresBroken(dealers)),
+            _ => Some(Applied::CeremonyProgressed),
+        }
+    }
+
+    /// A command in the current attempt. Replicas cannot deal themselves if trusted cores do: f+1 of 2f+1
+    /// replicas could not tell a bad dealing from receivers that lie.
+    fn unattested(&self, attempt: u32, command: dkg::Command) -> Option<dkg::Command> {
+        let cores_deal = self.last_ceremony().setup().assurance == Assurance::Attested;
+        let deals = matches!(command, dkg::Command::Deal(_));
+        (attempt == self.attempt && !(deals && cores_deal)).then_some(command)
+    }
+
+    /// The dealing of the core of `author`, if it belongs to the current attempt and is still useful.
+    fn attested(
+        &self,
+        author: ReplicaId,
+        dealing: AttestedDealing,
+        rules: &Rules<'_>,
+    ) -> Option<dkg::Command> {
+        let ceremony = self.last_ceremony();
+        let setup = ceremony.setup();
+        let counts = dealing.attempt == self.attempt
+            && setup.assurance == Assurance::Attested
+            && ceremony.phase() == dkg::Phase::Dealing;
+        let window_slots = rules.config.window_slots;
+        let scope = Scope { group: rules.group, window_slots, replica: author };
+        let holds = counts && dealing.holds(&scope, setup, rules.verifier);
+        holds.then_some(dkg::Command::Deal(dealing.dealing))
+    }
+
+    /// Checks that the next configuration may be the one that `order` asks for.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn may_become(&self, order: &Reconfiguration, genesis: &Genesis) -> Result<(), Misfit> {
+        self.configurations.may_become(order, self.version, genesis)?;
+        if self.key.is_none() || self.resharing.pending.is_some() {
+            return Err(Misfit::Resharing);
+        }
+        let confirmed = self.erasure.announced.len();
+        let needed = order.before.keys.len() - usize::from(order.before.faults);
+        if confirmed < needed {
+            return Err(Misfit::Unerased { confirmed, needed });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn issue_endpoints(&mut self, genesis: &Genesis) {
+        let current = self.configurations.current();
+        // The date tells two certificates apart.
+        let last = self.endpoints.as_ref().map(|last| last.issued.plus_ms(1));
+        let issued = self.time.max(last.unwrap_or_default());
+        self.endpoints = Some(current.endpoints(genesis, self.epoch(), issued));
+    }
+
+    /// Whether half of the validity of the endpoint certificate has passed at `now`. A new one would be valid
+    /// for `valid_ms`.
+    pub fn is_renewal_due(&self, now: Timestamp, valid_ms: u64) -> bool {
+        self.endpoints.as_ref().is_some_and(|endpoints| {
+            let valid_ms = valid_ms.min(endpoints.expires.since(endpoints.issued));
+            now.since(endpoints.issued) > valid_ms / 2
+        })
+    }
+}
+
+/// The digest of the log up to `slot`, given that up to the slot before.
+pub fn history_after(history: &Digest, slot: Slot, batch: &Digest) -> Digest {
+    Digest::of("SMRCLOUD-HISTORY-V1", &[&history.0, &slot.0.to_le_bytes(), &batch.0])
+}
+
+/// The effect of a system command or an order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Applied {
+    Fill,
+    /// Timed commands begin with this slot.
+    Timers,
+    /// The log has decided on the next configuration.
+    Configures,
+    /// Clients have other rights.
+    Rights,
+    /// A member has announced its next decryption key.
+    NextKey,
+    /// The contacts have a new date, and need a new certificate.
+    EndpointsRenewed,
+    /// The service behaves by this version from here on. This program may not follow it.
+    Upgraded(Version),
+    /// The log has settled the results of these commands.
+    Settled(Vec<Settled>),
+    /// Another program executes from the next slot on.
+    Released,
+    /// A checkpoint follows this slot.
+    Checkpoint,
+    CeremonyProgressed,
+    /// Key generation begins anew, for this reason.
+    CeremonyFailed(String),
+    /// The trusted cores of these replicas made bad dealings, so they are compromised.
+    CoresBroken(Vec<u16>),
+    KeyGenerated {
+        /// Replicas whose dealings count.
+        qualified: Vec<u16>,
+        excluded: Vec<(u16, dkg::Reason)>,
+    },
+}
