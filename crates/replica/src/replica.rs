@@ -18,6 +18,7 @@ mod transfer;
 mod program_end;
 mod state_repair;
 mod idle_checkpoint;
+mod invariants;
 mod keys;
 mod state_size;
 mod execution;

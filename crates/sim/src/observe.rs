@@ -44,6 +44,9 @@ pub enum Violation {
     /// A replica sends answers although it knows that its state is wrong.
     #[error("silence: replica {replica} answers, though it knows that its own state is wrong")]
     Silence { replica: usize },
+    /// See [`smr_replica::Replica::check_invariants`].
+    #[error("replica: replica {replica} breaks the invariant that {invariant}")]
+    Replica { replica: usize, invariant: &'static str },
     /// An assertion of the product has failed.
     #[error("assertion: {0}")]
     Assertion(String),

@@ -129,6 +129,8 @@ impl World {
         let last_of_old_share = self.replica(machine).system().resharing.since;
         let had_old_share = self.replica(machine).has_share_for(last_of_old_share);
         self.machines[machine].replica.step(Input { clock, event }, &mut effects);
+        let checked = self.replica(machine).check_invariants();
+        self.fail(checked.map_err(|invariant| Violation::Replica { replica: machine, invariant }));
         if had_old_share {
             self.fail(self.keeps_share_for(machine, last_of_old_share));
         }
