@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::pool::Pool;
 
 /// The batch to propose now, if it is time for one, given the proposer's clock, how many slots are open, and
-/// how many are left until execution goes on.
+/// how many are left until execution continues.
 pub fn cut(
     pool: &mut Pool,
     (open_slots, slots_left): (u64, u64),

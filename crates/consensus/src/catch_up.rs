@@ -27,7 +27,7 @@ impl CatchUp {
     }
 
     /// Returns the peer to ask for decisions after `decided`; called once a period. This replica asks if a
-    /// peer is ahead and one of these holds:
+    /// peer is ahead and one of these is true:
     ///
     /// - Its prefix has not moved since the last call.
     /// - Its prefix is below the one that `needed` peers had at the last call. So a faulty peer cannot keep
@@ -58,7 +58,7 @@ impl CatchUp {
     /// Returns the peer to ask for more; called when the prefix may have moved. It is the same peer again,
     /// once the prefix contains its whole last answer. If the answer did not help, the next period brings
     /// another peer.
-    pub fn go_on(&mut self, decided: Slot) -> Option<ReplicaId> {
+    pub fn next_query(&mut self, decided: Slot) -> Option<ReplicaId> {
         let peer = self.asked.filter(|_| self.learned.is_some_and(|learned| learned <= decided))?;
         self.learned = None;
         self.asked = self.heard.get(&peer).filter(|theirs| **theirs > decided).map(|_| peer);
@@ -118,13 +118,13 @@ mod tests {
         catch_up.heard(ReplicaId(1), Slot(10));
         assert_eq!(catch_up.tick(Slot(0), 2, false), Some(ReplicaId(1)));
         catch_up.learned(ReplicaId(2), Slot(1));
-        assert_eq!(catch_up.go_on(Slot(1)), None, "this peer was not asked");
+        assert_eq!(catch_up.next_query(Slot(1)), None, "this peer was not asked");
         catch_up.learned(ReplicaId(1), Slot(4));
-        assert_eq!(catch_up.go_on(Slot(3)), None, "there is no room yet");
-        assert_eq!(catch_up.go_on(Slot(4)), Some(ReplicaId(1)));
-        assert_eq!(catch_up.go_on(Slot(4)), None, "the peer has not answered again");
+        assert_eq!(catch_up.next_query(Slot(3)), None, "there is no room yet");
+        assert_eq!(catch_up.next_query(Slot(4)), Some(ReplicaId(1)));
+        assert_eq!(catch_up.next_query(Slot(4)), None, "the peer has not answered again");
         catch_up.learned(ReplicaId(1), Slot(10));
-        assert_eq!(catch_up.go_on(Slot(10)), None, "there is no more");
+        assert_eq!(catch_up.next_query(Slot(10)), None, "there is no more");
     }
 
     #[test]
@@ -133,8 +133,8 @@ mod tests {
         (1..=3).for_each(|peer| catch_up.heard(ReplicaId(peer), Slot(100)));
         assert_eq!(catch_up.tick(Slot(0), 2, false), Some(ReplicaId(1)));
         catch_up.learned(ReplicaId(1), Slot(64));
-        assert_eq!((catch_up.tick(Slot(20), 2, true), catch_up.go_on(Slot(20))), (None, None));
-        assert_eq!((catch_up.tick(Slot(64), 2, true), catch_up.go_on(Slot(64))), (None, Some(ReplicaId(1))));
+        assert_eq!((catch_up.tick(Slot(20), 2, true), catch_up.next_query(Slot(20))), (None, None));
+        assert_eq!((catch_up.tick(Slot(64), 2, true), catch_up.next_query(Slot(64))), (None, Some(ReplicaId(1))));
         assert_eq!(catch_up.tick(Slot(64), 2, false), Some(ReplicaId(2)), "the peer sends no more");
     }
 

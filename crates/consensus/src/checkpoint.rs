@@ -20,7 +20,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// The digest that a vote signs. It holds in every configuration, because slot numbers continue.
+    /// The digest that a vote signs. It is valid in every configuration, because slot numbers continue.
     pub fn statement(&self, group: &Group) -> Digest {
         group.lasting_statement("SMRCLOUD-CHECKPOINT-V1", self)
     }

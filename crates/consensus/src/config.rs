@@ -1,4 +1,4 @@
-//! Limits and timeouts of the ordering. `smr_replica::settings` tells which of them may change.
+//! Limits and timeouts of the ordering. `smr_replica::settings` lists which of them may change.
 
 use crate::batch::{BATCH_ENTRIES_MAX, BatchLimits, SYSTEM_ENTRY_BYTES_MAX};
 
@@ -29,9 +29,9 @@ pub struct Config {
     /// Most decided slots that may wait for execution. A replica that executes more slowly than the others
     /// decide falls behind by this many slots, and then catches up.
     pub backlog_slots_max: u64,
-    /// Length of a period of patience, in ms. An entry that waits for a second period is shown to all
-    /// replicas; in its third, the replica votes for the next view. Doubles with each failed view. Unless it
-    /// is set, it grows with the distance, up to 5 s.
+    /// The request timeout, in ms: the length of a period. An entry that waits for a second period is shown
+    /// to all replicas; in its third, the replica votes for the next view. Doubles with each failed view.
+    /// Unless it is set, it grows with the distance, up to 5 s.
     pub patience_ms: u64,
     /// First deadline for the primary of a new view, in ms. Doubles with each failed view. Unless it is set,
     /// it grows with the distance, up to 10 s.
@@ -42,7 +42,7 @@ pub struct Config {
     /// exclusion.
     pub exclusion_slots: u64,
     /// If replicas propose in turn, a proposal that took no longer than this, in ms, is never slow, however
-    /// quick the others are. For a primary that proposes all slots, half of it holds. Unless it is set, it
+    /// quick the others are. For a primary that proposes all slots, half of it applies. Unless it is set, it
     /// grows with the distance, up to 5 s.
     pub slow_turn_ms: u64,
     /// Largest difference between a proposal's time and a replica's clock, in ms.

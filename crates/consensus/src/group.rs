@@ -75,13 +75,13 @@ impl Group {
         replica.index() < self.size()
     }
 
-    /// The digest that a signature covers if it holds in this configuration only: `content` with `tag`,
+    /// The digest that a signature covers if it is valid in this configuration only: `content` with `tag`,
     /// service and configuration.
     pub fn statement<T: borsh::BorshSerialize>(&self, tag: &str, content: &T) -> Digest {
         Digest::of_value(tag, &(self.service, self.configuration, content))
     }
 
-    /// The digest that a signature covers if it holds in all configurations: `content` with `tag` and
+    /// The digest that a signature covers if it is valid in all configurations: `content` with `tag` and
     /// service. Members keep their identity keys from one configuration to the next.
     pub fn lasting_statement<T: borsh::BorshSerialize>(&self, tag: &str, content: &T) -> Digest {
         Digest::of_value(tag, &(self.service, content))

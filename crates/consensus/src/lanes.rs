@@ -8,7 +8,7 @@
 //!   proposer --Endorse(batch of its slot)--> all --Endorse--> all : decided
 //!               the proposal is the first vote       f+1 votes
 //!
-//!   patience runs out --ViewChangeVotes--> all; f+1 of them: --ViewChange(registers of the core)--> all
+//!   request timeout --ViewChangeVotes--> all; f+1 of them: --ViewChange(registers of the core)--> all
 //!     --NewView(f+1 of those)--> all --Acknowledge--> all; f+1 of them: the next view begins
 //! ```
 //!
@@ -366,7 +366,7 @@ impl VotingEngine for Lanes {
         }
     }
 
-    /// Goes on with a view change that may have waited for a batch, a decision or room in the window.
+    /// Continues a view change that may have waited for a batch, a decision or room in the window.
     fn on_news(&mut self) {
         if !self.state.installed {
             self.begin_if_able();

@@ -18,8 +18,8 @@
 //! - entries: [`pool`] (waiting), [`batcher`] (when to propose), [`batch`] (the content of a slot);
 //! - slots: [`window`] (open), [`log`] (decided), [`decision`] (proofs), [`ledger`] (open and decided),
 //!   [`checkpoint`] (certificates for pruning), [`catch_up`] (which peer to ask for missed decisions);
-//! - view changes: `patience` (entries that wait too long), [`presence`] (silent replicas), [`turnaround`]
-//!   (slow primaries), [`view_change_votes`] (votes for another view).
+//! - view changes: `request_timer` (entries that wait too long), [`presence`] (silent replicas),
+//!   [`turnaround`] (slow primaries), [`view_change_votes`] (votes for another view).
 
 #![allow(
     missing_docs,

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pruning_keeps_the_rest_and_beyond_the_end_begins_anew() {
+    fn pruning_keeps_the_rest_and_beyond_the_end_begins_again() {
         let mut log = DecidedLog::default();
         for slot in 1..=5 {
             log.push(Slot(slot), Batch::nil(), slot);

@@ -5,7 +5,7 @@
 //!   contact --Forward--> primary --Proposal--> all --Vote(Prepare)--> all --Vote(Commit)--> all : decided
 //!                                  2f+1 prepares (the proposal counts)   2f+1 commits
 //!
-//!   patience ends --ViewChangeVotes--> all; f+1 of them: --ViewChange--> all --NewView--> all : next view
+//!   request timeout --ViewChangeVotes--> all; f+1 of them: --ViewChange--> all --NewView--> all : next view
 //! ```
 //!
 //! Normal case:
@@ -256,7 +256,7 @@ impl VotingEngine for Pbft {
         Ok(())
     }
 
-    /// A primary goes on after its last proposal in this view, which its own votes show.
+    /// A primary continues after its last proposal in this view, which its own votes show.
     fn restored(&mut self) {
         if self.is_primary() {
             let (view, places) = (self.state.view, self.state.ledger.window.iter());

@@ -130,7 +130,7 @@ pub enum Added {
     Full,
 }
 
-/// A period of patience.
+/// A period of the request timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Period {
     /// Whether a slot was decided in it.
@@ -372,7 +372,7 @@ impl Pool {
     }
 
     /// Takes only system commands, if there are some and the last such batch was not just now. Only
-    /// `slots_left` can be proposed until execution goes on, or the configuration ends.
+    /// `slots_left` can be proposed until execution continues, or the configuration ends.
     pub fn take_system(&mut self, clock: Timestamp, slots_left: u64, config: &Config) -> Option<Vec<Entry>> {
         let pause_ms = HURRY_MS / slots_left.max(1);
         if !self.is_urgent() || clock.0.abs_diff(self.hurried.0) < pause_ms {
@@ -387,19 +387,19 @@ impl Pool {
 
     /// Whether a client request waits that this replica watches. The primary knows such requests and has
     /// room for them.
-    pub fn holds_requests(&self) -> bool {
+    pub fn has_requests(&self) -> bool {
         self.queues.iter().any(|(source, queue)| {
             let watched = if *source == Source::Own { queue.load } else { queue.passed };
             watched.entries > 0
         })
     }
 
-    pub fn holds_system(&self) -> bool {
+    pub fn has_system_entries(&self) -> bool {
         self.authors.values().any(|author| author.own.entries + author.relayed.entries > 0)
     }
 
     /// Whether a system command waits that came from `author` itself.
-    pub fn holds_command_of(&self, author: ReplicaId) -> bool {
+    pub fn has_command_of(&self, author: ReplicaId) -> bool {
         self.authors.get(&author).is_some_and(|author| author.own.entries > 0)
     }
 
@@ -444,7 +444,7 @@ impl Pool {
     }
 
     /// Returns every entry to the state of not being proposed, with no strikes: a new primary begins.
-    pub fn restart(&mut self) {
+    pub fn reset(&mut self) {
         self.proposed.clear();
         for waiting in self.waiting.values_mut() {
             waiting.strikes = 0;
@@ -644,9 +644,9 @@ pub(crate) mod tests {
         assert_eq!(pool.take(limits(2)), [entries[0].clone()]);
         assert!(!pool.has_unproposed());
         pool.remove(&entries[1]);
-        pool.restart();
+        pool.reset();
         assert_eq!(pool.take(limits(9)), [entries[2].clone(), entries[0].clone()]);
-        pool.restart();
+        pool.reset();
         pool.proposed(&entries[..2]);
         assert_eq!(pool.take(limits(9)), [entries[2].clone()]);
     }
@@ -732,9 +732,9 @@ pub(crate) mod tests {
         let mut pool = Pool::new(&Config::default(), 4);
         pool.forwarded(ReplicaId(2), (0..100).map(|mark| command(3, 9, mark)).collect());
         assert_eq!(pool.len(), SYSTEM_ENTRIES_MAX);
-        assert!(!pool.holds_command_of(ReplicaId(3)));
+        assert!(!pool.has_command_of(ReplicaId(3)));
         assert_eq!(pool.forwarded(ReplicaId(3), vec![command(3, 9, 200)]), [command(3, 9, 200)]);
-        assert!(pool.holds_command_of(ReplicaId(3)));
+        assert!(pool.has_command_of(ReplicaId(3)));
     }
 
     #[test]
@@ -794,7 +794,7 @@ pub(crate) mod tests {
         assert_eq!(pool.age(period(false)), Aged::default());
         assert_eq!(pool.age(period(false)), Aged { relay: vec![entry(1, 1)], overdue: false });
         assert_eq!(pool.age(period(false)), Aged { relay: vec![], overdue: true });
-        pool.restart();
+        pool.reset();
         assert_eq!(pool.age(period(false)), Aged::default());
     }
 }

@@ -31,10 +31,10 @@ pub trait Protocol {
 
     fn status(&self) -> EngineStatus;
 
-    /// Entries that wait for ordering. They go on into the next configuration.
+    /// Entries that wait for ordering. They carry over into the next configuration.
     fn waiting(&self) -> Vec<Entry>;
 
-    /// Restores the state of before a crash, from a snapshot (or slot 0) and the records above it. Returns
+    /// Restores the state from before a crash, from a snapshot (or slot 0) and the records above it. Returns
     /// the decided slots above the snapshot, in order.
     fn resume(&mut self, base: Option<Base>, records: Vec<Self::Record>)
     -> Result<Vec<(Slot, Batch)>, Unfit>;
@@ -159,7 +159,7 @@ pub enum EngineEffect<M, R> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EngineTimer {
     /// Ends a period in which entries waited.
-    Patience,
+    Request,
     /// Ends the time that the primary of the next view has to begin it.
     NewView,
     /// Ends a status period: the replica reports its position to the others.

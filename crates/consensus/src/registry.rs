@@ -178,7 +178,7 @@ proofs! {
 
 pub type Record = record::Record<Began, Ground, Proof>;
 
-/// A record with its configuration. It binds the replica only there, because views and votes begin anew in
+/// A record with its configuration. It binds the replica only there, because views and votes begin again in
 /// the next one.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Written {

@@ -78,8 +78,8 @@ impl Solo {
         Solo { config, pool, decided, executed, settled, log_base, barrier: None }
     }
 
-    /// Whether the configuration goes on, and execution and checkpoints keep up. All decisions above the last
-    /// checkpoint are kept, also on disk.
+    /// Whether the configuration continues, and execution and checkpoints keep up. All decisions above the
+    /// last checkpoint are kept, also on disk.
     fn has_room(&self) -> bool {
         self.barrier.is_none_or(|barrier| self.decided < barrier.slot)
             && self.decided.since(self.executed) < self.config.backlog_slots_max

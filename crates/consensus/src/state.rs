@@ -17,7 +17,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp, View};
 use self::distance::Distance;
 use self::gathering::Gathering;
 pub use self::outline::BasisOutline;
-use self::request_timer::Patience;
+use self::request_timer::RequestTimer;
 pub(crate) use self::step::on_sync;
 use crate::batch::{Batch, Entry};
 use crate::catch_up::CatchUp;
@@ -103,7 +103,7 @@ pub trait VotingEngine: Sized {
     /// Repeats this replica's view change after a restart.
     fn start(&mut self);
 
-    /// Repeats messages that may have been lost, once in each status period. `stalled` tells whether no slot
+    /// Repeats messages that may have been lost, once in each status period. `stalled` says whether no slot
     /// was decided in it.
     fn repeat(&mut self, stalled: bool);
 
@@ -143,7 +143,7 @@ pub struct EngineState<E: VotingEngine> {
     pub view_change_votes: ViewChangeVotes,
     pub backoff: Backoff,
     pub catch_up: CatchUp,
-    patience: Patience,
+    request_timer: RequestTimer,
     distance: Distance,
     /// See [`Tuning::opens_for_full_batch`].
     opens_for_full_batch: bool,
@@ -171,7 +171,7 @@ pub trait OpenSlot<C>: Default {
 
     /// Whether the slot has a batch of `view`.
     fn stands(&self, view: View) -> bool {
-        self.proposal().is_some_and(|(of, _)| *of == view)
+        self.proposal().is_some_and(|(proposed_in, _)| *proposed_in == view)
     }
 }
 
@@ -188,7 +188,7 @@ impl<E: VotingEngine> EngineState<E> {
             view_change_votes: ViewChangeVotes::default(),
             backoff: Backoff::default(),
             catch_up: CatchUp::default(),
-            patience: Patience::default(),
+            request_timer: RequestTimer::default(),
             distance: Distance::default(),
             opens_for_full_batch: false,
             gathering: Gathering::default(),
@@ -260,7 +260,7 @@ impl<E: VotingEngine> EngineState<E> {
     fn on_installed(&mut self, certificate: CheckpointCertificate) -> bool {
         let moved = self.ledger.install(certificate);
         if moved {
-            self.pool.restart();
+            self.pool.reset();
         }
         moved
     }
@@ -386,7 +386,7 @@ impl<E: VotingEngine> EngineState<E> {
     /// Asks a helpful peer for more decisions, once there is room.
     fn fetch_on(&mut self) {
         let after = self.decided();
-        if let Some(peer) = self.catch_up.go_on(after) {
+        if let Some(peer) = self.catch_up.next_query(after) {
             self.effects.send(peer, SyncMessage::Fetch { after });
         }
     }

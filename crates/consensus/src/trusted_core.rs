@@ -171,7 +171,7 @@ impl Registers {
     }
 }
 
-/// The context in every statement of a core, so that the statement holds nowhere else. It contains the
+/// The context in every statement of a core, so that the statement is valid nowhere else. It contains the
 /// window: with a smaller one, slots would share registers, which hides votes.
 #[derive(Clone, Debug)]
 pub struct Scope<'a> {
@@ -216,7 +216,7 @@ impl Scope<'_> {
     }
 
     /// The digest that a core signs for a dealing. It contains the rules, so a dealing by other rules does
-    /// not count. It holds in all configurations, because an attempt may outlive one.
+    /// not count. It is valid in all configurations, because an attempt may outlive one.
     pub fn deal(&self, attempt: u32, setup: &Setup, dealing: &Dealing) -> Digest {
         let content = (self.window_slots, self.replica, (attempt, setup.digest(), dealing));
         self.group.lasting_statement("SMRCLOUD-CORE-DEAL-V1", &content)

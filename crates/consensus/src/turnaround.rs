@@ -11,7 +11,7 @@
 //! wait for this primary, which contains the distance. The primary is slow if late waits take two thirds of
 //! the time. Without them, the service would be three times as fast.
 //!
-//! Deviation from Prime: replicas do not tell each other what they measure. So a faulty replica cannot make a
+//! Deviation from Prime: replicas do not exchange their measurements. So a faulty replica cannot make a
 //! quick primary look slow.
 
 use smr_wire::Timestamp;
@@ -31,7 +31,7 @@ const LATE_SHARE: u64 = 2;
 /// Bytes that any link carries in a millisecond. The wait for a large batch may be longer by its size.
 const BYTES_PER_MS: u64 = 1000;
 
-/// The primary is judged after at least this many rounds, which take at least this many periods of patience.
+/// The primary is judged after at least this many rounds, which take at least this many request timeouts.
 const TERM_ROUNDS: u32 = 16;
 const TERM_PERIODS: u64 = 6;
 
@@ -92,7 +92,7 @@ impl Turnaround {
         if awaited == self.awaited {
             return false;
         }
-        // Clocks may jump, and patience judges longer waits.
+        // Clocks may jump, and the request timer judges longer waits.
         let took_ms = clock.since(self.since).min(config.patience_ms);
         let before = std::mem::replace(&mut self.awaited, awaited);
         self.since = clock;
@@ -120,7 +120,7 @@ impl Turnaround {
     }
 
     /// Begins to measure another primary. After a slow one, the next has twice the time.
-    pub fn restart(&mut self) {
+    pub fn reset(&mut self) {
         *self = Turnaround {
             doublings: (self.doublings + u32::from(self.is_slow)).min(DOUBLINGS_MAX),
             last_period: self.last_period,
@@ -223,7 +223,7 @@ mod tests {
         let mut terms = Vec::new();
         for _ in 0..4 {
             terms.push(slow_after_ms(&mut backup, in_bursts(2, 90)).expect("the primary is slow"));
-            backup.0.restart();
+            backup.0.reset();
         }
         assert!(terms.windows(2).all(|pair| pair[1] > pair[0] * 3 / 2), "{terms:?}");
     }

@@ -85,7 +85,7 @@ pub use message::{Incoming, Message};
 pub use orders::{CheckpointOrder, NewAdministrator, NewRights, NewScheduling, NewSettings, Order, Upgrade};
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
-pub use replica::{CannotGoOn, Found, Replica};
+pub use replica::{CannotResume, Found, Replica};
 pub use replies::Statement;
 pub use replies::waiting::ConnectionId;
 pub use restart_certificate::RestartCertificate;

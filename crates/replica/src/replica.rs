@@ -57,8 +57,8 @@ use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, Servi
 use self::share_timeout::Awaiting;
 use self::result_comparison::Comparing;
 use self::configuration::Transition;
-use self::checkpoint_on_demand::Covering;
-pub use self::stored_snapshots::{CannotGoOn, Found};
+use self::checkpoint_on_demand::CheckpointOnDemand;
+pub use self::stored_snapshots::{CannotResume, Found};
 use self::stored_snapshots::{Keeping, Restoring};
 use self::program_end::Finishing;
 use self::state_repair::{Healed, Healing};
@@ -68,7 +68,7 @@ use self::orders::PendingOrder;
 use self::postponed_requests::Postponed;
 use self::reads::Reading;
 use self::program::Releasing;
-use self::rollback_detection::Remembering;
+use self::rollback_detection::RollbackDetection;
 use self::replay::Replaying;
 use self::restart::Restarting;
 use self::cases::Cases;
@@ -161,7 +161,7 @@ pub struct Replica {
     combines_checked: bool,
     /// The last executed slot at the end of the last period.
     signed_before: Slot,
-    /// Clients that do not tell of a wrong signature.
+    /// Clients that do not report a wrong signature.
     relying: BTreeSet<ConnectionId>,
     endpoints: Option<EndpointCertificate>,
     /// Time of the last request to renew the endpoint certificate, by this machine's clock.
@@ -179,14 +179,14 @@ pub struct Replica {
     transition: Transition,
     restarting: Restarting,
     finishing: Finishing,
-    covering: Covering,
+    on_demand: CheckpointOnDemand,
     orders: Vec<PendingOrder>,
     cases: Cases,
     comparing: Comparing,
     releasing: Releasing,
     /// The scheduler of the current host.
     hosted: Scheduling,
-    remembering: Remembering,
+    rollback_detection: RollbackDetection,
     replaying: Replaying,
     idling: Idling,
     round_trips: RoundTrips,
@@ -312,13 +312,13 @@ impl Replica {
             incarnations,
             restarting: Restarting::default(),
             finishing: Finishing::default(),
-            covering: Covering::default(),
+            on_demand: CheckpointOnDemand::default(),
             orders: Vec::new(),
             cases: Cases::at(genesis.version()),
             comparing: Comparing::default(),
             releasing: Releasing::default(),
             hosted: genesis.scheduling.clone(),
-            remembering: Remembering::default(),
+            rollback_detection: RollbackDetection::default(),
             replaying: Replaying::default(),
             idling: Idling::default(),
             agreed: genesis.config.clone(),
@@ -335,7 +335,7 @@ impl Replica {
         self.clock = clock;
         self.on_event(clock, event);
         self.run_consensus(clock);
-        self.go_on_reading();
+        self.continue_reading();
         if self.takes_postponed() || !self.inbox.is_empty() {
             self.run_consensus(clock);
         }
@@ -350,7 +350,7 @@ impl Replica {
                 self.begin_replay();
                 self.begin();
                 self.speak(false);
-                self.mind_memory();
+                self.tick_rollback_detection();
             }
             Event::Peer(Incoming::Consensus(message)) => self.on_ordering(message),
             Event::Peer(Incoming::Elsewhere { from, channel, configuration, message }) => {
@@ -538,7 +538,7 @@ impl Replica {
 
     /// Hands the waiting events to the ordering, until there are none left.
     fn run_consensus(&mut self, clock: Timestamp) {
-        if self.holds_ordering() {
+        if self.pauses_ordering() {
             return;
         }
         let mut ordered = EngineEffects::default();
@@ -606,12 +606,12 @@ impl Replica {
         self.arm(Timer::Ceremony, self.config.ceremony_ms);
     }
 
-    /// Whether key generation or a resharing goes on.
+    /// Whether key generation or a resharing is in progress.
     fn makes_shares(&self) -> bool {
         self.keys.present().is_none() || self.system.resharing.pending.is_some()
     }
 
-    /// Has the dealing of the trusted core ordered. Other replicas ignore it if its attempt is over.
+    /// Offers the dealing of the trusted core to the log. Other replicas ignore it if its attempt is over.
     fn on_dealt(&mut self, answer: Result<Box<AttestedDealing>, Refusal>) {
         match answer {
             Ok(dealing) => self.say(SystemCommand::Attested(dealing)),
@@ -649,7 +649,7 @@ impl Replica {
             Timer::Repeat => {
                 self.arm(Timer::Repeat, self.config.repeat_ms);
                 self.repeat();
-                self.mind_endpoints(clock);
+                self.tick_endpoints(clock);
             }
             Timer::Ceremony => {
                 if self.makes_shares() {
@@ -661,7 +661,7 @@ impl Replica {
                 }
             }
             Timer::Transfer => self.on_transfer_timer(),
-            Timer::AtHand => self.go_on_fetching(),
+            Timer::AtHand => self.continue_fetching(),
             Timer::Shares => self.on_shares_timer(),
         }
     }

@@ -276,7 +276,7 @@ impl Blocks {
         self.blocks.get(&slot).is_some_and(|block| block.is_checked)
     }
 
-    /// Has the next signature of the block of `slot` checked here.
+    /// Marks the block of `slot`, so that its next signature is checked here.
     pub fn check(&mut self, slot: Slot) {
         if let Some(block) = self.blocks.get_mut(&slot) {
             block.is_checked = true;
@@ -321,7 +321,7 @@ impl Blocks {
     }
 
     /// Drops all blocks, since another state is installed after `slot`.
-    pub fn restart(&mut self, slot: Slot) {
+    pub fn reset(&mut self, slot: Slot) {
         self.blocks.clear();
         self.places = Places::default();
         self.bytes = 0;
@@ -452,7 +452,7 @@ impl Shares {
 
     /// Drops a share if the predecessor of `author` sent it, and returns whether it did.
     fn drop_inherited(&mut self, statement: Statement, author: ReplicaId) -> bool {
-        let Some(place) = self.inherited.iter().position(|of| *of == (statement, author)) else {
+        let Some(place) = self.inherited.iter().position(|entry| *entry == (statement, author)) else {
             return false;
         };
         self.inherited.swap_remove(place);
@@ -465,7 +465,7 @@ impl Shares {
     /// Notes that a new member has the number `author`.
     pub fn replace(&mut self, author: ReplicaId) {
         self.forgive(author);
-        self.inherited.retain(|(_, of)| *of != author);
+        self.inherited.retain(|(_, signer)| *signer != author);
         let signed = self.shares.iter().filter(|(_, shares)| shares.contains_key(&author));
         self.inherited.extend(signed.map(|(statement, _)| (*statement, author)));
     }

@@ -1,5 +1,5 @@
 //! The digests of what a replica's commands did. Code outside a release can change, so a slot that is
-//! executed again may get other results than clients were told. The replica is a *witness* of each slot whose
+//! executed again may get other results than clients received. The replica is a *witness* of each slot whose
 //! digest it has. [`crate::Replica`] compares a replay with these digests, and confirms those of its peers.
 //!
 //! ```text
@@ -92,8 +92,8 @@ impl Witness {
         }
     }
 
-    /// The hashes of the commands of `slot`. A rescue may give a slot another batch, so they count only for
-    /// the same `history`.
+    /// The hashes of the commands of `slot`. A rescue or a partial restart may give a slot another batch, so
+    /// they count only for the same `history`.
     pub fn commands(&self, slot: Slot, history: &Digest) -> Option<&[u64]> {
         let results = self.recent.get(&slot).filter(|results| results.history == abridged(history))?;
         Some(&results.commands)
@@ -185,7 +185,7 @@ pub enum Accepted {
     CertifiedState,
 }
 
-/// The first bytes of a digest. They tell accidents apart, and a replica does not forge its own records.
+/// The first bytes of a digest. They detect accidents, and a replica does not forge its own records.
 pub fn abridged(digest: &Digest) -> u64 {
     u64::from_le_bytes(*digest.0.first_chunk().expect("a digest has 32 bytes"))
 }

@@ -188,7 +188,7 @@ fn cramped() -> Config {
 }
 
 #[test]
-fn a_reply_that_was_given_up_is_ordered_again_and_certified_anew_and_a_kept_one_is_sent_as_it_was() {
+fn a_reply_that_was_given_up_is_ordered_and_certified_again_and_a_kept_one_is_sent_as_it_was() {
     let mut bench = Bench::new(cramped());
     bench.reply_bytes = 3 << 10;
     let session = bench.open();

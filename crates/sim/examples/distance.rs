@@ -163,7 +163,7 @@ impl Distance {
             commands: self.commands,
             pause_us_max: 0,
             near: true,
-            patience: smr_client::Config::default(),
+            client_config: smr_client::Config::default(),
             execution_us_max: 100,
             ..Setting::calm(self.protocol)
         }
@@ -173,11 +173,11 @@ impl Distance {
     /// first one.
     fn judge(&self, world: &World, slots_before: u64) -> Measured {
         let history = world.clients().history();
-        let of = |client: usize| history.iter().filter(move |record| record.client == client);
+        let records = |client: usize| history.iter().filter(move |record| record.client == client);
         let begun =
-            (0..self.clients).filter_map(|client| of(client).nth(FIRST).map(|record| record.asked_us)).max();
+            (0..self.clients).filter_map(|client| records(client).nth(FIRST).map(|record| record.asked_us)).max();
         let over =
-            (0..self.clients).filter_map(|client| of(client).next_back().map(|record| record.asked_us)).min();
+            (0..self.clients).filter_map(|client| records(client).next_back().map(|record| record.asked_us)).min();
         let (begun_us, over_us) = (begun.unwrap_or_default(), over.unwrap_or_default());
         let (mut times, mut in_time) = (Times::default(), 0u32);
         for record in history {

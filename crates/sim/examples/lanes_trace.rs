@@ -69,7 +69,7 @@ fn world(cut: Option<(u64, u64)>) -> World {
     let mut world = World::new(setting, SEED, Trace::of_what_is_said());
     if let Some((from_us, to_us)) = cut {
         world.schedule(from_us, Fault::Cut([0].into()));
-        world.schedule(to_us, Fault::Mend);
+        world.schedule(to_us, Fault::Reconnect);
     }
     world.run(UNTIL_US, STEPS).expect("a run in which nobody lies");
     world

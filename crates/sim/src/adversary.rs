@@ -185,7 +185,7 @@ pub struct Adversary {
     late_us: u64,
     /// Its proposals in slots of other replicas, with the votes of its trusted core.
     out_of_turn: Vec<(Slot, Batch, Arc<Endorsement>)>,
-    told: BTreeMap<SessionId, Reply>,
+    last_replies: BTreeMap<SessionId, Reply>,
     /// Its last signature share.
     signed: Option<SignatureShare>,
     mutation: Mutation,
@@ -228,7 +228,7 @@ impl Adversary {
             miscomputes: false,
             late_us,
             out_of_turn: Vec::new(),
-            told: BTreeMap::new(),
+            last_replies: BTreeMap::new(),
             signed: None,
             mutation,
             borrows: false,

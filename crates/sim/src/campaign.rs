@@ -174,7 +174,7 @@ impl Campaign {
             (setting.clients, setting.commands) = (ATOMIC_CLIENTS as usize, 8);
         }
         if let Some(deadline_ms) = hurry_ms(seed) {
-            setting.patience.deadline_ms = deadline_ms;
+            setting.client_config.deadline_ms = deadline_ms;
         }
         (setting, beginning)
     }
@@ -182,7 +182,7 @@ impl Campaign {
     /// A run without commands and without faults.
     fn calm(&self, service: &Service) -> Setting {
         let is_heavy = service.is_heavy;
-        let (config, patience) = match (&self.regions, is_heavy) {
+        let (config, client_config) = match (&self.regions, is_heavy) {
             (Some(_), _) => (Config::default(), smr_client::Config::default()),
             (None, true) => (self.roomy(cramped_config()), hasty_client()),
             (None, false) => (self.roomy(hasty_config()), hasty_client()),
@@ -198,7 +198,7 @@ impl Campaign {
             commands: 0,
             pause_us_max: 200_000,
             // Consecutive failed views take ever longer. So clients must not give up before the run ends.
-            patience: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..patience },
+            client_config: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..client_config },
             value_bytes: if is_heavy { 6 << 10 } else { 0 },
             execution_us_max: if is_heavy { 20_000 } else { 500 },
             durable: self.durable,

@@ -62,7 +62,7 @@ impl Application for Careless {
     }
 }
 
-/// A mistaken command, or one that reads or mends what such a command wrote.
+/// A mistaken command, or one that reads or repairs what such a command wrote.
 pub(crate) fn draw(rng: &mut Rng) -> String {
     let key = rng.within(1, 2);
     match rng.within(0, 19) {
@@ -88,7 +88,7 @@ pub(crate) fn computes_ms(command: &[u8]) -> Option<u64> {
 
 /// The commands of a slot that compute for a noticeable time, each with that time in ms.
 pub(crate) fn computing(work: &SlotWork) -> Vec<(Computing, Option<u64>)> {
-    let of = |(position, command): (u32, &smr_app::HostCommand)| {
+    let mistake = |(position, command): (u32, &smr_app::HostCommand)| {
         let time_ms = computes_ms(&command.command);
         let place = Place { slot: work.slot, position, path: Vec::new(), history: work.seed };
         let word = String::from_utf8_lossy(&command.command).split(' ').next().unwrap_or_default().to_owned();
@@ -96,5 +96,5 @@ pub(crate) fn computing(work: &SlotWork) -> Vec<(Computing, Option<u64>)> {
         let is_stopped = work.rulings.stops.contains(&computing.place);
         (time_ms != Some(0) && !is_stopped).then_some((computing, time_ms))
     };
-    (0..).zip(&work.commands).filter_map(of).collect()
+    (0..).zip(&work.commands).filter_map(mistake).collect()
 }

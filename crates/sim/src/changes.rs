@@ -68,7 +68,7 @@ impl Changes {
             misdeeds: misdeed.map(|misdeed| (last, misdeed)).into_iter().collect(),
             commands: COMMANDS,
             pause_us_max: 2 * ROUND_US / COMMANDS as u64,
-            patience: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..drawn.patience.clone() },
+            client_config: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..drawn.client_config.clone() },
             ..drawn
         };
         let mut changes = Change::all(last, &mut rng);
@@ -136,7 +136,7 @@ fn go_through(world: &mut World, changes: &[Change]) -> Result<(), Violation> {
     world.name_program(world.now_us() + LOOK_US);
     world.schedule(world.now_us(), Fault::Heal);
     demand(world, "the start", |world| {
-        let is_ready = |of: smr_replica::Status| of.phase == Phase::Ready && of.programs.last().is_some();
+        let is_ready = |status: smr_replica::Status| status.phase == Phase::Ready && status.programs.last().is_some();
         world.survivors().into_iter().all(|machine| is_ready(world.status(machine)))
     })?;
     changes.iter().try_for_each(|change| change.make(world))?;
@@ -155,9 +155,9 @@ fn demand(world: &mut World, what: &str, has_ended: impl Fn(&mut World) -> bool)
         return Ok(());
     }
     let standing = |machine| {
-        let of = world.status(machine);
-        let configuration = of.voters.configuration;
-        format!("r{machine} {:?} at s{} of configuration {configuration}", of.phase, of.executed)
+        let status = world.status(machine);
+        let configuration = status.voters.configuration;
+        format!("r{machine} {:?} at s{} of configuration {configuration}", status.phase, status.executed)
     };
     let replicas: Vec<String> = world.survivors().into_iter().map(standing).collect();
     let (faulty, ceremony) = (&world.setting().misdeeds, world.status(world.foremost()).ceremony);

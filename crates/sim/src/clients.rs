@@ -26,7 +26,7 @@ const KEYS: u64 = 3;
 
 const IN_FLIGHT_MAX: u64 = 3;
 
-/// Commands after which a client closes its session once, and goes on in another one.
+/// Commands after which a client closes its session once, and continues in another one.
 const CLOSES_AFTER: u64 = 4;
 
 /// The time of the first mistake. The service knows by then how to settle it.
@@ -39,9 +39,9 @@ pub struct Clients {
 
 /// An observation that a client reports for the trace.
 #[derive(Debug)]
-pub(crate) enum Told {
+pub(crate) enum Notice {
     Ended { command: Vec<u8>, how: String },
-    Noticed(Report),
+    Reported(Report),
 }
 
 struct Client {
@@ -69,7 +69,7 @@ struct Client {
     greeting: BTreeMap<usize, u64>,
     outbox: VecDeque<(usize, ToContact)>,
     /// Reports for the trace, collected after each event.
-    told: Vec<Told>,
+    notices: Vec<Notice>,
     contacts: Vec<usize>,
     /// When the contacts were issued.
     issued: Timestamp,
@@ -135,7 +135,7 @@ impl Clients {
             let key = IdentityKey::from_seed(&rng.bytes32()).known_to(verifier.clone());
             let proofs = Arc::new(Proofs { scheme: setting.scheme, key: known.clone() });
             let seed = rng.bytes32();
-            let invocation = Invocation::new(setting.patience.clone(), genesis.service(), key, proofs, &seed);
+            let invocation = Invocation::new(setting.client_config.clone(), genesis.service(), key, proofs, &seed);
             Client {
                 index,
                 invocation: invocation.expect("valid settings"),
@@ -145,8 +145,8 @@ impl Clients {
                 in_flight_max: usize::try_from(rng.within(1, IN_FLIGHT_MAX)).expect("few"),
                 value_bytes: setting.value_bytes,
                 pause_us_max: setting.pause_us_max,
-                welcome_us: setting.patience.connect_ms * 1000,
-                limit_ms: setting.patience.deadline_ms,
+                welcome_us: setting.client_config.connect_ms * 1000,
+                limit_ms: setting.client_config.deadline_ms,
                 teller: (setting.application == "bank").then(Teller::default),
                 is_careless: setting.application == CARELESS && index == 0,
                 transfers: setting.application == TRANSFERS,
@@ -155,7 +155,7 @@ impl Clients {
                 armed_us: None,
                 greeting: BTreeMap::new(),
                 outbox: VecDeque::new(),
-                told: Vec::new(),
+                notices: Vec::new(),
                 contacts: contacts(setting, genesis.members.len(), index),
                 issued: Timestamp(0),
                 has_closed: false,
@@ -186,11 +186,11 @@ impl Clients {
     }
 
     pub fn unanswered(&self) -> Vec<String> {
-        let told = |client: &Client| {
+        let describe = |client: &Client| {
             format!("c{}: {} in flight, {} to ask", client.index, client.in_flight.len(), client.left)
         };
         let waits = |client: &&Client| client.left > 0 || !client.in_flight.is_empty();
-        self.clients.iter().filter(waits).map(told).collect()
+        self.clients.iter().filter(waits).map(describe).collect()
     }
 
     /// Number of commands with an unknown outcome.
@@ -229,13 +229,13 @@ impl Clients {
         }
     }
 
-    /// Tells a client that a contact reads deadlines. Its welcome follows.
+    /// Informs a client that a contact reads deadlines. Its welcome follows.
     pub(crate) fn reads_deadlines(&mut self, client: usize, contact: usize, now_us: u64) {
         let (own, history) = (&mut self.clients[client], &mut self.history);
         own.step(Event::ReadsDeadlines(contact_id(contact)), now_us, history);
     }
 
-    /// Tells a client whether a contact knows it by its channel. Its welcome follows.
+    /// Informs a client whether a contact knows it by its channel. Its welcome follows.
     pub(crate) fn knows_channel(
         &mut self,
         client: usize,
@@ -306,8 +306,8 @@ impl Clients {
         self.clients[client].invocation.client()
     }
 
-    pub(crate) fn take_told(&mut self, client: usize) -> Vec<Told> {
-        std::mem::take(&mut self.clients[client].told)
+    pub(crate) fn take_notices(&mut self, client: usize) -> Vec<Notice> {
+        std::mem::take(&mut self.clients[client].notices)
     }
 
     pub(crate) fn take_frames(&mut self, client: usize) -> Vec<(usize, ToContact)> {
@@ -322,13 +322,13 @@ impl Clients {
     }
 }
 
-impl Told {
-    fn of(record: &Record, result: &Result<Certified, Failure>) -> Told {
+impl Notice {
+    fn of(record: &Record, result: &Result<Certified, Failure>) -> Notice {
         let how = match result {
             Ok(certified) => String::from_utf8_lossy(&certified.outcome).into_owned(),
             Err(failure) => failure.to_string(),
         };
-        Told::Ended { command: record.command(), how }
+        Notice::Ended { command: record.command(), how }
     }
 }
 
@@ -432,7 +432,7 @@ impl Client {
                 Effect::Arm { at } => self.armed_us = Some(at.0.saturating_mul(1000)),
                 Effect::Done { ticket, result } => {
                     let place = self.in_flight.remove(&ticket).expect("each call ends once");
-                    self.told.push(Told::of(&history[place], &result));
+                    self.notices.push(Notice::of(&history[place], &result));
                     let answer = match result {
                         Ok(certified) => String::from_utf8_lossy(&certified.outcome).into_owned(),
                         Err(Failure::Fault(fault)) => format!("fault: {fault}"),
@@ -448,7 +448,7 @@ impl Client {
                     }
                     history[place].answer = Some((now_us, answer));
                 }
-                Effect::Report(report) => self.told.push(Told::Noticed(report)),
+                Effect::Report(report) => self.notices.push(Notice::Reported(report)),
                 Effect::Disconnect(_) => {}
             }
         }

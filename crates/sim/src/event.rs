@@ -69,7 +69,7 @@ pub enum Fault {
     /// Separates these hosts from all others.
     Cut(BTreeSet<Host>),
     /// Removes the oldest partition.
-    Mend,
+    Reconnect,
     /// Pauses a machine for this time in microseconds.
     Pause(usize, u64),
     /// Resumes a paused machine.

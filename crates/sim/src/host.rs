@@ -41,7 +41,7 @@ pub(crate) struct Machine {
     pub(crate) known: Arc<KnownReplicas>,
     /// The last order for other members that it knew. Like the keys, it survives the loss of the store.
     pub(crate) order: Option<Box<Reconfiguration>>,
-    /// When the contacts were issued that it last told its clients.
+    /// When the contacts were issued that it last sent its clients.
     pub(crate) certified: Option<Timestamp>,
     pub(crate) timers: BTreeMap<Timer, u64>,
     pub(crate) health: Health,

@@ -64,7 +64,7 @@ impl Network {
     }
 
     /// Removes the oldest partition.
-    pub fn mend_one(&mut self) {
+    pub fn reconnect_one(&mut self) {
         if !self.cuts.is_empty() {
             self.cuts.remove(0);
         }

@@ -291,7 +291,7 @@ impl Observer {
 
     /// Records that a replica sends its view change.
     pub fn changes_view(&mut self, replica: usize, configuration: ConfigurationNumber, change: &ViewChange) {
-        let last = self.view_changes.get(&replica).map(|(of, last)| (*of, last.to));
+        let last = self.view_changes.get(&replica).map(|(number, last)| (*number, last.to));
         if last < Some((configuration, change.to)) {
             self.view_changes.insert(replica, (configuration, change.clone()));
         }
@@ -318,7 +318,8 @@ impl Observer {
     /// Checks a vote of a correct replica.
     ///
     /// # Errors
-    /// [`Violation::TwoVotes`], or [`Violation::Wronged`] for a new vote that its view change does not tell.
+    /// [`Violation::TwoVotes`], or [`Violation::Wronged`] for a new vote that its view change does not
+    /// report.
     pub fn votes(
         &mut self,
         replica: usize,
@@ -327,16 +328,16 @@ impl Observer {
     ) -> Result<(), Violation> {
         let Ballot { phase, view, slot, digest } = ballot;
         // A crash can come between the record of a commit and its message, which is then sent first as a
-        // repeat. That is safe if the view change tells the commit's certificate, or a later one.
+        // repeat. That is safe if the view change reports the commit's certificate, or a later one.
         let covers = |claim: &Ballot| {
             claim.slot == slot && (claim.view > view || (claim.view, claim.digest) == (view, digest))
         };
-        let tells = |change: &ViewChange| change.claims.iter().any(|claim| covers(&claim.ballot));
-        let is_untold = self
+        let claims = |change: &ViewChange| change.claims.iter().any(|claim| covers(&claim.ballot));
+        let is_unclaimed = self
             .view_changes
             .get(&replica)
-            .is_some_and(|(of, change)| *of == configuration && view < change.to && !tells(change));
-        if is_untold && !self.votes.contains_key(&(replica, phase, view, slot)) {
+            .is_some_and(|(number, change)| *number == configuration && view < change.to && !claims(change));
+        if is_unclaimed && !self.votes.contains_key(&(replica, phase, view, slot)) {
             return Err(Violation::Wronged { replica, wrong: "votes in a view that it has left" });
         }
         let first = *self.votes.entry((replica, phase, view, slot)).or_insert(digest);

@@ -69,7 +69,7 @@ pub(crate) fn check(world: &mut World, demand: Demand, steps: u64) -> Result<(),
     }
     let history = world.clients().history();
     // Clients with a short time limit may give up while a view change or a transfer still takes its time.
-    let gives_up = world.setting().patience.deadline_ms * 1000 < answer_us;
+    let gives_up = world.setting().client_config.deadline_ms * 1000 < answer_us;
     let settled_us = if gives_up { u64::MAX } else { heal_us };
     if world.setting().application == "bank" {
         check_bank(history, settled_us).map_err(Violation::Bank)?;

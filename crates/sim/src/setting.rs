@@ -44,7 +44,7 @@ pub struct Setting {
     /// Whether a client knows only its nearest replica, instead of all.
     pub near: bool,
     /// Timeouts of the clients.
-    pub patience: smr_client::Config,
+    pub client_config: smr_client::Config,
     /// Bytes that clients add to written values, to make replies large.
     pub value_bytes: usize,
     /// Maximum execution time of a slot, in microseconds.
@@ -77,7 +77,7 @@ impl Setting {
             commands: 300,
             pause_us_max: 2_000,
             near: false,
-            patience: hasty_client(),
+            client_config: hasty_client(),
             value_bytes: 0,
             execution_us_max: 500,
             encode: false,

@@ -166,7 +166,7 @@ fn common() -> Setting {
         clients: CLIENTS,
         commands: COMMANDS,
         pause_us_max: 20_000,
-        patience: smr_client::Config {
+        client_config: smr_client::Config {
             retry_ms: 30,
             retry_max_ms: 200,
             deadline_ms: 60_000,

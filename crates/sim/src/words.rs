@@ -22,7 +22,7 @@ use smr_replica::system::SystemCommand;
 use smr_replica::{Event, Message, Order, Timer};
 use smr_wire::{Call, ClientId, FromContact, Outcome, Slot, ToContact, View};
 
-use crate::clients::Told;
+use crate::clients::Notice;
 use crate::setting::START;
 use crate::event::{DiskWork, Letter, SimEvent};
 
@@ -182,10 +182,10 @@ impl Words {
         format!("executes s{}: {parts}", work.slot)
     }
 
-    pub(crate) fn told(&mut self, told: &Told) -> String {
-        match told {
-            Told::Ended { command, how } => format!("{}: {how}", text(command)),
-            Told::Noticed(report) => match report {
+    pub(crate) fn notice(&mut self, notice: &Notice) -> String {
+        match notice {
+            Notice::Ended { command, how } => format!("{}: {how}", text(command)),
+            Notice::Reported(report) => match report {
                 Report::Opened(_) => "has a session".into(),
                 Report::SessionGone(_) => "has lost its session".into(),
                 Report::Resent { contact, .. } => format!("asks again, at r{}", contact.0),
@@ -487,10 +487,10 @@ fn call(call: &Call) -> String {
         Call::Open { .. } => "opens a session".into(),
         Call::Close { .. } => "closes its session".into(),
         Call::Commands { .. } | Call::TimedCommands { .. } => {
-            let told = |(_, command): (_, &smr_wire::Command)| {
+            let describe = |(_, command): (_, &smr_wire::Command)| {
                 format!("#{} {}", command.number, text(&command.bytes))
             };
-            call.commands().map(told).collect::<Vec<_>>().join(", ")
+            call.commands().map(describe).collect::<Vec<_>>().join(", ")
         }
     }
 }

@@ -126,7 +126,7 @@ impl World {
         };
         let incarnations: Vec<Incarnations> = secrets.iter().enumerate().map(incarnation).collect();
         let named: Vec<PublicKey> =
-            incarnations.iter().map(|of| of.under(setting.protocol.profile().model)).collect();
+            incarnations.iter().map(|keys| keys.under(setting.protocol.profile().model)).collect();
         let (genesis, administrator) = genesis(&setting, &secrets, &named, &mut rng);
         let genesis = Arc::new(genesis);
         let group = Arc::new(genesis.group());
@@ -172,7 +172,7 @@ impl World {
             group,
             genesis,
             administrator: Arc::new(administrator),
-            incarnations: incarnations.into_iter().flat_map(|of| [of.core, of.store]).collect(),
+            incarnations: incarnations.into_iter().flat_map(|keys| [keys.core, keys.store]).collect(),
             wanted: None,
             spares: Vec::new(),
             programs: Programs::default(),
@@ -211,7 +211,7 @@ impl World {
         Ok(())
     }
 
-    /// Tells a replica to finish before a new program starts: it accepts no more commands. If the service
+    /// Orders a replica to finish before a new program starts: it accepts no more commands. If the service
     /// knows the order for a checkpoint, the replica gets it, too.
     pub fn finish(&mut self, machine: usize) {
         self.plan(self.now_us, SimEvent::Event { machine, event: Event::Finish });
@@ -221,7 +221,7 @@ impl World {
         }
     }
 
-    /// The administrator orders another scheduler for the configuration after the present one.
+    /// The administrator orders another scheduler for the configuration after the current one.
     pub fn reschedule(&mut self, scheduling: &Scheduling) {
         let present = self.replica(0).system().configurations.number();
         let order = NewScheduling::sign(&self.administrator, self.group.service, present, scheduling.clone());
@@ -247,7 +247,7 @@ impl World {
         }
     }
 
-    /// The administrator tells all replicas at `at_us` that each of them follows the latest version. A
+    /// The administrator orders the latest version at `at_us`. A
     /// service that has this version ignores the order.
     pub fn upgrade(&mut self, at_us: u64) {
         let upgrade = Upgrade::sign(&self.administrator, self.group.service, Version::LATEST);
@@ -256,13 +256,13 @@ impl World {
         }
     }
 
-    /// The administrator gives clients other rights, and tells one replica.
-    pub fn admit(&mut self, machine: usize, rights: Rights) {
+    /// The administrator gives clients other rights, and sends the order to one replica.
+    pub fn set_rights(&mut self, machine: usize, rights: Rights) {
         let event = Event::Order(NewRights::sign(&self.administrator, self.group.service, rights).into());
         self.plan(self.now_us, SimEvent::Event { machine, event });
     }
 
-    /// Has each client send so many commands from now on.
+    /// Each client sends so many commands from now on.
     pub fn load(&mut self, commands: usize) {
         self.clients.set_left(commands);
         for client in 0..self.setting.clients {

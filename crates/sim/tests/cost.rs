@@ -95,7 +95,7 @@ impl Case {
             weather: Weather { delay_us_min: 200, delay_us_max: 200, ..Weather::calm() },
             scheduling: Scheduling { preset: "mat".into(), primaries: 1, steps: 1 },
             config: Config::default(),
-            patience: smr_client::Config::default(),
+            client_config: smr_client::Config::default(),
             clients: self.writes.min(4) as usize,
             commands: 0,
             encode: true,

@@ -33,7 +33,7 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
         held.unwrap_or_else(|violation| panic!("{protocol}, seed {seed}: {violation}"));
         assert!(world.now_us() < LONG_US, "{protocol}, seed {seed}: it takes too long");
     };
-    let answered = |world: &World| world.clients().history().iter().filter(|of| of.answer.is_some()).count();
+    let answered = |world: &World| world.clients().history().iter().filter(|record| record.answer.is_some()).count();
     if version == Version::LATEST {
         world.name_program(world.now_us());
     }
@@ -44,12 +44,12 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
     world.schedule(world.now_us() + LOOK_US / 4, Fault::Crash(victim, AWAY_US));
     let back_us = world.now_us() + AWAY_US;
     // The request to finish does not survive a restart, so the administrator repeats it.
-    let run_told = |world: &mut World| {
+    let run_finishing = |world: &mut World| {
         (0..size).for_each(|machine| world.finish(machine));
         run(world);
     };
     let finished = loop {
-        run_told(&mut world);
+        run_finishing(&mut world);
         let said: BTreeSet<Option<Slot>> = (0..size).map(|machine| world.status(machine).finished).collect();
         let rests = (0..size).all(|machine| world.status(machine).waiting == 0);
         match said.first().copied().flatten().filter(|_| rests && said.len() == 1) {
@@ -64,8 +64,8 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
         is_soon || version == Version::V0_1_0,
         "{protocol}, seed {seed}: {finished} is long after {last}"
     );
-    assert!(!world.clients().are_done(), "{protocol}, seed {seed}: clients would go on");
-    (0..100).for_each(|_| run_told(&mut world));
+    assert!(!world.clients().are_done(), "{protocol}, seed {seed}: clients would continue");
+    (0..100).for_each(|_| run_finishing(&mut world));
     assert_eq!(world.observer().last_command(), last, "{protocol}, seed {seed}: it accepts commands");
     // Without the administrator, the service continues.
     while world.observer().last_command() == last {

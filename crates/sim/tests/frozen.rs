@@ -86,7 +86,7 @@ fn freeze(protocol: ProtocolName, machine: usize, requests: usize) -> Figures {
     }
     assert!(world.status(machine).executed <= stood.next(), "{protocol}: the replica was not paused");
     let (thaw_us, others) = (world.now_us(), highest(&world, &all));
-    world.schedule(thaw_us, Fault::Mend);
+    world.schedule(thaw_us, Fault::Reconnect);
     world.schedule(thaw_us, Fault::Thaw(machine));
     let window = config().consensus.window_slots;
     while !is_ready(&world, machine) || world.status(machine).executed.plus(window) < highest(&world, &all) {

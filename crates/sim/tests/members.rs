@@ -35,13 +35,13 @@ fn world(protocol: ProtocolName, durable: bool, days: Days, seed: u64) -> World 
     let campaign = Campaign::new(protocol, 1, None);
     let campaign = if durable { campaign.on_disk() } else { campaign };
     let setting = campaign.setting(seed);
-    let patience = smr_client::Config { deadline_ms: 300_000, ..setting.patience.clone() };
+    let client_config = smr_client::Config { deadline_ms: 300_000, ..setting.client_config.clone() };
     let (weather, commands) = match days {
         Days::Good => (Weather::calm(), 600),
         Days::Bad => (setting.weather, 200),
     };
     let setting = Setting {
-        patience,
+        client_config,
         application: "kv".into(),
         weather,
         misdeeds: BTreeMap::new(),
@@ -66,7 +66,7 @@ fn trouble(world: &mut World, rng: &mut Rng, machines: usize) {
         let cuts = matches!(fault, Fault::Cut(_));
         world.schedule(at_us, fault);
         if cuts {
-            world.schedule(at_us + for_us, Fault::Mend);
+            world.schedule(at_us + for_us, Fault::Reconnect);
         }
     }
 }
@@ -150,13 +150,13 @@ fn the_disks_of_all_members_that_ever_were_give_too_few_earlier_shares_to_sign()
         seats[place] = New;
         world.want(PBFT, 1, &seats);
         let epoch = states[place].epoch();
-        let is_after = |world: &World| world.survivors().iter().all(|of| world.status(*of).epoch > epoch);
+        let is_after = |world: &World| world.survivors().iter().all(|machine| world.status(*machine).epoch > epoch);
         run_until(&mut world, &|world| world.is_as_wanted() && is_after(world) && !world.is_erasing());
         states.push(state(&world));
     }
     let shares = |state: &SystemState| {
         let is_found =
-            |of: &u16| world.stored_keys().any(|keys| state.key_share(ReplicaId(*of), keys).is_ok());
+            |member: &u16| world.stored_keys().any(|keys| state.key_share(ReplicaId(*member), keys).is_ok());
         (0..4).filter(is_found).count()
     };
     // The disk of each member that left has its last share.

@@ -35,7 +35,7 @@ mod system;
 
 use std::time::Duration;
 
-use explore::{explore, explore_deep, holds, walks_are_safe};
+use explore::{explore, explore_deep, assert_safe, walks_are_safe};
 use kit::{Case, Mistake};
 use system::System;
 
@@ -47,18 +47,18 @@ const LARGE: Case = Case { slots: 2, views: 3, ..SMALL };
 
 #[test]
 fn one_slot_and_two_views_are_safe_when_the_first_primary_lies() {
-    holds(&explore(&System::new(Case { faulty: 0, ..SMALL })));
+    assert_safe(&explore(&System::new(Case { faulty: 0, ..SMALL })));
 }
 
 #[test]
 fn one_slot_and_two_views_are_safe_when_the_second_primary_lies() {
-    holds(&explore(&System::new(Case { faulty: 1, ..SMALL })));
+    assert_safe(&explore(&System::new(Case { faulty: 1, ..SMALL })));
 }
 
 /// The faulty replica is never primary. Another such replica exists, so this covers both.
 #[test]
 fn one_slot_and_two_views_are_safe_when_a_backup_lies() {
-    holds(&explore(&System::new(Case { faulty: 2, ..SMALL })));
+    assert_safe(&explore(&System::new(Case { faulty: 2, ..SMALL })));
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn short_walks_beyond_the_bounds_are_safe() {
 fn extended_two_slots_and_two_views_are_safe() {
     for (window, faulty) in [(1, 2), (1, 1), (1, 0), (2, 2), (2, 1), (2, 0)] {
         let case = Case { faulty, slots: 2, window, ..SMALL };
-        holds(&explore_deep(&System::new(case), Duration::from_secs(3600)));
+        assert_safe(&explore_deep(&System::new(case), Duration::from_secs(3600)));
     }
 }
 

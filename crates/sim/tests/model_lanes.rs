@@ -38,7 +38,7 @@ use kit::{Answers, Case, Steps};
 use smr_consensus::lanes::schedule::Schedule;
 use system::System;
 
-use crate::model::explore::{Explored, explore, explore_deep, holds, walks_are_safe};
+use crate::model::explore::{Explored, explore, explore_deep, assert_safe, walks_are_safe};
 
 /// Two slots and two views.
 const SMALL: Case = Case {
@@ -68,7 +68,7 @@ fn all(case: &Case) -> impl Iterator<Item = System> {
 #[test]
 fn a_stable_primary_is_safe_with_any_faulty_replica() {
     for faulty in [Some(0), Some(1), Some(2)] {
-        holds(&explore(&System::new(Case { faulty, ..SMALL })));
+        assert_safe(&explore(&System::new(Case { faulty, ..SMALL })));
     }
 }
 
@@ -76,14 +76,14 @@ fn a_stable_primary_is_safe_with_any_faulty_replica() {
 #[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn turns_are_safe_with_any_faulty_replica() {
     for faulty in [Some(0), Some(1), Some(2)] {
-        holds(&explore(&System::new(Case { faulty, schedule: Schedule::Rotating, ..SMALL })));
+        assert_safe(&explore(&System::new(Case { faulty, schedule: Schedule::Rotating, ..SMALL })));
     }
 }
 
 #[test]
 fn both_schedules_are_safe_without_cores_if_any_replica_stops() {
     for schedule in SCHEDULES {
-        holds(&explore(&System::new(Case { faulty: None, schedule, ..SMALL })));
+        assert_safe(&explore(&System::new(Case { faulty: None, schedule, ..SMALL })));
     }
 }
 
@@ -115,7 +115,7 @@ fn few_steps_are_safe() {
     let few = Case { steps: Steps::Fewest, ..SMALL };
     let three_views = Case { slots: 1, views: 3, ..few.clone() };
     for case in [few, Case { faulty: Some(1), ..three_views.clone() }, three_views] {
-        holds(&explore_deep(&System::new(case), NO_LIMIT));
+        assert_safe(&explore_deep(&System::new(case), NO_LIMIT));
     }
 }
 
@@ -183,5 +183,5 @@ fn visit(case: &Case) {
     let part = std::env::var("MODEL_CASE").unwrap_or_default();
     let chosen: Vec<System> = all(case).filter(|system| system.title().contains(&part)).collect();
     assert!(!chosen.is_empty(), "no case is called {part}");
-    chosen.into_iter().for_each(|system| holds(&explore_deep(&system, time)));
+    chosen.into_iter().for_each(|system| assert_safe(&explore_deep(&system, time)));
 }

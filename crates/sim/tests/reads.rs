@@ -14,7 +14,7 @@ const SECOND_US: u64 = 1_000_000;
 /// A service with a value at `k`. Each of three clients has a session, and the contact of its number.
 fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) -> World {
     let mut setting = Setting { version, commands: 0, durable: true, ..Setting::calm(protocol) };
-    setting.patience = smr_client::Config::default();
+    setting.client_config = smr_client::Config::default();
     change(&mut setting.config);
     let mut world = World::new(setting, 1, Trace::off());
     pass(&mut world, 2 * SECOND_US);
@@ -150,13 +150,13 @@ fn a_contact_that_is_cut_off_answers_no_read_until_it_has_caught_up() {
         let read = ask(&mut world, alone, "get k");
         pass(&mut world, SECOND_US);
         assert_eq!(world.clients().history()[read].answer, None, "{protocol}, r{alone}");
-        world.schedule(world.now_us(), Fault::Mend);
+        world.schedule(world.now_us(), Fault::Reconnect);
         assert_eq!(answer(&mut world, read), "new", "{protocol}, r{alone}");
     }
 }
 
 #[test]
-fn reads_go_on_without_a_slot_while_one_backup_is_down() {
+fn reads_continue_without_a_slot_while_one_backup_is_down() {
     let mut world = service(Paxos, Version::LATEST, |_| ());
     world.schedule(world.now_us(), Fault::Kill(2));
     let before = world.observer().last_command();
@@ -170,7 +170,7 @@ fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags
     world.schedule(world.now_us(), Fault::Cut([1, world.size() + 1].into()));
     pass(&mut world, 1_000);
     assert_eq!(call(&mut world, 2, "put k new"), "ok");
-    for fault in [Fault::Cut([0].into()), Fault::Forget(2), Fault::Mend] {
+    for fault in [Fault::Cut([0].into()), Fault::Forget(2), Fault::Reconnect] {
         world.schedule(world.now_us(), fault);
     }
     pass(&mut world, 1_000);
@@ -182,7 +182,7 @@ fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags
     let read = ask(&mut world, 1, "get k");
     pass(&mut world, SECOND_US);
     assert_eq!(world.clients().history()[read].answer, None);
-    world.schedule(world.now_us(), Fault::Mend);
+    world.schedule(world.now_us(), Fault::Reconnect);
     assert_eq!(answer(&mut world, read), "new");
 }
 
@@ -190,7 +190,7 @@ fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags
 fn a_client_without_rights_reads_nothing() {
     let mut world = service(Paxos, Version::LATEST, |_| ());
     let clients = Some([(world.clients().id(0).0, Right::Read)].into());
-    world.admit(1, Rights { order: 1, clients });
+    world.set_rights(1, Rights { order: 1, clients });
     pass(&mut world, SECOND_US);
     assert_eq!([0, 1].map(|client| call(&mut world, client, "get k")), ["24", NEVER]);
 }

@@ -149,7 +149,7 @@ fn a_first_member_without_a_snapshot_resumes_from_its_log_although_it_knows_a_la
     assert_eq!(world.status(2).stable, Slot(0));
     crash_and_return(&mut world, 2, 1_000);
     assert!(world.status(2).decided > Slot(0), "replica 2 has dropped its log");
-    suffer(&mut world, [Fault::Mend]);
+    suffer(&mut world, [Fault::Reconnect]);
     finish(&mut world);
 }
 
@@ -187,7 +187,7 @@ fn an_added_member_returns_twice_while_the_next_change_is_pending() {
         run_for(&mut world, SECOND_US);
         assert!(has_barrier(&world, FIFTH), "its snapshot has no pending change");
     }
-    suffer(&mut world, [Fault::Mend]);
+    suffer(&mut world, [Fault::Reconnect]);
     finish(&mut world);
 }
 
@@ -244,7 +244,7 @@ fn peer_serves_a_damaged_state(seed: u64) -> bool {
     suffer(&mut world, [island, Fault::Thaw(FIFTH)]);
     run_for(&mut world, 2 * SECOND_US);
     let is_refused = follows_an_order(&world, FIFTH) && world.status(0).healing.is_none();
-    suffer(&mut world, [Fault::Mend]);
+    suffer(&mut world, [Fault::Reconnect]);
     finish(&mut world);
     is_refused
 }

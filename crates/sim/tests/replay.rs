@@ -35,8 +35,8 @@ struct Service {
 /// No regular checkpoint comes within a test.
 fn setting(protocol: ProtocolName, faults: u16) -> Setting {
     let calm = Setting::calm(protocol);
-    let patience = smr_client::Config { deadline_ms: 120_000, ..calm.patience };
-    Setting { faults, durable: true, commands: COMMANDS, config: Config::default(), patience, ..calm }
+    let client_config = smr_client::Config { deadline_ms: 120_000, ..calm.client_config };
+    Setting { faults, durable: true, commands: COMMANDS, config: Config::default(), client_config, ..calm }
 }
 
 impl Service {
@@ -109,7 +109,7 @@ impl Service {
         linear::check_kv(self.world.clients().history()).unwrap_or_else(|why| panic!("{}: {why}", self.what));
     }
 
-    /// Has the clients send commands, and checks that none is answered.
+    /// Sends commands of the clients, and checks that none is answered.
     fn answers_nothing(&mut self) {
         let answered = self.world.clients().answered();
         self.world.load(COMMANDS);
@@ -119,8 +119,8 @@ impl Service {
 }
 
 fn services(faults: u16) -> impl Iterator<Item = Service> {
-    let of = move |protocol| SEEDS.map(move |seed| Service::new(setting(protocol, faults), seed));
-    PROTOCOLS.into_iter().flat_map(of)
+    let with_seeds = move |protocol| SEEDS.map(move |seed| Service::new(setting(protocol, faults), seed));
+    PROTOCOLS.into_iter().flat_map(with_seeds)
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn witnesses_that_differ_form_no_quorum_with_a_replica_that_lagged() {
         service.until("the second round", |world| world.clients().are_done());
         service.pass(SECOND_US / 10);
         let missed = before.end().next()..=*service.past().end();
-        service.world.schedule(service.world.now_us(), Fault::Mend);
+        service.world.schedule(service.world.now_us(), Fault::Reconnect);
         service.restart(&all, Some(&missed));
         service.answers_nothing();
         assert_eq!(service.differing(), all[..lagging], "{}", service.what);
@@ -199,7 +199,7 @@ fn a_replica_that_lagged_gets_no_value_marked_while_a_witness_is_silent() {
         let missed = before.end().next()..=*service.past().end();
         service.restart(&all[1..], Some(&missed));
         assert_eq!(service.differing(), silent, "{}", service.what);
-        service.world.schedule(service.world.now_us(), Fault::Mend);
+        service.world.schedule(service.world.now_us(), Fault::Reconnect);
         service.agrees();
         assert_eq!(service.world.status(0).program_faults, [], "{}", service.what);
         service.world.load(COMMANDS);

@@ -29,14 +29,14 @@ fn reschedules(protocol: ProtocolName, application: &str, seed: u64) {
     let mut enough = 0;
     for next in [if seed == 1 { Scheduling::sequential() } else { Scheduling::auto() }, first] {
         enough += 50;
-        while world.clients().history().iter().filter(|of| of.answer.is_some()).count() < enough {
+        while world.clients().history().iter().filter(|record| record.answer.is_some()).count() < enough {
             run(&mut world);
         }
         let victim = usize::try_from(seed).expect("small") % size;
         world.schedule(world.now_us() + LOOK_US, Fault::Crash(victim, AWAY_US));
         let uses_next = |world: &World, machine: usize| {
             let status = world.status(machine);
-            // The replica has entered the configuration, and goes on with the state in its new host.
+            // The replica has entered the configuration, and continues with the state in its new host.
             status.scheduling == next && world.replica(machine).group().configuration.0 > 0
         };
         while !(0..size).all(|machine| uses_next(&world, machine)) {

@@ -1,5 +1,5 @@
 //! A service is restored several times from one backup. Clients of the old service and of the earlier
-//! restores go on calling, with the sessions that they have.
+//! restores continue to call, with the sessions that they have.
 
 use smr_consensus::ProtocolName;
 use smr_replica::{Scheduling, Version};
@@ -18,7 +18,7 @@ const LOOK_US: u64 = 5_000;
 /// Maximum simulated time of a run, in microseconds.
 const LONG_US: u64 = 300_000_000;
 
-/// Commands of each client before the backup. It goes on in that session after the backup, and then in one
+/// Commands of each client before the backup. It continues in that session after the backup, and then in one
 /// that the backup does not have.
 const BEFORE: usize = 2;
 

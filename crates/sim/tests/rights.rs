@@ -37,7 +37,7 @@ fn a_revocation_takes_effect_at_one_slot_for_all_replicas() {
 
         let [writer, reader] = [0, 1].map(|client| world.clients().id(client).0);
         let clients = Some([(writer, Right::All), (reader, Right::Read)].into());
-        world.admit(1, Rights { order: 1, clients });
+        world.set_rights(1, Rights { order: 1, clients });
         // This one executes the slot later than the others.
         world.schedule(world.now_us(), Fault::Pause(2, SECOND_US / 2));
         let restricts = |world: &World, machine| world.status(machine).rights.order == 1;
@@ -60,6 +60,6 @@ fn a_revocation_takes_effect_at_one_slot_for_all_replicas() {
 
 /// Number of commands that a client asked after `since_us` and that were executed.
 fn answers(world: &World, client: usize, since_us: u64) -> usize {
-    let of = |record: &&Record| record.client == client && record.asked_us > since_us && is_executed(record);
-    world.clients().history().iter().filter(of).count()
+    let counts = |record: &&Record| record.client == client && record.asked_us > since_us && is_executed(record);
+    world.clients().history().iter().filter(counts).count()
 }

@@ -30,7 +30,7 @@ fn setting(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>) -> Setting 
         pause_us_max: 200_000,
         misdeeds,
         config,
-        patience: smr_client::Config { deadline_ms: 120_000, ..Setting::calm(protocol).patience },
+        client_config: smr_client::Config { deadline_ms: 120_000, ..Setting::calm(protocol).client_config },
         durable: true,
         ..Setting::calm(protocol)
     }
@@ -127,8 +127,8 @@ fn only_mistaken_commands_fail_and_none_has_two_answers() {
                 1 => Some(Misdeed::LieInReplies),
                 _ => Some(Misdeed::ForgeReports),
             };
-            let liar = lie.filter(|_| protocol == ProtocolName::Pbft).map(|lie| (3, lie));
-            let mut world = world(protocol, seed, liar.into_iter().collect());
+            let faulty = lie.filter(|_| protocol == ProtocolName::Pbft).map(|lie| (3, lie));
+            let mut world = world(protocol, seed, faulty.into_iter().collect());
             check(&mut world, &format!("{protocol}, seed {seed}"), &mut faults);
         }
     }
@@ -139,16 +139,16 @@ fn only_mistaken_commands_fail_and_none_has_two_answers() {
     assert_eq!(["slow", "put", "poison"].map(|word| count(&faults, word, "")), [0; 3]);
 }
 
-/// With trusted cores, f+1 replicas sign a reply. So a liar and one correct replica can sign each of two
-/// replies, if the program gives different ones. If it does not, no lie about results may matter.
+/// With trusted cores, f+1 replicas sign a reply. So a faulty replica and one correct replica can sign each
+/// of two replies, if the program gives different ones. If it does not, no lie about results may matter.
 #[test]
 fn forged_reports_change_no_reply_of_a_correct_program() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft, ProtocolName::Ebawa] {
         for seed in FIRST..FIRST + seeds() {
-            let liar = protocol.profile().replicas(1) - 1;
+            let faulty = protocol.profile().replicas(1) - 1;
             let setting = Setting {
                 application: "kv".into(),
-                ..setting(protocol, [(liar, Misdeed::ForgeReports)].into())
+                ..setting(protocol, [(faulty, Misdeed::ForgeReports)].into())
             };
             let mut world = started(setting, seed);
             let mut faults = Faults::new();
@@ -172,7 +172,7 @@ fn mistakes_are_settled_while_machines_crash_and_links_fail() {
                 let first = first.expect("few rounds") % size;
                 world.schedule(at_us, Fault::Crash(first, 2 * SECOND_US));
                 world.schedule(at_us + SECOND_US, Fault::Cut([(first + 1) % size].into()));
-                world.schedule(at_us + 2 * SECOND_US, Fault::Mend);
+                world.schedule(at_us + 2 * SECOND_US, Fault::Reconnect);
             }
             check(&mut world, &format!("{protocol}, seed {seed}"), &mut faults);
         }
@@ -239,7 +239,7 @@ fn run_for(world: &mut World, seconds: u64) {
 fn one_odd_replica_spoils_no_value_though_the_third_report_is_late() {
     for seed in 0..seeds() {
         let mut world = with_an_odd_value(seed, Config::default());
-        world.schedule(world.now_us() + 2 * SECOND_US, Fault::Mend);
+        world.schedule(world.now_us() + 2 * SECOND_US, Fault::Reconnect);
         run_for(&mut world, 10);
         assert_eq!(call(&mut world, "get x"), "common", "seed {seed}");
         assert_eq!(world.status(0).program_faults, [], "seed {seed}");

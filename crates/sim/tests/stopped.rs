@@ -10,7 +10,7 @@ const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 86_400 * SECOND_US;
 
 #[test]
-fn after_a_hundred_days_off_every_replica_soon_has_a_certificate_that_holds() {
+fn after_a_hundred_days_off_every_replica_soon_has_a_valid_certificate() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft, ProtocolName::Paxos] {
         let setting = Setting { commands: 20, durable: true, ..Setting::calm(protocol) };
         let replicas = usize::from(protocol.profile().replicas(setting.faults));

@@ -44,7 +44,7 @@ fn nothing_durable_is_lost_without_a_report() {
         ("durable", summary.durable),
         ("crashes", summary.crashes),
         ("torn", summary.torn),
-        ("told", summary.told),
+        ("reported", summary.reported),
         ("skipped", summary.skipped),
         ("kept", summary.kept),
         ("built on", summary.built_on),

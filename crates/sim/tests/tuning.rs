@@ -19,7 +19,7 @@ fn setting(protocol: ProtocolName, regions: Option<Regions>, clients: usize) -> 
         commands: 100_000,
         pause_us_max: 0,
         near: true,
-        patience: smr_client::Config::default(),
+        client_config: smr_client::Config::default(),
         execution_us_max: 100,
         ..Setting::calm(protocol)
     }
@@ -101,7 +101,7 @@ fn a_primary_that_becomes_ever_slower_raises_no_timeout_and_is_replaced() {
     for (protocol, regions) in
         [(ProtocolName::Paxos, None), (ProtocolName::Paxos, apart(200)), (ProtocolName::Pbft, apart(200))]
     {
-        let patience_ms = regions.as_ref().map(|_| 600);
+        let timeout_ms = regions.as_ref().map(|_| 600);
         let mut world =
             world(Setting { pause_us_max: 200_000, ..setting(protocol, regions, 4) }, &Settings::new());
         assert_eq!(run(&mut world, 5).views, 0, "{protocol}");
@@ -116,7 +116,7 @@ fn a_primary_that_becomes_ever_slower_raises_no_timeout_and_is_replaced() {
             for backup in world.survivors().into_iter().filter(|machine| *machine != primary) {
                 // Links add a few ms.
                 let rounded = tuned(&world, backup, "patience_ms").map(|ms| ms / 20 * 20);
-                assert_eq!(rounded, patience_ms, "{protocol}, replica {backup}");
+                assert_eq!(rounded, timeout_ms, "{protocol}, replica {backup}");
             }
         }
         assert_ne!(world.status(1).primary.index(), primary, "{protocol}: the slow primary stays");

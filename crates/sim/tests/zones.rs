@@ -44,7 +44,7 @@ fn a_zone_readmits_its_own_replicas_and_no_others() {
         });
         loses_votes(&mut world, 2);
         let before = world.status(0).executed;
-        run_until(&mut world, "the others go on", |world| world.status(0).executed.since(before) > 100);
+        run_until(&mut world, "the others continue", |world| world.status(0).executed.since(before) > 100);
         for machine in 0..size {
             let status = world.status(machine);
             assert_eq!(status.voters.configuration, ConfigurationNumber(1), "{protocol}, replica {machine}");

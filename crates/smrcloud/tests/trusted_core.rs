@@ -387,7 +387,7 @@ fn cores_behind_their_filters_deal_a_key_among_their_votes_and_once_in_an_attemp
         assert!(matches!(next(), Answer::Attested(Ok(_))));
         assert!(matches!(next(), Answer::Dealt(Err(Refusal::Dealt))));
         let scope = Scope { group: &group, window_slots: WINDOW, replica: ReplicaId(dealer) };
-        assert!(dealt.holds(&scope, &attempt.setup, &Verifier::new(1)));
+        assert!(dealt.verify(&scope, &attempt.setup, &Verifier::new(1)));
         ceremony.apply(dealer, CeremonyCommand::Deal(dealt.dealing)).expect("a good dealing");
     }
     assert_eq!(ceremony.phase(), Phase::Closed);

@@ -290,7 +290,7 @@ impl Lanes {
 
     fn slow_limits(&self) -> Limits {
         let config = &self.state.config;
-        Limits { floor_ms: config.slow_turn_ms, patience_ms: config.patience_ms }
+        Limits { floor_ms: config.slow_turn_ms, timeout_ms: config.patience_ms }
     }
 }
 

@@ -1,7 +1,7 @@
-//! Detects slow proposers, if replicas propose in turn. A proposer may be late, but not so late that patience
-//! runs out. Then all others wait at each of its slots. Each replica therefore measures how long the
-//! proposals of each other one are waited for, while later slots are already proposed. It compares this with
-//! the time in which a quorum votes for its own proposals.
+//! Detects slow proposers, if replicas propose in turn. A proposer may be late, but not so late that the
+//! request timer expires. Then all others wait at each of its slots. Each replica therefore measures how long
+//! the proposals of each other one are waited for, while later slots are already proposed. It compares this
+//! with the time in which a quorum votes for its own proposals.
 //!
 //! A replica judges by its own clock, and only votes for another view. The beginning of that view determines
 //! which replica loses its turns ([`super::beginning`]).
@@ -39,15 +39,15 @@ pub(super) struct Pace {
 pub(super) struct Limits {
     /// No shorter wait is slow, in ms.
     pub(super) floor_ms: u64,
-    /// Upper limit of a measured round, in ms. Patience judges longer waits.
-    pub(super) patience_ms: u64,
+    /// Upper limit of a measured round, in ms. The request timer judges longer waits.
+    pub(super) timeout_ms: u64,
 }
 
 impl Pace {
     /// A quorum voted for an own proposal within `ms`. A quorum does not need the votes of f faulty replicas,
     /// so they cannot make this time longer.
     pub(super) fn voted(&mut self, ms: u64, limits: Limits) {
-        let round_us = 1000 * ms.min(limits.patience_ms);
+        let round_us = 1000 * ms.min(limits.timeout_ms);
         self.round_us = self.round_us - self.round_us / SHARE_OF_NEW + round_us / SHARE_OF_NEW;
     }
 
@@ -88,7 +88,7 @@ impl Pace {
     }
 
     /// Drops the strikes, because another view has begun.
-    pub(super) fn restart(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.since = None;
         self.strikes.clear();
     }
@@ -98,7 +98,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits { floor_ms: 50, patience_ms: 500 };
+    const LIMITS: Limits = Limits { floor_ms: 50, timeout_ms: 500 };
 
     /// Two other replicas propose in turn. A round of votes takes `round_ms`, and the proposals of the second
     /// take `wait_ms`.

@@ -87,11 +87,11 @@ impl Lanes {
         let item = Item { slot, digest: batch.digest() };
         let begun = self.beginning.at(slot) == Some(item.digest);
         let begins = self.new_view.as_ref().is_some_and(|(_, b)| b.at(slot) == Some(item.digest));
-        let told = self.changes.values().any(|change| change.claims().any(|(_, claim)| claim == item));
+        let claimed = self.changes.values().any(|change| change.claims().any(|(_, claim)| claim == item));
         let voted =
             self.state.ledger.window.get(slot).and_then(|place| place.votes.winner(&self.state.local.group));
         let wins = voted.is_some_and(|(_, digest)| digest == item.digest);
-        if !(begun || begins || told || wins) {
+        if !(begun || begins || claimed || wins) {
             return;
         }
         let size = self.state.local.group.size();

@@ -321,7 +321,7 @@ fn a_slow_replica_alone_loses_its_turns_and_gets_them_back() {
         let (view, out) = (net.replicas[0].state.view, net.replicas[0].beginning.excluded.clone());
         assert_eq!(out.iter().map(|e| e.replica).collect::<Vec<_>>(), [ReplicaId(2)], "{view}");
         assert!(net.replicas.iter().all(|replica| replica.beginning.excluded == out), "the same with all");
-        let limits = ("patience was not asked", net.config.patience_ms > 150);
+        let limits = ("the request timer did not expire", net.config.patience_ms > 150);
         assert!(limits.1 && view == View(1), "{limits:?}, {view}");
         // No replica waits for it now.
         let before = net.decided[0].len();
@@ -508,7 +508,7 @@ fn a_core_in_a_new_configuration_has_no_votes_and_never_returns_to_an_earlier_on
         let again = core.attest(&Operation::Advance { to: ConfigurationNumber(to) });
         assert_eq!(again, Err(Refusal::Configuration), "to {to}");
     }
-    // Its statements hold in that configuration only.
+    // Its statements are valid in that configuration only.
     let item = Item { slot: Slot(1), digest: Digest::default() };
     let operation = Operation::Endorse { view: View(0), items: vec![item] };
     let signature = core.attest(&operation).expect("the first vote in this configuration");
@@ -522,7 +522,7 @@ fn a_core_in_a_new_configuration_has_no_votes_and_never_returns_to_an_earlier_on
 }
 
 #[test]
-fn a_core_that_does_not_answer_is_not_asked_without_end_and_goes_on_when_it_does() {
+fn a_core_that_does_not_answer_is_not_asked_without_end_and_resumes_when_it_does() {
     let mut net = Net::new((FaultModel::Hybrid, Schedule::Stable));
     let (frozen, window) = (ReplicaId(1), net.config.window_slots);
     net.frozen_core = Some(frozen);

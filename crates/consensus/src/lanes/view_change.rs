@@ -101,7 +101,7 @@ impl Lanes {
         let changes: Vec<ViewChange> = self
             .changes
             .values()
-            .filter(|change| change.to == view && self.holds_all_of(change))
+            .filter(|change| change.to == view && self.has_all_of(change))
             .take(group.quorum())
             .cloned()
             .collect();
@@ -115,7 +115,7 @@ impl Lanes {
     }
 
     /// Whether this replica has all batches that `change` names, and none of them has a time in the future.
-    pub(super) fn holds_all_of(&self, change: &ViewChange) -> bool {
+    pub(super) fn has_all_of(&self, change: &ViewChange) -> bool {
         let is_here =
             |item: &Item| item.slot <= self.decided() || self.state.body(item.slot, &item.digest).is_some();
         change.claims().all(|(_, item)| is_here(&item)) && self.is_timely(change)
@@ -219,7 +219,7 @@ impl Lanes {
             self.state.effects.persist(Record::Began(certificate.clone()));
         }
         self.begun.insert(view, certificate);
-        self.pace.restart();
+        self.pace.reset();
         self.forget_views();
         self.proposed = self.beginning.bound();
         self.own.clear();

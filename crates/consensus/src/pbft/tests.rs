@@ -190,7 +190,7 @@ fn a_dead_primary_is_replaced_and_nothing_offered_is_lost() {
 #[test]
 fn a_replica_without_votes_follows_and_its_entries_are_ordered() {
     let mut net = Net::new(Config::default());
-    // Replica 0 is the primary, so the others have to go on to the next view without it.
+    // Replica 0 is the primary, so the others have to move to the next view without it.
     net.replicas[0].state.local.votes = false;
     net.offer(1, entry(1, 1));
     net.offer(0, entry(2, 1));
@@ -359,8 +359,8 @@ impl Alone {
         std::mem::swap(&mut self.0.state.effects, &mut self.1);
     }
 
-    fn patience(&mut self, periods: usize) {
-        (0..periods).for_each(|_| self.step(EngineEvent::Timer(EngineTimer::Patience)));
+    fn time_out(&mut self, periods: usize) {
+        (0..periods).for_each(|_| self.step(EngineEvent::Timer(EngineTimer::Request)));
     }
 
     fn wants_next_view(&self) -> bool {
@@ -381,7 +381,7 @@ fn a_tuned_timeout_begins_with_the_next_period() {
     let mut net = Net::new(Config::default());
     net.cut.push(ReplicaId(0));
     net.offer(1, entry(1, 1));
-    let (began, timer) = (net.clock.0, (ReplicaId(1), EngineTimer::Patience));
+    let (began, timer) = (net.clock.0, (ReplicaId(1), EngineTimer::Request));
     net.pass(400);
     net.step(ReplicaId(1), EngineEvent::Tune(TUNING));
     assert_eq!(net.timers[&timer], began + 500);
@@ -417,10 +417,10 @@ fn a_slow_application_is_no_reason_to_vote_for_the_next_view() {
     let mut replica = Alone::new();
     (1..=3).for_each(|slot| replica.decides(slot));
     replica.step(EngineEvent::Offer(entry(2, 1)));
-    replica.patience(20);
+    replica.time_out(20);
     assert!(!replica.wants_next_view(), "three slots still execute");
     replica.step(EngineEvent::Executed(Slot(3)));
-    replica.patience(4);
+    replica.time_out(4);
     assert!(replica.wants_next_view(), "execution is idle, and no entry is ordered");
 }
 
@@ -440,7 +440,7 @@ fn a_primary_that_orders_one_slot_a_period_is_voted_out_for_entries_that_it_pass
     for slot in 1..=30 {
         replica.decides(slot);
         replica.step(EngineEvent::Executed(Slot(slot - 1)));
-        replica.patience(1);
+        replica.time_out(1);
     }
     assert!(replica.wants_next_view());
 }
@@ -451,7 +451,7 @@ fn a_primary_that_orders_no_fill_marker_for_a_starving_application_is_voted_out(
     replica.decides(1);
     let fill = crate::batch::SystemEntry::sign(&local(1), vec![1]);
     replica.step(EngineEvent::Offer(Entry::new(crate::batch::EntryBody::System(fill))));
-    replica.patience(4);
+    replica.time_out(4);
     assert!(replica.wants_next_view(), "slot 1 would execute for ever");
 }
 
@@ -462,7 +462,7 @@ fn a_primary_that_orders_nothing_of_a_crowded_queue_is_voted_out() {
     for slot in 1..=8 {
         replica.decides(slot);
         replica.step(EngineEvent::Executed(Slot(slot)));
-        replica.patience(1);
+        replica.time_out(1);
     }
     assert!(replica.wants_next_view());
 }

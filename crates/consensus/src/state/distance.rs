@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_quickest_of_the_last_slots_tells_the_distance() {
+    fn the_quickest_of_the_last_slots_gives_the_distance() {
         let mut distance = Distance::default();
         let mut clock = 1000;
         let mut pass = |distance: &mut Distance, slots: u64, takes_ms: u64| {

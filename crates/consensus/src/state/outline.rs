@@ -45,7 +45,7 @@ impl<E: VotingEngine> EngineState<E> {
             view_change_votes,
             backoff: _,
             catch_up: _,
-            patience: _,
+            request_timer: _,
             distance: _,
             opens_for_full_batch: _,
             gathering: _,

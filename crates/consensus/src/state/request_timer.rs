@@ -11,7 +11,7 @@ use crate::sync::{FORWARD_ENTRIES_MAX, SyncMessage};
 
 /// The position at the beginning of a period, and how often the next slot was found open.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Patience {
+pub(super) struct RequestTimer {
     /// Whether a period runs.
     armed: bool,
     /// Periods in a row in which a proposed slot stayed undecided. [`crate::pool::Pool`] counts the strikes
@@ -23,52 +23,52 @@ pub(super) struct Patience {
 
 impl<E: VotingEngine> EngineState<E> {
     /// Keeps the timer running while an entry or an open slot waits.
-    pub(super) fn mind(&mut self) {
+    pub(super) fn watch_requests(&mut self) {
         let waits = !self.pool.is_empty() || self.head_is_open();
-        if waits && !self.patience.armed {
+        if waits && !self.request_timer.armed {
             let (decided, executed) = (self.decided(), self.ledger.executed());
-            self.patience = Patience { armed: true, head_strikes: 0, decided, executed };
-            self.arm_patience();
-        } else if !waits && self.patience.armed {
-            self.stop_patience();
+            self.request_timer = RequestTimer { armed: true, head_strikes: 0, decided, executed };
+            self.arm_request_timer();
+        } else if !waits && self.request_timer.armed {
+            self.stop_request_timer();
         }
     }
 
-    fn arm_patience(&mut self) {
-        self.effects.arm(EngineTimer::Patience, self.backoff.scale(self.config.patience_ms));
+    fn arm_request_timer(&mut self) {
+        self.effects.arm(EngineTimer::Request, self.backoff.scale(self.config.patience_ms));
     }
 
     /// Uses other local settings. A running timer may be much longer than the new one, so it starts again.
     pub(super) fn adapt(&mut self, config: Config) {
         self.config = config;
-        if self.patience.armed {
-            self.arm_patience();
+        if self.request_timer.armed {
+            self.arm_request_timer();
         }
-        self.restart_new_view();
+        self.rearm_new_view();
     }
 
     /// Stops the timer. The next period starts when an entry or a slot waits again.
-    pub(super) fn stop_patience(&mut self) {
-        self.patience.armed = false;
-        self.effects.disarm(EngineTimer::Patience);
+    pub(super) fn stop_request_timer(&mut self) {
+        self.request_timer.armed = false;
+        self.effects.disarm(EngineTimer::Request);
     }
 
     /// Handles the end of a period: shows long-waiting entries to all, and votes for the next view if that
     /// did not help. Returns the view to leave for.
-    pub(super) fn on_patience(&mut self) -> Option<View> {
+    pub(super) fn on_request_timeout(&mut self) -> Option<View> {
         if !self.had_its_chance() {
             // The period continues until the primary could have ordered more.
-            self.patience.armed = true;
-            self.arm_patience();
+            self.request_timer.armed = true;
+            self.arm_request_timer();
             return None;
         }
-        let progress = self.decided() > self.patience.decided;
+        let progress = self.decided() > self.request_timer.decided;
         let aged = self.pool.age(Period { progress, takes_requests: self.takes_requests() });
         let stuck = self.head_is_open() && !progress;
-        let strikes = if stuck { self.patience.head_strikes.saturating_add(1) } else { 0 };
-        self.patience.armed = false;
-        self.mind();
-        self.patience.head_strikes = strikes;
+        let strikes = if stuck { self.request_timer.head_strikes.saturating_add(1) } else { 0 };
+        self.request_timer.armed = false;
+        self.watch_requests();
+        self.request_timer.head_strikes = strikes;
         for entries in parcels(aged.relay, FORWARD_ENTRIES_MAX) {
             self.effects.broadcast(SyncMessage::Forward(entries));
         }
@@ -87,11 +87,11 @@ impl<E: VotingEngine> EngineState<E> {
     /// needs only room for its slot, because execution itself may wait for it.
     fn had_its_chance(&self) -> bool {
         if !self.takes_requests() {
-            return self.pool.holds_system() || self.fills(self.decided().next());
+            return self.pool.has_system_entries() || self.fills(self.decided().next());
         }
         let behind = self.decided().since(self.ledger.executed());
-        let system = self.pool.holds_system() && behind < self.config.backlog_slots_max;
-        let executed = self.ledger.executed().since(self.patience.executed);
+        let system = self.pool.has_system_entries() && behind < self.config.backlog_slots_max;
+        let executed = self.ledger.executed().since(self.request_timer.executed);
         behind == 0 || system || executed >= 2 * self.config.pipeline_slots
     }
 

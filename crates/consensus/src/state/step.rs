@@ -81,7 +81,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
         }
         EngineEvent::Offer(entry) => {
             if state.offer(&entry) {
-                tell_primary(engine, vec![entry]);
+                forward_to_primary(engine, vec![entry]);
             }
         }
         EngineEvent::Message(message) => {
@@ -97,8 +97,8 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
             }
         }
         EngineEvent::Attested(answer) => engine.on_attested(answer),
-        EngineEvent::Timer(EngineTimer::Patience) => {
-            let to = state.on_patience();
+        EngineEvent::Timer(EngineTimer::Request) => {
+            let to = state.on_request_timeout();
             leave_for(engine, to);
         }
         EngineEvent::Timer(EngineTimer::NewView) => {
@@ -141,7 +141,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
     let to = engine.judge();
     leave_for(engine, to);
     engine.state_mut().fetch_on();
-    engine.state_mut().mind();
+    engine.state_mut().watch_requests();
 }
 
 pub(crate) fn on_sync<E: VotingEngine>(
@@ -155,7 +155,7 @@ pub(crate) fn on_sync<E: VotingEngine>(
             // Entries without room are dropped, because the sender still has them. The primary may not have
             // received the others.
             let fresh = state.pool.forwarded(from, entries);
-            tell_primary(engine, fresh);
+            forward_to_primary(engine, fresh);
         }
         SyncMessage::ViewChangeVotes(votes) => {
             let primary = engine.primary();
@@ -193,7 +193,7 @@ pub(crate) fn on_sync<E: VotingEngine>(
 }
 
 /// Forwards waiting entries to the next proposer, if no upcoming slot is this replica's.
-fn tell_primary<E: VotingEngine>(engine: &mut E, entries: Vec<Entry>) {
+fn forward_to_primary<E: VotingEngine>(engine: &mut E, entries: Vec<Entry>) {
     if engine.state().installed && !entries.is_empty() && !engine.has_a_turn() {
         let primary = engine.primary();
         engine.state_mut().effects.send(primary, SyncMessage::Forward(entries));
@@ -259,7 +259,7 @@ impl<E: VotingEngine> EngineState<E> {
             | EngineEvent::Resign
             | EngineEvent::Tune(_)
             | EngineEvent::ProposeAhead
-            | EngineEvent::Timer(EngineTimer::Patience | EngineTimer::NewView | EngineTimer::Gathering)
+            | EngineEvent::Timer(EngineTimer::Request | EngineTimer::NewView | EngineTimer::Gathering)
             | EngineEvent::Barrier(_) => {}
         }
         while self.advance().is_some() {}

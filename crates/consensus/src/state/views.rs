@@ -1,7 +1,7 @@
 //! When a replica votes for another view, and when it leaves for one.
 //!
 //! ```text
-//!   patience runs out, or the primary is silent or slow --> vote for the next view, to all
+//!   the request timer expires, or the primary is silent or slow --> vote for the next view, to all
 //!   f+1 votes --> leave --> a quorum is on the way: its primary has a deadline --> begun, or the next vote
 //! ```
 //!
@@ -39,10 +39,10 @@ impl<E: VotingEngine> EngineState<E> {
         let unsettled = self.ledger.open(decided);
         // Execution may wait for a system command of this replica. A command of another author may find no
         // room at the primary, which is no fault of the primary.
-        let is_urgent = self.pool.holds_command_of(self.local.me) && unsettled < self.config.urgent_slots();
+        let is_urgent = self.pool.has_command_of(self.local.me) && unsettled < self.config.urgent_slots();
         if self.head_is_open() || (unsettled > 0 && !is_urgent) {
             Awaited::Others
-        } else if (is_urgent || self.pool.holds_requests()) && self.ledger.may_propose(decided.next()) {
+        } else if (is_urgent || self.pool.has_requests()) && self.ledger.may_propose(decided.next()) {
             Awaited::Proposal
         } else {
             Awaited::Nothing
@@ -97,8 +97,8 @@ impl<E: VotingEngine> EngineState<E> {
     }
 
     /// Takes view-change votes. `primary` is the next proposer of the current view. If it is silent here too,
-    /// this replica joins the vote of another one at once, without waiting for its own patience. Returns the
-    /// view to leave for.
+    /// this replica joins the vote of another one at once, without waiting for its own request timeout.
+    /// Returns the view to leave for.
     pub(super) fn on_view_change_votes(
         &mut self,
         votes: Vec<ViewChangeVote>,
@@ -152,7 +152,7 @@ impl<E: VotingEngine> EngineState<E> {
     }
 
     /// Starts the deadline of the view's primary again, if it runs.
-    pub(super) fn restart_new_view(&mut self) {
+    pub(super) fn rearm_new_view(&mut self) {
         if self.gathered {
             self.effects.arm(EngineTimer::NewView, self.new_view_wait_ms());
         }
@@ -173,10 +173,10 @@ impl<E: VotingEngine> EngineState<E> {
         if is_later {
             self.note_entered();
         }
-        self.pool.restart();
-        self.turnaround.restart();
+        self.pool.reset();
+        self.turnaround.reset();
         self.effects.disarm(EngineTimer::NewView);
-        self.stop_patience();
+        self.stop_request_timer();
     }
 
     fn note_entered(&mut self) {

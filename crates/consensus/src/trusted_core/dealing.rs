@@ -1,6 +1,6 @@
 //! The trusted core as a dealer of the service key. It draws the polynomial, so no other part knows it. It
 //! encrypts the shares, so they fit. It signs one dealing in each attempt, so its replica can neither alter a
-//! dealing nor choose among several. `smr_crypto::dkg` tells the consequences.
+//! dealing nor choose among several. `smr_crypto::dkg` describes the consequences.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Attempt {
     /// Counted from 0. A core deals in ever higher attempts.
     pub number: u32,
     pub setup: Setup,
-    /// The share of the present key that the core has to deal. `None` for a new key.
+    /// The share of the current key that the core has to deal. `None` for a new key.
     pub share: Option<PresentShare>,
 }
 
@@ -62,7 +62,7 @@ pub struct AttestedDealing {
 impl AttestedDealing {
     /// Whether the core of `scope` made this dealing by the rules `setup`. Always false in protocols without
     /// cores, where a replica's signature is not enough.
-    pub fn holds(&self, scope: &Scope<'_>, setup: &Setup, verifier: &Verifier) -> bool {
+    pub fn verify(&self, scope: &Scope<'_>, setup: &Setup, verifier: &Verifier) -> bool {
         let statement = scope.deal(self.attempt, setup, &self.dealing);
         let core = scope.group.core(scope.replica);
         core.is_some_and(|core| verifier.verify(core, &statement, &self.attestation))
@@ -162,22 +162,22 @@ mod tests {
             let later = here.renewed(ConfigurationNumber(1), here.incarnations.clone());
             let coreless = Group { model: FaultModel::Crash, ..Group::clone(&here) };
             let scope = Scope { group: &here, window_slots: 8, replica: ReplicaId(replica) };
-            let holds = |dealt: &AttestedDealing, scope: &Scope<'_>, setup: &Setup| {
-                dealt.holds(scope, setup, &Verifier::new(1))
+            let verify = |dealt: &AttestedDealing, scope: &Scope<'_>, setup: &Setup| {
+                dealt.verify(scope, setup, &Verifier::new(1))
             };
-            assert!(holds(&dealt, &scope, &setup));
+            assert!(verify(&dealt, &scope, &setup));
             assert!(
-                holds(&dealt, &Scope { group: &later, ..scope.clone() }, &setup),
+                verify(&dealt, &Scope { group: &later, ..scope.clone() }, &setup),
                 "an attempt may outlive one"
             );
-            assert!(!holds(&dealt, &Scope { group: &elsewhere, ..scope.clone() }, &setup));
-            assert!(!holds(&dealt, &Scope { group: &coreless, ..scope.clone() }, &setup));
-            assert!(!holds(&dealt, &Scope { replica: ReplicaId(1), ..scope.clone() }, &setup));
-            assert!(!holds(&dealt, &scope, &Setup { threshold: 1, ..setup.clone() }));
-            assert!(!holds(&AttestedDealing { attempt: 1, ..dealt.clone() }, &scope, &setup));
+            assert!(!verify(&dealt, &Scope { group: &elsewhere, ..scope.clone() }, &setup));
+            assert!(!verify(&dealt, &Scope { group: &coreless, ..scope.clone() }, &setup));
+            assert!(!verify(&dealt, &Scope { replica: ReplicaId(1), ..scope.clone() }, &setup));
+            assert!(!verify(&dealt, &scope, &Setup { threshold: 1, ..setup.clone() }));
+            assert!(!verify(&AttestedDealing { attempt: 1, ..dealt.clone() }, &scope, &setup));
             let mut altered = dealt.clone();
             altered.dealing.shares[1][0] ^= 1;
-            assert!(!holds(&altered, &scope, &setup));
+            assert!(!verify(&altered, &scope, &setup));
             ceremony.apply(replica, Command::Deal(dealt.dealing)).unwrap();
         }
         assert_eq!(ceremony.phase(), Phase::Closed);

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_replica::CannotGoOn;
+use smr_replica::CannotResume;
 use smr_store::{OpenError, StoreError};
 use smr_transport::untrusted::one_line;
 
@@ -195,7 +195,7 @@ fn cause(error: &NodeError) -> Cause {
         NodeError::Ended(Ended::StoreDeleted(_) | Ended::SetBack(_)) => Cause::LogLost,
         NodeError::Application(_) => Cause::NoApplication,
         NodeError::Disk(error) => of_disk(error),
-        NodeError::Start(StartError::Disk(CannotGoOn::Unfit(_))) => Cause::LogDamaged,
+        NodeError::Start(StartError::Disk(CannotResume::Unfit(_))) => Cause::LogDamaged,
         NodeError::Core(_) | NodeError::Ended(Ended::WithCore(_)) | NodeError::Start(StartError::Core(_)) => {
             Cause::CoreLost
         }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_replica::genesis::BadGenesis;
-use smr_replica::{CannotGoOn, Genesis, Incarnations, Member, Version};
+use smr_replica::{CannotResume, Genesis, Incarnations, Member, Version};
 use smr_transport::address::Advertised;
 use smr_wire::ReplicaId;
 use smr_wire::client::FaultModel;
@@ -144,7 +144,7 @@ pub async fn run(options: NodeOptions, applications: &Applications) -> Result<St
     let may_forget = parts.disk.is_some() && store::may_forget(&parts.genesis);
     let mut node = match Node::start(parts, applications) {
         // The store is as useless as a damaged one. The next start begins with an empty store.
-        Err(why @ StartError::Disk(CannotGoOn::Unfit(_))) if may_forget => {
+        Err(why @ StartError::Disk(CannotResume::Unfit(_))) if may_forget => {
             store::put_aside(&options.dir)?;
             return Err(why.into());
         }

@@ -23,7 +23,7 @@ use smr_app::state::Chunk;
 use smr_crypto::PublicKey;
 use smr_replica::programs::Running;
 use smr_replica::{
-    CannotGoOn, Event, Found, Gate, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica,
+    CannotResume, Event, Found, Gate, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica,
 };
 use smr_wire::ReplicaId;
 use tokio::net::TcpListener;
@@ -255,5 +255,5 @@ pub enum StartError {
     Core(#[from] CoreError),
     /// The contents of the store are inconsistent.
     #[error(transparent)]
-    Disk(#[from] CannotGoOn),
+    Disk(#[from] CannotResume),
 }

@@ -94,7 +94,7 @@ fn a_core_speaks_only_after_its_key_and_its_place_and_has_one_of_each() {
     assert_eq!(answer(&mut core, &Ask::Attest(endorse(1, "b"))), Said::Attested(Err(Refusal::Register)));
 
     let Said::Dealt(Ok(dealt)) = answer(&mut core, &deal(0)) else { panic!("a first dealing") };
-    assert!(dealt.holds(&scope, &attempt(0, 1).setup, &Verifier::new(1)));
+    assert!(dealt.verify(&scope, &attempt(0, 1).setup, &Verifier::new(1)));
     assert_eq!(answer(&mut core, &deal(0)), Said::Dealt(Err(Refusal::Dealt)));
     assert!(matches!(answer(&mut core, &deal(1)), Said::Dealt(Ok(_))), "another attempt");
 }

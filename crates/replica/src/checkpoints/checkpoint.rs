@@ -1,5 +1,5 @@
 //! Checkpoints. Every K slots each replica votes for the digest of its state. With n-f equal votes the
-//! checkpoint is stable, and the replica may drop the log below it. The certificate also tells a lagging
+//! checkpoint is stable, and the replica may drop the log below it. The certificate also shows a lagging
 //! replica which state to fetch.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -278,10 +278,10 @@ impl Transfer {
             self.sources.entry(from).and_modify(|source| source.answered(&Asked::Block(block)));
             return false;
         }
-        let holds = known.is_some_and(|known| known.len() == leaves.len())
+        let is_valid = known.is_some_and(|known| known.len() == leaves.len())
             && path.count == merkle::in_blocks(goal.count(), BLOCK_HEIGHT)
             && path.root_from(merkle::Tree::new(leaves.clone()).root()) == Some(goal.root);
-        if !holds {
+        if !is_valid {
             self.found_lying(from);
             return false;
         }

@@ -115,7 +115,7 @@ pub enum Event {
     },
     /// A command has computed for [`crate::config::COMMAND_MS`] since its last operation on a lock.
     Slow(Computing),
-    /// A command has computed for [`crate::config::ENDLESS_MS`]. Repeated while it goes on.
+    /// A command has computed for [`crate::config::ENDLESS_MS`]. Repeated until it ends.
     Endless(Computing),
     /// Result of [`Effect::Result`].
     Result {
@@ -235,7 +235,7 @@ pub enum Effect {
         chunks: Vec<Chunk>,
         host: WhichHost,
     },
-    /// Have the host answer `commands` from its state after `slot` ([`AnyHost::read_at_rest`]).
+    /// Answer `commands` from the host's state after `slot` ([`AnyHost::read_at_rest`]).
     Read {
         slot: Slot,
         /// The requests that the commands come from.
@@ -341,9 +341,9 @@ impl KnownReplicas {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WhichHost {
     Same,
-    /// A command in the present host does not end. Its events do not count from now on.
+    /// A command in the current host does not end. Its events do not count from now on.
     New,
-    /// The present host has another scheduler, and no command in progress. Later hosts have this one, too.
+    /// The current host has another scheduler, and no command in progress. Later hosts have this one, too.
     Scheduled(Scheduling),
 }
 

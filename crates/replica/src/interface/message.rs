@@ -288,12 +288,12 @@ mod tests {
 
     #[test]
     fn an_answer_with_more_chunks_than_a_question_may_name_is_refused() {
-        let of = |count: usize| PeerMessage::Chunks {
+        let chunks = |count: usize| PeerMessage::Chunks {
             slot: Slot(1),
             chunks: vec![(0, Chunk::new(vec![])); count],
         };
         let read = |message| smr_wire::decode::<PeerMessage>(&smr_wire::encode(&message), 1 << 20);
-        assert_eq!(read(of(ASKED_MAX)).unwrap(), of(ASKED_MAX));
-        assert!(read(of(ASKED_MAX + 1)).is_err());
+        assert_eq!(read(chunks(ASKED_MAX)).unwrap(), chunks(ASKED_MAX));
+        assert!(read(chunks(ASKED_MAX + 1)).is_err());
     }
 }

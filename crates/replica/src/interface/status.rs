@@ -79,7 +79,7 @@ pub enum Halt {
     #[error(transparent)]
     OtherProgram(#[from] OtherProgram),
     /// The replica is no member any more.
-    #[error("configuration {0} of the service goes on without this replica")]
+    #[error("configuration {0} of the service continues without this replica")]
     Left(ConfigurationNumber),
 }
 
@@ -123,14 +123,14 @@ pub struct Status {
     pub unreleased: bool,
     /// The epoch of the shares of the service key.
     pub epoch: Epoch,
-    /// The members of the present configuration.
+    /// The members of the current configuration.
     pub voters: Arc<Group>,
     /// The protocol of that configuration.
     pub protocol: ProtocolName,
     /// Whether the configuration counts the replica's votes.
     pub votes: bool,
-    /// The last slot of the configuration, if the replica has sealed it. It holds once all promises are on
-    /// disk.
+    /// The last slot of the configuration, if the replica has sealed it. It is in force once all promises are
+    /// on disk.
     pub sealed: Option<Slot>,
     /// Reason why the last restart certificate was refused, if it was.
     pub not_restarted: Option<NotRestarted>,
@@ -138,7 +138,7 @@ pub struct Status {
     pub not_reconfigured: Option<Misfit>,
     /// Whether the members have yet to get their shares of the service key after a change.
     pub reshares: bool,
-    /// The slot of the last state on disk, if the replica was told to finish and that state covers every
+    /// The slot of the last state on disk, if the replica was ordered to finish and that state covers every
     /// command that it accepted.
     pub finished: Option<Slot>,
     /// The current view, or the one that the replica is on its way to.

@@ -5,7 +5,7 @@
 //! order, which any replica may repeat to it. So does a new member, before it has a state.
 //!
 //! A member keeps its number as long as it stays. A new member takes the number of the one that it replaces,
-//! or the next one. Keys tell the two apart, and no key is used by two members.
+//! or the next one. Keys distinguish the two, and no key is used by two members.
 
 use std::collections::BTreeSet;
 
@@ -120,7 +120,7 @@ impl Membership {
 
 impl Voters {
     /// Checks that the next configuration can begin with `next`. Enough members must stay to have the state
-    /// and the service key, and enough must be there to go on at once.
+    /// and the service key, and enough must be there to continue at once.
     ///
     /// # Errors
     /// It cannot.
@@ -143,7 +143,7 @@ impl Voters {
         }
     }
 
-    /// Number of staying members that must report a present share of the service key before a change.
+    /// Number of staying members that must report a current share of the service key before a change.
     ///
     /// The resharing needs f+1 correct dealers. Without trusted cores, a faulty dealer can leave slow members
     /// without shares and then withhold its own, so f of the reports do not count.
@@ -217,8 +217,8 @@ pub enum Misfit {
     Leaving { leaving: usize, faults: u16 },
     #[error("{joining} members join at once, but only {faults} may be away while they fetch the state")]
     Joining { joining: usize, faults: u16 },
-    #[error("it is for configuration {told}, and the service is in configuration {here}")]
-    OtherConfiguration { told: ConfigurationNumber, here: ConfigurationNumber },
+    #[error("it is for configuration {ordered}, and the service is in configuration {here}")]
+    OtherConfiguration { ordered: ConfigurationNumber, here: ConfigurationNumber },
     #[error("the service has other members than it says")]
     OtherMembers,
     #[error("another change has begun")]

@@ -37,7 +37,7 @@ mod tests {
     #[test]
     fn a_restart_certificate_is_signed_by_the_administrator_and_names_each_core_once() {
         let genesis = genesis(ProtocolName::Ebawa, 1);
-        let of = |by, seeds: &[u8]| {
+        let counts = |by, seeds: &[u8]| {
             let cores = seeds.iter().map(|seed| key(*seed).public()).collect();
             let certificate =
                 RestartCertificate::sign(&key(by), genesis.service(), ConfigurationNumber(0), Slot(7), cores);
@@ -48,8 +48,8 @@ mod tests {
             );
             Configuration::first(&genesis).may_restart(&certificate, genesis.service())
         };
-        assert!(of(99, &[50, 21, 52]));
-        assert!(!of(1, &[50, 21, 52]), "signed by a replica");
-        assert!(!of(99, &[50, 21, 50]), "two replicas have the same");
+        assert!(counts(99, &[50, 21, 52]));
+        assert!(!counts(1, &[50, 21, 52]), "signed by a replica");
+        assert!(!counts(99, &[50, 21, 50]), "two replicas have the same");
     }
 }

@@ -36,7 +36,7 @@ impl Secrets {
 pub enum KeyChange {
     /// Make a random next decryption key, unless there is one.
     MakeNext,
-    /// If this is the next decryption key, it replaces the present one, and a random dealing seed replaces
+    /// If this is the next decryption key, it replaces the current one, and a random dealing seed replaces
     /// that of key generation.
     EraseBefore(EncryptionKey),
 }

@@ -19,8 +19,8 @@ use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-ZONE-V1";
-    /// "Until `until`, `key` may readmit the replicas with these identity keys." So a grant does not extend to
-    /// replicas that take their places later.
+    /// "Until `until`, `key` may readmit the replicas with these identity keys." So a grant does not extend
+    /// to replicas that take their places later.
     pub struct ZoneGrant {
         /// The public key of the zone's supervisor.
         pub key: PublicKey,
@@ -78,7 +78,7 @@ mod tests {
     use smr_crypto::Digest;
 
     #[test]
-    fn a_grant_holds_for_its_service_its_replicas_and_its_time() {
+    fn a_grant_is_valid_for_its_service_its_replicas_and_its_time() {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let (service, administrator) = (genesis.service(), genesis.administrator);
         let grant = |by| {

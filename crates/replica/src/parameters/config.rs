@@ -1,4 +1,4 @@
-//! Limits and timeouts of a replica. [`crate::settings`] tells which of them may change.
+//! Limits and timeouts of a replica. [`crate::settings`] lists which of them may change.
 
 use smr_app::HostConfig;
 pub use smr_app::Strategy;

@@ -27,7 +27,7 @@ pub struct AgreedSettings {
     pub settings: Settings,
 }
 
-/// The agreed setting that has clients need the signature of the service for each reply.
+/// The agreed setting under which clients need the signature of the service for each reply.
 pub const CERTIFIED_REPLIES: &str = "certified_replies";
 
 /// The agreed setting that limits the state; see [`crate::state_size`].

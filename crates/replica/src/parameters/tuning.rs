@@ -10,10 +10,10 @@ const FAR_MS: u64 = 50;
 
 /// Round trips in `patience_ms`. An entry has two such periods. In them it reaches the primary, waits for an
 /// open slot, and passes up to three phases.
-const PATIENCE_ROUND_TRIPS: u64 = 3;
+const TIMEOUT_ROUND_TRIPS: u64 = 3;
 
 /// Upper bound of a tuned `patience_ms`.
-const PATIENCE_MS_MAX: u64 = 5000;
+const TIMEOUT_MS_MAX: u64 = 5000;
 
 /// Periods of `patience_ms` in `new_view_ms`, as in the defaults.
 const NEW_VIEW_PERIODS: u64 = 2;
@@ -43,7 +43,7 @@ impl Tuned {
 /// Whether the replicas of a service tune themselves. They do unless its `genesis` has other values than the
 /// defaults.
 pub fn applies_to(genesis: &Config) -> bool {
-    let values = |of: &Config| (of.patience_ms, of.new_view_ms, of.slow_turn_ms, of.pipeline_slots);
+    let values = |config: &Config| (config.patience_ms, config.new_view_ms, config.slow_turn_ms, config.pipeline_slots);
     values(genesis) == values(&Config::default())
 }
 
@@ -52,15 +52,15 @@ pub fn tune(round_trip_ms: u64, genesis: &Config, fixed: &Settings) -> Vec<Tuned
     if round_trip_ms < FAR_MS {
         return Vec::new();
     }
-    let patience_ms = round_trip_ms.saturating_mul(PATIENCE_ROUND_TRIPS).min(PATIENCE_MS_MAX);
+    let timeout_ms = round_trip_ms.saturating_mul(TIMEOUT_ROUND_TRIPS).min(TIMEOUT_MS_MAX);
     // System commands may open as many slots again.
     let slots = (round_trip_ms / SLOT_MS).min(PIPELINE_SLOTS_MAX).min(genesis.window_slots / 2);
     [
-        ("patience_ms", patience_ms, genesis.patience_ms),
-        ("new_view_ms", NEW_VIEW_PERIODS * patience_ms, genesis.new_view_ms),
+        ("patience_ms", timeout_ms, genesis.patience_ms),
+        ("new_view_ms", NEW_VIEW_PERIODS * timeout_ms, genesis.new_view_ms),
         // Half of it applies to a primary. A backup waits a round trip for the proposal of its own entry, and
         // hardly at all if that of another entry is on its way. The difference must not count as slow.
-        ("slow_turn_ms", patience_ms, genesis.slow_turn_ms),
+        ("slow_turn_ms", timeout_ms, genesis.slow_turn_ms),
         ("pipeline_slots", slots, genesis.pipeline_slots),
     ]
     .into_iter()

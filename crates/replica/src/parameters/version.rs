@@ -43,13 +43,13 @@ impl Version {
     /// Release 0.2.0. No release had the numbers 2 to 8.
     ///
     /// - The use of a session determines how long it stays ([`crate::sessions`]), and clients can close it.
-    /// - The log decides on commands: whether they came in time, and what holds if they do not end or have
+    /// - The log decides on commands: whether they came in time, and what counts if they do not end or have
     ///   different results. It names the program, and what clients may do ([`crate::rights`]).
     /// - The state contains whole configurations, and a configuration ends with reserved slots.
     /// - Members and protocol can change ([`crate::reconfiguration`]). Members then receive new shares under
     ///   new keys, and erase the earlier ones ([`crate::erasure`]).
-    /// - The administrator can [order](crate::orders) a checkpoint, a new scheduler, and a new key of its own.
-    ///   Supervisors of zones can readmit replicas ([`crate::zone`]).
+    /// - The administrator can [order](crate::orders) a checkpoint, a new scheduler, and a new key of its
+    ///   own. Supervisors of zones can readmit replicas ([`crate::zone`]).
     /// - Signatures are valid by another rule ([`smr_crypto::verifier`]).
     /// - If machines do not lie, the log accepts requests without a signature, and contacts answer some reads
     ///   without a slot. A primary of `paxos` sends a proposal while it writes it to disk.

@@ -24,7 +24,7 @@ use crate::recovery::restore::far_above;
 use crate::state::sessions::LogPosition;
 use crate::state::system::{SystemState, history_after};
 
-/// The first state of the members in `order`, given the last one of the members before. The caller checks
+/// The first state of the members in `order`, given the last one of the previous members. The caller checks
 /// that f+1 members stay and have their shares of the service key.
 #[must_use]
 pub fn with_members(

@@ -9,8 +9,8 @@
 //! A client may rely on a reply of f+1 replicas, of which f can be faulty. So a single correct replica may be
 //! the only one that still knows an acknowledged command. Therefore all replicas are asked.
 //!
-//! A *rescue* continues without some replicas, and names them. It may lose commands that only those replicas
-//! know.
+//! A *partial* restart continues without some replicas, and names them. It may lose commands that only those
+//! replicas know.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// The position from a replica's status. `is_on_disk` tells whether all its promises are on disk.
+    /// The position from a replica's status. `is_on_disk` says whether all its promises are on disk.
     pub fn of(status: &Status, is_on_disk: bool) -> Standing {
         let Status { votes, decided, sealed, .. } = *status;
         let configuration = status.voters.configuration;
@@ -64,7 +64,7 @@ pub enum Step {
     Needless,
     /// Wait until these replicas have answered or caught up.
     Wait(BTreeSet<ReplicaId>),
-    /// Tell replicas to seal the configuration.
+    /// Order replicas to seal the configuration.
     Seal {
         whom: BTreeSet<ReplicaId>,
         configuration: ConfigurationNumber,
@@ -75,18 +75,18 @@ pub enum Step {
     Sign { configuration: ConfigurationNumber, slot: Slot },
 }
 
-/// The next step, given the positions `said` by replicas. A rescue continues `without` some of them.
+/// The next step, given the positions `said` by replicas. A partial restart continues `without` some of them.
 pub fn next(said: &BTreeMap<ReplicaId, Standing>, size: Size, without: &BTreeSet<ReplicaId>) -> Step {
-    let configuration = said.values().map(|of| of.configuration).max().unwrap_or_default();
-    let is_here = |of: &Standing| of.configuration == configuration;
+    let configuration = said.values().map(|standing| standing.configuration).max().unwrap_or_default();
+    let is_here = |standing: &Standing| standing.configuration == configuration;
     let asked: BTreeSet<ReplicaId> =
         (0..size.replicas).map(ReplicaId::at).filter(|replica| !without.contains(replica)).collect();
     let here: BTreeMap<ReplicaId, Standing> = said
         .iter()
-        .filter(|(replica, of)| asked.contains(replica) && is_here(of))
-        .map(|(replica, of)| (*replica, *of))
+        .filter(|(replica, standing)| asked.contains(replica) && is_here(standing))
+        .map(|(replica, standing)| (*replica, *standing))
         .collect();
-    if here.values().filter(|of| of.votes).count() >= size.available() {
+    if here.values().filter(|standing| standing.votes).count() >= size.available() {
         return Step::Needless;
     }
     let missing: BTreeSet<ReplicaId> =
@@ -95,15 +95,15 @@ pub fn next(said: &BTreeMap<ReplicaId, Standing>, size: Size, without: &BTreeSet
         return Step::Wait(missing);
     }
     let who = |lacks: &dyn Fn(&Standing) -> bool| -> BTreeSet<ReplicaId> {
-        here.iter().filter(|(_, of)| lacks(of)).map(|(replica, _)| *replica).collect()
+        here.iter().filter(|(_, standing)| lacks(standing)).map(|(replica, _)| *replica).collect()
     };
-    let whom = who(&|of| of.sealed.is_none());
+    let whom = who(&|standing| standing.sealed.is_none());
     if !whom.is_empty() {
         return Step::Seal { whom, configuration, slot: Slot(0) };
     }
-    let slot = here.values().map(|of| of.decided).max().unwrap_or_default();
-    let whom = who(&|of| of.sealed != Some(slot));
-    let behind = who(&|of| of.decided < slot);
+    let slot = here.values().map(|standing| standing.decided).max().unwrap_or_default();
+    let whom = who(&|standing| standing.sealed != Some(slot));
+    let behind = who(&|standing| standing.decided < slot);
     if !whom.is_empty() {
         Step::Seal { whom, configuration, slot }
     } else if !behind.is_empty() {
@@ -113,13 +113,13 @@ pub fn next(said: &BTreeMap<ReplicaId, Standing>, size: Size, without: &BTreeSet
     }
 }
 
-/// The replicas without which a rescue continues, if at least n-f replicas report the same position: all
-/// others.
+/// The replicas without which a partial restart continues, if at least n-f replicas report the same position:
+/// all others.
 pub fn left_out(said: &BTreeMap<ReplicaId, Standing>, size: Size) -> Option<BTreeSet<ReplicaId>> {
     let all = (0..size.replicas).map(ReplicaId::at);
     let mut places: BTreeMap<(ConfigurationNumber, Slot), BTreeSet<ReplicaId>> = BTreeMap::new();
-    for (replica, of) in said {
-        places.entry((of.configuration, of.decided)).or_default().insert(*replica);
+    for (replica, standing) in said {
+        places.entry((standing.configuration, standing.decided)).or_default().insert(*replica);
     }
     let kept = places.into_values().find(|there| there.len() >= size.available())?;
     Some(all.filter(|replica| !kept.contains(replica)).collect())
@@ -137,7 +137,7 @@ mod tests {
     }
 
     fn said(standings: &[Standing]) -> BTreeMap<ReplicaId, Standing> {
-        standings.iter().enumerate().map(|(replica, of)| (ReplicaId::at(replica), *of)).collect()
+        standings.iter().enumerate().map(|(replica, standing)| (ReplicaId::at(replica), *standing)).collect()
     }
 
     fn them(replicas: &[u16]) -> BTreeSet<ReplicaId> {
@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(
             next_of(&[there, further, there]),
             seal(&[1], 7),
-            "it could go on to 9 once that is signed"
+            "it could continue to 9 once that is signed"
         );
     }
 
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rescue_leaves_out_replicas_that_differ_if_enough_remain() {
+    fn a_partial_restart_leaves_out_replicas_that_differ_if_enough_remain() {
         let there = at(7, Some(7));
         assert_eq!(left_out(&said(&[there, there]), SIZE), Some(them(&[2])));
         assert_eq!(left_out(&said(&[at(900, None), there, there]), SIZE), Some(them(&[0])));

@@ -4,7 +4,7 @@
 //! sessions of these lost histories, and a session has its id from its slot. In a slot that is used again,
 //! a command would pass for the repeat of another one. The service key would also sign that slot twice.
 //!
-//! No file tells how far a lost history went, so the clock gives the bound:
+//! No file records how far a lost history went, so the clock gives the bound:
 //!
 //! ```text
 //!   backup   old service     first restore       second restore
@@ -120,7 +120,7 @@ mod tests {
             let genesis = genesis_at(version, ProtocolName::Pbft, 1);
             let mut system = SystemState::new(&genesis);
             let (order, place) = (readmission(&genesis, 99, 1, 0, 50), system.place());
-            assert!(system.configurations.admit(ReplicaId(1), &order, place, &genesis));
+            assert!(system.configurations.readmit(ReplicaId(1), &order, place, &genesis));
             let system = after_unused_slots(system, &genesis, MADE);
             let configurations = &system.configurations;
             assert_eq!((configurations.number(), configurations.barrier()), (ConfigurationNumber(1), None));

@@ -81,12 +81,12 @@ impl Cases {
     }
 
     /// Like [`Self::holds_back`], and remembers that the vote for the snapshot after `slot` is due.
-    pub(super) fn holds_vote(&mut self, slot: Slot) -> bool {
-        let holds = self.holds_back(slot);
-        if holds {
+    pub(super) fn defers_vote(&mut self, slot: Slot) -> bool {
+        let is_held = self.holds_back(slot);
+        if is_held {
             self.unvoted.insert(slot);
         }
-        holds
+        is_held
     }
 
     /// Whether some command may never end here, so that the next state needs a new host.
@@ -133,13 +133,13 @@ impl Replica {
     }
 
     /// Repeats what may have been lost. Called every `repeat_ms`.
-    pub(super) fn mind_cases(&mut self) {
+    pub(super) fn tick_cases(&mut self) {
         let oldest = self.executed.minus(RESULTS_KEPT);
         self.cases.wanted.retain(|run| run.block > oldest);
         let (me, foreseen) = (self.local.me, &self.cases.foreseen);
         self.cases.reports.retain(|run, _| run.block > oldest && !foreseen.has_report(run, me));
         self.cases.accusers.retain(|run, _| run.block > oldest);
-        self.mind_slow();
+        self.tick_slow_commands();
         self.tick_waits();
         // Others would only use up slots.
         let counts = |report: &&Report| self.cases.foreseen.accepts(me, report);
@@ -149,10 +149,10 @@ impl Replica {
         }
     }
 
-    /// Looks after commands that took long and have ended. Asks again for their results, and holds nothing
+    /// Checks commands that took long and have ended. Asks again for their results, and holds nothing
     /// back for ever: without an answer, the command waits on a condition now and has changed nothing, and
     /// some cases get too few reports.
-    fn mind_slow(&mut self) {
+    fn tick_slow_commands(&mut self) {
         let me = self.local.me;
         let held = std::mem::take(&mut self.cases.held);
         let ended = self.cases.slow.iter().filter(|run| run.block <= self.executed).cloned();
@@ -311,7 +311,7 @@ impl Replica {
     /// Signs what a command has held back.
     fn release(&mut self, run: &CommandRun) {
         if self.cases.slow.remove(run) {
-            self.go_on_signing(run.block);
+            self.continue_signing(run.block);
         }
     }
 
@@ -321,12 +321,12 @@ impl Replica {
         let ended = std::mem::replace(&mut self.cases.slow, later);
         self.cases.stops = self.cases.stops.split_off(&slot.next());
         if let Some(first) = ended.first().filter(|run| run.block <= slot) {
-            self.go_on_signing(first.block);
+            self.continue_signing(first.block);
         }
     }
 
     /// Signs the blocks from `first` on, and votes for snapshots, as far as nothing else holds them back.
-    pub(super) fn go_on_signing(&mut self, first: Slot) {
+    pub(super) fn continue_signing(&mut self, first: Slot) {
         if !self.cases.are_urgent() {
             self.inbox.push_back(EngineEvent::Hurry(false));
         }
@@ -372,7 +372,7 @@ impl Replica {
     pub(super) fn end_cases(&mut self, settled: Vec<Settled>, history: smr_crypto::Digest) {
         for Settled { run, verdict } in settled {
             if let Verdict::Corrected { command, outcome, .. } = verdict {
-                self.system.restart_results(&history);
+                self.system.reset_results(&history);
                 if let (Some((client, about)), Some(outcome)) = (command, outcome) {
                     self.system.sessions.correct(client, about, &outcome, &self.config);
                     let corrected = self.blocks.correct(run.block, &(client, about), &outcome);
@@ -419,7 +419,7 @@ impl Replica {
         self.since_checkpoint = 0;
         self.executed = slot;
         self.unsettled.clear();
-        self.blocks.restart(slot);
+        self.blocks.reset(slot);
         self.comparing.begin_again(slot);
         self.forget_slow();
         let again = std::mem::take(&mut self.admitted).into_iter().filter(|(admitted, _)| *admitted > slot);

@@ -7,7 +7,7 @@
 //!                      until a snapshot after m or a later slot is begun
 //! ```
 //!
-//! The service goes on meanwhile.
+//! The service continues meanwhile.
 
 use std::sync::Arc;
 
@@ -20,8 +20,8 @@ use super::program_end::MARKERS;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 
-/// Number of periods of `repeat_ms` for which an order to take a checkpoint holds, 60 s by default. Without a
-/// limit, a checkpoint that cannot be taken would fill the log with markers.
+/// Number of periods of `repeat_ms` for which an order to take a checkpoint is in force, 60 s by default.
+/// Without a limit, a checkpoint that cannot be taken would fill the log with markers.
 const PERIODS: u64 = 200;
 
 /// More markers than a replica can offer in a millisecond.
@@ -29,7 +29,7 @@ const MARKERS_PER_MS: u64 = 1000;
 
 /// The last order to take a checkpoint.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Covering {
+pub(super) struct CheckpointOnDemand {
     /// The number of the first marker that this replica offered for the order.
     first: Slot,
     /// The slot of that marker, or of a later one.
@@ -37,7 +37,7 @@ pub(super) struct Covering {
     periods_left: u64,
 }
 
-impl Covering {
+impl CheckpointOnDemand {
     /// Whether further slots are needed, if the last snapshot was begun after the slot `cut`.
     pub(super) fn needs_slots(&self, cut: Slot) -> bool {
         self.periods_left > 0 && self.marked.is_none_or(|marked| cut < marked)
@@ -57,7 +57,7 @@ impl Replica {
     /// A checkpoint after this slot or a later one covers every command that was acknowledged before the last
     /// order to take a checkpoint. `None` until that is known.
     pub fn marked(&self) -> Option<Slot> {
-        self.covering.marked
+        self.on_demand.marked
     }
 
     /// The certified snapshot after `slot`, or the newest one if that is not stored.
@@ -71,19 +71,19 @@ impl Replica {
         let by_clock = Slot(clock.0.saturating_mul(MARKERS_PER_MS));
         let last = self.finishing.marker.max(self.system.slot).max(by_clock);
         self.finishing.marker = last;
-        self.covering = Covering { first: last.next(), marked: None, periods_left: PERIODS };
+        self.on_demand = CheckpointOnDemand { first: last.next(), marked: None, periods_left: PERIODS };
         self.open_slots(MARKERS);
     }
 
     /// Notes the marker of this replica in `slot`, if it was offered after the order.
     pub(super) fn note_marker(&mut self, slot: Slot, SystemEntry { author, payload, .. }: &SystemEntry) {
         if *author == self.local.me
-            && self.covering.periods_left > 0
-            && self.covering.marked.is_none()
+            && self.on_demand.periods_left > 0
+            && self.on_demand.marked.is_none()
             && let Ok(SystemCommand::Fill { end }) = smr_wire::decode(payload, SYSTEM_COMMAND_BYTES_MAX)
-            && end >= self.covering.first
+            && end >= self.on_demand.first
         {
-            self.covering.marked = Some(slot);
+            self.on_demand.marked = Some(slot);
         }
     }
 }
@@ -98,14 +98,14 @@ mod tests {
     use crate::common::{genesis, key, secrets};
 
     #[test]
-    fn only_a_marker_that_was_offered_after_the_order_tells_what_the_checkpoint_must_cover() {
+    fn only_a_marker_that_was_offered_after_the_order_shows_what_the_checkpoint_must_cover() {
         let mut replica = replica();
         replica.finishing.marker = Slot(5);
         replica.on_checkpoint_asked(Timestamp(0));
         assert_eq!(decide(&mut replica, 1, 5), None, "offered before");
         assert_eq!(decide(&mut replica, 2, 6), Some(Slot(2)));
         assert_eq!(decide(&mut replica, 3, 7), Some(Slot(2)));
-        assert!(replica.covering.needs_slots(Slot(1)) && !replica.covering.needs_slots(Slot(2)));
+        assert!(replica.on_demand.needs_slots(Slot(1)) && !replica.on_demand.needs_slots(Slot(2)));
     }
 
     #[test]
@@ -126,7 +126,7 @@ mod tests {
         Replica::new(genesis, ReplicaId(1), secrets(1), incarnation, verifier)
     }
 
-    /// Has the replica learn that its marker with this number was decided, and returns what is marked then.
+    /// Decides the replica's marker with this number, and returns what is marked then.
     fn decide(replica: &mut Replica, slot: u64, number: u64) -> Option<Slot> {
         let marker = smr_wire::encode(&SystemCommand::Fill { end: Slot(number) });
         let marker = Entry::new(EntryBody::System(SystemEntry::sign(&replica.local, marker)));

@@ -63,7 +63,7 @@ impl Replica {
 
     /// Votes for the stored snapshot after `slot`, unless it may rest on a command that is not settled.
     pub(super) fn vote_for(&mut self, slot: Slot) {
-        if self.cases.holds_vote(slot) {
+        if self.cases.defers_vote(slot) {
             return;
         }
         if let Some(vote) = self.checkpoints.vote(slot, &self.local) {

@@ -67,7 +67,7 @@ impl Replica {
                     unsigned.insert(slot);
                 }
                 // The command was ordered and waits on a condition. Its reply will come.
-                None if self.system.parked.contains(key) => self.tell_parked(*key),
+                None if self.system.parked.contains(key) => self.report_parked(*key),
                 None => answered = false,
             }
         }
@@ -82,8 +82,8 @@ impl Replica {
         }
     }
 
-    /// Tells the runtime that a command waits on a condition, if its client waits here.
-    pub(super) fn tell_parked(&mut self, key: Key) {
+    /// Reports to the runtime that a command waits on a condition, if its client waits here.
+    pub(super) fn report_parked(&mut self, key: Key) {
         let connection = self.waiting.connection(&key);
         self.effects.extend(connection.map(|connection| Effect::Parked { connection, about: key.1 }));
     }
@@ -182,7 +182,7 @@ impl Replica {
     }
 
     /// Notes who has signed the last blocks of the period in turn.
-    fn mind_signers(&mut self) {
+    fn tick_signers(&mut self) {
         let before = std::mem::replace(&mut self.signed_before, self.executed);
         for slot in before.minus(BLOCKS_CHECKED).0 + 1..=before.0 {
             let slot = Slot(slot);
@@ -287,7 +287,7 @@ impl Replica {
         }
     }
 
-    /// Tells the ordering up to which slot all replies are settled.
+    /// Reports to the ordering up to which slot all replies are settled.
     pub(super) fn report_settled(&mut self) {
         let settled = self.unsettled.first().map_or(self.executed, |first| first.minus(1));
         self.inbox.push_back(EngineEvent::Settled(settled));
@@ -316,7 +316,7 @@ impl Replica {
             Statement::Block(slot) => {
                 self.note_shares(slot);
                 let relies =
-                    |key: Key| self.waiting.connection(&key).is_some_and(|of| self.relying.contains(&of));
+                    |key: Key| self.waiting.connection(&key).is_some_and(|connection| self.relying.contains(&connection));
                 if self.system.version < Version::V0_2_0
                     || self.blocks.answered_by(slot, &self.waiting).any(relies)
                 {
@@ -417,7 +417,7 @@ impl Replica {
 
     /// Repeats messages that may have been lost: shares, an unfinished checkpoint vote and key generation.
     pub(super) fn repeat(&mut self) {
-        self.quota.restart();
+        self.quota.reset();
         if self.system.version >= Version::V0_2_0 {
             self.local.verifier.verify_together();
             if self.genesis.durable {
@@ -425,17 +425,17 @@ impl Replica {
             }
         }
         self.checkpoints.period_passed();
-        self.mind_results();
-        self.mind_cases();
-        self.mind_configurations();
+        self.tick_results();
+        self.tick_cases();
+        self.tick_configurations();
         self.tick_orders();
-        self.mind_keys();
-        self.mind_finishing();
+        self.advance_keys();
+        self.tick_finishing();
         self.turn_away_postponed();
-        self.mind_reads();
-        self.mind_program();
-        self.mind_memory();
-        self.mind_signers();
+        self.tick_reads();
+        self.tick_program();
+        self.tick_rollback_detection();
+        self.tick_signers();
         self.tick_replay();
         self.tick_idling();
         self.tick_state_size();

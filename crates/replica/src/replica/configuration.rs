@@ -44,9 +44,9 @@ pub(super) struct Transition {
     /// certified state may be the one with which they began.
     before_later: Option<Box<Reconfiguration>>,
     /// An order like `later`, according to a peer. It counts once enough peers are in a later configuration.
-    told: Option<Box<Reconfiguration>>,
-    /// Whether the administrator has told it, so that it counts at once. No peer of before may be left.
-    is_vouched: bool,
+    reported: Option<Box<Reconfiguration>>,
+    /// Whether the administrator has sent it, so that it counts at once. All previous peers may have left.
+    is_from_administrator: bool,
     /// Replicas that were in a later configuration in this period.
     ahead: BTreeSet<ReplicaId>,
     /// Messages for the ordering in the next configuration.
@@ -98,13 +98,13 @@ impl Transition {
         self.later.is_some()
     }
 
-    /// The last slot before the present configuration.
+    /// The last slot before the current configuration.
     pub(super) fn began_after(&self) -> Slot {
         self.opening.as_ref().map(|opening| opening.checkpoint.slot).unwrap_or_default()
     }
 }
 
-/// A configuration that begins or goes on after a certified state.
+/// A configuration that begins or continues after a certified state.
 pub(super) struct Beginning {
     configuration: Configuration,
     group: Group,
@@ -166,7 +166,8 @@ impl Replica {
         }
     }
 
-    /// Has the readmission certificates ordered, while they can still help. The second one has no effect.
+    /// Offers the readmission certificates to the log, while they can still help. The second one has no
+    /// effect.
     fn ask_to_rejoin(&mut self) {
         if let Some(readmission) = self.transition.readmission
             && self.is_useful(&readmission)
@@ -234,7 +235,7 @@ impl Replica {
             return;
         }
         if is_new {
-            self.transition.told = Some(order);
+            self.transition.reported = Some(order);
         } else {
             self.transition.before_later = Some(order);
             self.regroup();
@@ -252,14 +253,14 @@ impl Replica {
             self.turn_to(order);
         } else if order.configuration > self.local.group.configuration {
             self.on_reconfigured(order);
-            self.transition.is_vouched = self.transition.told.is_some();
+            self.transition.is_from_administrator = self.transition.reported.is_some();
         } else {
             self.keep_order(Order::Reconfigure(order));
-            self.mind_keys();
+            self.advance_keys();
         }
     }
 
-    /// Whether the administrator wants a resharing after the present configuration.
+    /// Whether the administrator wants a resharing after the current configuration.
     pub(super) fn expects_resharing(&self) -> bool {
         let mut orders = self.pending_reconfiguration().into_iter().chain(self.system.resharing.order.as_deref());
         orders.any(|order| order.configuration == self.system.configurations.number())
@@ -277,7 +278,7 @@ impl Replica {
         })
     }
 
-    /// Tells the runtime the members of the configuration, or of the later one from which this replica
+    /// Sends the runtime the members of the configuration, or of the later one from which this replica
     /// fetches the state.
     pub(super) fn regroup(&mut self) {
         let known = Arc::new(self.known_replicas());
@@ -298,7 +299,7 @@ impl Replica {
                 later: [order]
                     .into_iter()
                     .chain(before_later)
-                    .flat_map(|of| of.groups(self.service))
+                    .flat_map(|order| order.groups(self.service))
                     .collect(),
                 contacts: order.next.members.iter().map(Member::contact).collect(),
                 order: Some(order.clone()),
@@ -333,7 +334,7 @@ impl Replica {
     }
 
     /// Ends a period. Fetches the state of a later configuration if this replica has made no progress.
-    pub(super) fn mind_configurations(&mut self) {
+    pub(super) fn tick_configurations(&mut self) {
         self.transition.shown.clear();
         let before = std::mem::replace(&mut self.transition.executed_before, self.executed);
         self.transition.moved = self.transition.moved.filter(|slot| *slot > self.system.slot);
@@ -349,21 +350,21 @@ impl Replica {
         self.ask_to_rejoin();
     }
 
-    /// Fetches the state from the members of a later configuration, if one has begun. `are_ahead` tells
+    /// Fetches the state from the members of a later configuration, if one has begun. `are_ahead` says
     /// whether a correct peer is in it.
     fn turn_to_next_members(&mut self, are_ahead: bool) {
-        let is_sure = are_ahead || self.transition.is_vouched;
-        // A faulty peer may have told the order early. Then the members of before still need this replica's
+        let is_sure = are_ahead || self.transition.is_from_administrator;
+        // A faulty peer may have sent the order early. Then the previous members still need this replica's
         // vote for their last state. So without a correct witness, it turns to the ones and the others by
         // turns.
         let turn = self.transition.stood.is_multiple_of(PERIODS_AT_AN_END);
         if turn && !is_sure && self.transition.is_guess && !self.transfer.is_wanted() {
             (self.transition.later, self.transition.is_guess) = (None, false);
             self.regroup();
-        } else if (is_sure || (turn && self.is_told_by_log()))
-            && let Some(order) = self.transition.told.take()
+        } else if (is_sure || (turn && self.is_confirmed_by_log()))
+            && let Some(order) = self.transition.reported.take()
         {
-            (self.transition.is_guess, self.transition.is_vouched) = (!is_sure, false);
+            (self.transition.is_guess, self.transition.is_from_administrator) = (!is_sure, false);
             if self.transition.later.as_ref() != Some(&order) {
                 self.turn_to(order);
             }
@@ -389,13 +390,13 @@ impl Replica {
         }
     }
 
-    /// Whether the log that this replica executed ends with the order of which it was told.
-    fn is_told_by_log(&self) -> bool {
+    /// Whether the log that this replica executed ends with the reported order.
+    fn is_confirmed_by_log(&self) -> bool {
         let begun = self.system.resharing.begun(self.system.configurations.current());
-        self.is_at_the_end() && begun.is_some() && begun == self.transition.told.as_deref()
+        self.is_at_the_end() && begun.is_some() && begun == self.transition.reported.as_deref()
     }
 
-    /// Goes on from a stable checkpoint that is on disk: in the next configuration, if it begins with that
+    /// Continues from a stable checkpoint that is on disk: in the next configuration, if it begins with that
     /// state.
     pub(super) fn on_stable(&mut self, certificate: CheckpointCertificate) {
         if !self.enter_configuration(&certificate) {
@@ -412,7 +413,7 @@ impl Replica {
         self.engine = configuration.protocol.start(self.local.clone(), self.config.consensus.clone());
         self.transition.opening = Some(certificate.clone());
         (self.transition.contacts, self.transition.members) = (configuration.contacts(), order);
-        (self.transition.later, self.transition.told, self.transition.is_vouched) = (None, None, false);
+        (self.transition.later, self.transition.reported, self.transition.is_from_administrator) = (None, None, false);
         self.transition.is_guess = false;
         self.transition.administrator = None;
     }
@@ -441,7 +442,7 @@ impl Replica {
         new.iter().for_each(|member| self.shares.replace(*member));
         self.accused.retain(|member| self.local.group.contains(*member) && !new.contains(member));
         for timer in
-            [EngineTimer::Patience, EngineTimer::NewView, EngineTimer::Status, EngineTimer::Gathering]
+            [EngineTimer::Request, EngineTimer::NewView, EngineTimer::Status, EngineTimer::Gathering]
         {
             self.effects.push(Effect::Disarm(Timer::Consensus(timer)));
         }
@@ -485,7 +486,7 @@ impl Replica {
             self.certify_endpoints();
         }
         self.speak(false);
-        self.change_host(certificate.checkpoint.slot);
+        self.replace_host(certificate.checkpoint.slot);
         true
     }
 
@@ -512,7 +513,7 @@ impl Replica {
         }
     }
 
-    /// Tells the ordering the last slot of the configuration, if it is known.
+    /// Gives the ordering the last slot of the configuration, if it is known.
     pub(super) fn show_barrier(&mut self) {
         let barrier = self.barrier();
         self.inbox.extend(barrier);
@@ -596,7 +597,7 @@ mod tests {
                 let slot = 10 + 200 * u64::from(configuration);
                 let word = readmission(&genesis, 99, 1, configuration, seed);
                 let place = at(slot, Version::V0_1_0);
-                assert!(system.configurations.admit(ReplicaId(1), &word, place, &genesis));
+                assert!(system.configurations.readmit(ReplicaId(1), &word, place, &genesis));
                 if configuration < earlier {
                     let barrier = system.configurations.barrier().expect("just admitted");
                     assert!(system.configurations.end_slot(barrier.slot));
@@ -611,7 +612,7 @@ mod tests {
             }
             assert!(voted > 0, "it votes at all");
             let after = votes_after(&mut waiting(&genesis), barrier, SystemState::new(&genesis));
-            assert!(after.iter().any(|slot| *slot > barrier), "without a barrier it goes on");
+            assert!(after.iter().any(|slot| *slot > barrier), "without a barrier it continues");
         }
     }
 
@@ -629,7 +630,7 @@ mod tests {
             take_over(&mut replica, Slot(10), SystemState::new(&genesis));
             replica.executed = executed;
             replica.on_moved(certificate(Slot(40)));
-            assert!(!asks(&mut replica, Event::Timer(Timer::Repeat)), "it has had no time to go on");
+            assert!(!asks(&mut replica, Event::Timer(Timer::Repeat)), "it has had no time to continue");
             replica
         };
         let period = |replica: &mut Replica| asks(replica, Event::Timer(Timer::Repeat));
@@ -659,7 +660,7 @@ mod tests {
         };
         let mut replica = waiting(&genesis);
         replica.on_reconfigured(order(3));
-        assert!(!follows(&mut replica), "a single peer told it");
+        assert!(!follows(&mut replica), "a single peer reported it");
         step(&mut replica, Event::Order(Order::Reconfigure(order(0))));
         assert!(!follows(&mut replica), "the log has yet to decide on it");
         step(&mut replica, Event::Order(Order::Reconfigure(order(3))));
@@ -729,9 +730,9 @@ mod tests {
         let status = SyncMessage::Status { view: View(0), installed: true, decided: Slot(0) };
         let status = smr_consensus::Message::Pbft(pbft::Message::SyncMessage(status));
         replica.on_elsewhere(ReplicaId(3), genesis.members[3].channel, ConfigurationNumber(0), status);
-        let told = Message::Peer(PeerMessage::Reconfigured(present));
+        let reported = Message::Peer(PeerMessage::Reconfigured(present));
         assert!(
-            replica.effects.iter().any(|of| matches!(of, Effect::Send { message, .. } if *message == told))
+            replica.effects.iter().any(|effect| matches!(effect, Effect::Send { message, .. } if *message == reported))
         );
     }
 
@@ -751,7 +752,7 @@ mod tests {
         let mut replica = replica.expect("its disk is empty");
         assert!(replica.group().configuration < number);
         let certifiers =
-            |replica: &Replica| replica.known_replicas().later.iter().any(|of| of.keys == first.keys);
+            |replica: &Replica| replica.known_replicas().later.iter().any(|group| group.keys == first.keys);
         assert!(!certifiers(&replica));
         replica.on_reconfigured(Box::new(begun));
         assert!(certifiers(&replica), "they certified the state with which its configuration began");
@@ -772,11 +773,11 @@ mod tests {
             let (incarnation, verifier) = (key(27).public(), Arc::new(Verifier::new(8)));
             match Replica::resume(genesis.clone(), ReplicaId(2), secrets(7), incarnation, verifier, found) {
                 Ok(replica) => assert!(!has_left && replica.transition.fetches() && !replica.votes()),
-                Err(why) => assert!(has_left && matches!(why, crate::CannotGoOn::Left(_)), "{why}"),
+                Err(why) => assert!(has_left && matches!(why, crate::CannotResume::Left(_)), "{why}"),
             }
             let word = readmission(&genesis, 99, 1, configuration.into(), 50 + configuration);
             let place = at(10 + 200 * u64::from(configuration), Version::V0_1_0);
-            assert!(system.configurations.admit(ReplicaId(1), &word, place, &genesis));
+            assert!(system.configurations.readmit(ReplicaId(1), &word, place, &genesis));
             let barrier = system.configurations.barrier().expect("just admitted");
             assert!(system.configurations.end_slot(barrier.slot));
         }

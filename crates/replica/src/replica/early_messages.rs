@@ -47,8 +47,8 @@ impl Early {
 
     /// Takes the messages for `configuration`.
     pub fn take(&mut self, configuration: ConfigurationNumber) -> Vec<(Sender, Vec<Message>)> {
-        let Early { configuration: of, members } = std::mem::take(self);
-        let members = members.into_iter().filter(|_| of == configuration);
+        let Early { configuration: kept_for, members } = std::mem::take(self);
+        let members = members.into_iter().filter(|_| kept_for == configuration);
         members.map(|(from, said)| (from, said.messages)).collect()
     }
 }

@@ -18,7 +18,7 @@ const ASK_AGAIN_MS: u64 = 10_000;
 
 impl Replica {
     /// Asks for a renewal if half of the validity has passed by this replica's clock.
-    pub(super) fn mind_endpoints(&mut self, clock: Timestamp) {
+    pub(super) fn tick_endpoints(&mut self, clock: Timestamp) {
         // The absolute difference, since a clock can be set back.
         let asked_lately = clock.0.abs_diff(self.renewal_asked.0) < ASK_AGAIN_MS;
         if !asked_lately

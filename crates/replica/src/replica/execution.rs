@@ -108,7 +108,7 @@ match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.gen
             // the slot was admitted.
             self.inbox.push_back(EngineEvent::Executed(slot));
         }
-        self.go_on_finishing();
+        self.continue_finishing();
     }
 
     /// Checks each command of a request. These checks are the decisive ones, since a faulty primary can put
@@ -207,7 +207,7 @@ match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.gen
             | Applied::Checkpoint => {}
             Applied::Configures => {
                 self.show_barrier();
-                self.mind_keys();
+                self.advance_keys();
             }
             Applied::NextKey => self.offer_orders(),
             // Under a version that this program does not follow, its state would differ from the others'.
@@ -298,7 +298,7 @@ match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.gen
                 MemberState::Running(command) | MemberState::RunningOverLimit(command) if waits[command] => {
                     let position = u32::try_from(command).expect("a batch has fewer commands");
                     self.system.parked.park(slot, position, (client, about));
-                    self.tell_parked((client, about));
+                    self.report_parked((client, about));
                     continue;
                 }
                 MemberState::Running(command) | MemberState::RunningOverLimit(command) => {

@@ -7,7 +7,8 @@ use smr_wire::Slot;
 use super::Replica;
 
 impl Replica {
-    /// Checks that the parts of this replica agree with each other. The error is the invariant that is broken.
+    /// Checks that the parts of this replica agree with each other. The error is the invariant that is
+    /// broken.
     pub fn check_invariants(&self) -> Result<(), &'static str> {
         // A halted replica may have stopped in the middle of a slot.
         if self.halted.is_some() {

@@ -29,8 +29,8 @@ pub enum Wants {
 }
 
 impl Voice {
-    /// The next action, if there is one. `share` is the present share of this replica, which it deals to new
-    /// members. `waited` tells that the time for late participants is over.
+    /// The next action, if there is one. `share` is the current share of this replica, which it deals to new
+    /// members. `waited` says that the time for late participants is over.
     pub fn next(
         &mut self,
         me: ReplicaId,

@@ -29,7 +29,7 @@ pub(super) struct Held {
 }
 
 impl Keys {
-    /// The key with the present shares, once there is one.
+    /// The key with the current shares, once there is one.
     pub(super) fn present(&self) -> Option<&Held> {
         self.0.last()
     }

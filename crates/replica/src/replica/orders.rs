@@ -36,7 +36,7 @@ impl Replica {
             Order::Checkpoint(_) => {
                 self.keep_order(order);
                 // The others offer it only if the primary does not.
-                self.go_on_finishing();
+                self.continue_finishing();
             }
             _ => self.keep_order(order),
         }

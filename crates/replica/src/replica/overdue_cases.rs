@@ -45,7 +45,7 @@ impl Replica {
         }
     }
 
-    /// Has this replica's reports count for the silent peers that had the same results. Otherwise a replica
+    /// Counts this replica's reports for the silent peers that had the same results. Otherwise a replica
     /// that lagged, and has caught up under changed code, would get these results marked.
     fn report_for_witnesses(&mut self) {
         let foreseen = &self.cases.foreseen;

@@ -53,21 +53,21 @@ impl Replica {
             PeerMessage::LeavesQuery { slot, block } => self.on_leaves_query(from, slot, block),
             PeerMessage::Leaves { slot, leaves, path } => {
                 self.transfer.received_leaves(from, slot, leaves, &path);
-                self.go_on_fetching();
+                self.continue_fetching();
             }
             PeerMessage::ListsQuery { slot, sections } => {
                 self.on_lists_query(from, slot, &sections);
             }
             PeerMessage::Lists { slot, lists } => {
                 self.transfer.received_lists(from, slot, lists);
-                self.go_on_fetching();
+                self.continue_fetching();
             }
             PeerMessage::ChunksQuery { slot, places } => {
                 self.on_chunks_query(from, slot, &places);
             }
             PeerMessage::Chunks { slot, chunks } => {
                 self.transfer.received(from, slot, chunks);
-                self.go_on_fetching();
+                self.continue_fetching();
             }
         }
     }

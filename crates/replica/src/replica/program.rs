@@ -59,7 +59,7 @@ impl Replica {
         self.releasing.resting = self.other_program_in(system).map(|_| state.to_vec());
     }
 
-    /// Has the application execute a slot. A resting application skips it: the slot has no commands. If a
+    /// Hands a slot to the application. A resting application skips it: the slot has no commands. If a
     /// release in the slot named this program, the application continues after it.
     pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) {
         let slot = work.slot;
@@ -89,7 +89,7 @@ impl Replica {
 
     /// Ends a period. Ends the replica if another program has to continue, as soon as that can begin with the
     /// last checkpoint. Otherwise it would have to execute commands that only this program may execute.
-    pub(super) fn mind_program(&mut self) {
+    pub(super) fn tick_program(&mut self) {
         if !self.is_barred() || self.halted.is_some() {
             return;
         }

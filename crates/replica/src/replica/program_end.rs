@@ -28,11 +28,11 @@ use crate::parameters::version::Version;
 /// Number of fill markers that a primary keeps in progress. Each takes a slot of its own.
 pub(super) const MARKERS: u64 = 4;
 
-/// Number of periods of `repeat_ms` for which an order to finish holds. The administrator repeats it until
-/// the replica ends. If the administrator fails, the replica serves clients again.
+/// Number of periods of `repeat_ms` for which an order to finish is in force. The administrator repeats it
+/// until the replica ends. If the administrator fails, the replica serves clients again.
 const PERIODS: u64 = 20;
 
-/// The positions of commands and checkpoints, which tell whether the replica has finished.
+/// The positions of commands and checkpoints, which show whether the replica has finished.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Finishing {
     /// Periods that are left of the order to finish.
@@ -47,7 +47,7 @@ pub(super) struct Finishing {
 }
 
 impl Finishing {
-    /// Whether the order to finish holds, so that the replica takes no commands.
+    /// Whether the order to finish is in force, so that the replica takes no commands.
     pub(super) fn is_asked(&self) -> bool {
         self.periods_left > 0
     }
@@ -111,16 +111,16 @@ impl Replica {
     }
 
     /// Offers the order for a checkpoint or the next marker, after a slot was admitted.
-    pub(super) fn go_on_finishing(&mut self) {
+    pub(super) fn continue_finishing(&mut self) {
         if self.is_primary() {
             self.open_slots(1);
         }
     }
 
     /// Ends a period. Markers may have been lost, and so may the administrator.
-    pub(super) fn mind_finishing(&mut self) {
+    pub(super) fn tick_finishing(&mut self) {
         self.finishing.periods_left = self.finishing.periods_left.saturating_sub(1);
-        self.covering.period_passed();
+        self.on_demand.period_passed();
         if self.needs_checkpoint()
             && let Some(order) = self.checkpoint_order()
         {
@@ -133,19 +133,19 @@ impl Replica {
     /// Whether the administrator waits for a checkpoint after a later slot.
     fn needs_checkpoint(&self) -> bool {
         let Finishing { commands, cut, .. } = self.finishing;
-        (self.finishing.is_asked() && commands > cut) || self.covering.needs_slots(cut)
+        (self.finishing.is_asked() && commands > cut) || self.on_demand.needs_slots(cut)
     }
 
     /// The order for a checkpoint, if the service would follow it now, and if it is known what the checkpoint
     /// has to cover.
     fn checkpoint_order(&self) -> Option<Order> {
         let last = self.system.programs.last_checkpoint();
-        let follows = self.system.version >= Version::V0_2_0 && self.covering.is_marked();
+        let follows = self.system.version >= Version::V0_2_0 && self.on_demand.is_marked();
         let mut orders = self.orders.iter().map(|pending| &pending.order);
         orders.find(|order| matches!(order, Order::Checkpoint(order) if follows && last == Some(order.last))).cloned()
     }
 
-    /// Has the ordered checkpoint taken, or offers some fill markers, if the administrator waits for a
+    /// Offers the order for a checkpoint, or some fill markers, if the administrator waits for a
     /// checkpoint after a later slot.
     pub(super) fn open_slots(&mut self, markers: u64) {
         if !self.needs_checkpoint() {

@@ -1,16 +1,16 @@
 //! Answers reads without a slot, and so without a disk, if machines do not lie.
 //!
 //! ```text
-//!   reads arrive --ReadQuery--> all --ReadIndex: my last proposed slot--> a quorum has told
+//!   reads arrive --ReadQuery--> all --ReadIndex: my last proposed slot--> a quorum has answered
 //!     --> execution has reached the highest of these slots --> the application reads at rest --> replies
 //! ```
 //!
 //! A quorum has voted for each command whose client had its answer before the read arrived. That quorum and
-//! the one that tells have a replica in common, so the state contains the command. No clock is involved. One
-//! query serves all reads that have arrived since the last one.
+//! the one that answers have a replica in common, so the state contains the command. No clock is involved.
+//! One query serves all reads that have arrived since the last one.
 //!
 //! If anything is unusual, a read goes through the log like any other command: while the view or the
-//! configuration changes, if too few replicas tell in time, or if the application is not at rest.
+//! configuration changes, if too few replicas answer in time, or if the application is not at rest.
 //!
 //! Source: the read index of Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.4. Here each
 //! contact asks a quorum itself, so it works without a primary.
@@ -61,8 +61,8 @@ struct Round {
     name: Digest,
     configuration: ConfigurationNumber,
     reads: Vec<Read>,
-    /// Replicas that have told their last proposed slot, and the highest of these.
-    told: BTreeSet<ReplicaId>,
+    /// Replicas that have reported their last proposed slot, and the highest of these.
+    answered: BTreeSet<ReplicaId>,
     slot: Slot,
     /// Whether it was here already when the last period ended.
     is_old: bool,
@@ -117,18 +117,18 @@ impl Replica {
         let quorum = self.local.group.quorum();
         if let Some(round) = self.reading.rounds.last_mut()
             && (round.name, round.configuration) == (name, configuration)
-            && round.told.len() < quorum
+            && round.answered.len() < quorum
         {
-            round.told.insert(from);
+            round.answered.insert(from);
             // Slots that are decided here are executed soon, and the application is not at rest before.
             round.slot = round.slot.max(slot).max(self.system.slot);
         }
     }
 
-    /// Has the application answer the reads that are due, and asks for those that have come since.
-    pub(super) fn go_on_reading(&mut self) {
+    /// Hands the reads that are due to the application, and asks for those that have come since.
+    pub(super) fn continue_reading(&mut self) {
         let (quorum, executed) = (self.local.group.quorum(), self.executed);
-        let is_due = |round: &mut Round| round.told.len() >= quorum && round.slot <= executed;
+        let is_due = |round: &mut Round| round.answered.len() >= quorum && round.slot <= executed;
         let due: Vec<Round> = self.reading.rounds.extract_if(.., is_due).collect();
         due.into_iter().for_each(|round| self.read(round));
         if !self.reading.next.is_empty() && self.open_query().is_none() {
@@ -143,8 +143,8 @@ impl Replica {
         };
         let digests: Vec<Digest> = reads.iter().map(|read| read.entry.digest()).collect();
         let name = Digest::of_value("SMRCLOUD-READS-V1", &digests);
-        let (configuration, told) = (self.local.group.configuration, BTreeSet::from([self.local.me]));
-        self.reading.rounds.push(Round { name, configuration, reads, told, slot, is_old: false });
+        let (configuration, answered) = (self.local.group.configuration, BTreeSet::from([self.local.me]));
+        self.reading.rounds.push(Round { name, configuration, reads, answered, slot, is_old: false });
         self.broadcast(PeerMessage::ReadQuery { round: name });
     }
 
@@ -218,7 +218,7 @@ impl Replica {
 
     /// Ends a period. Reads that waited for all of it go through the log, and so do those behind a query
     /// without a quorum. A younger query is repeated, since it may have been lost.
-    pub(super) fn mind_reads(&mut self) {
+    pub(super) fn tick_reads(&mut self) {
         let mut late = Vec::new();
         match self.open_query().map(|round| (round.is_old, round.name)) {
             Some((true, _)) => late.append(&mut self.reading.next),
@@ -232,7 +232,7 @@ impl Replica {
 
     /// The query that lacks a quorum.
     fn open_query(&self) -> Option<&Round> {
-        self.reading.rounds.last().filter(|round| round.told.len() < self.local.group.quorum())
+        self.reading.rounds.last().filter(|round| round.answered.len() < self.local.group.quorum())
     }
 
     pub(super) fn drop_reads_of(&mut self, closed: ConnectionId) {

@@ -96,7 +96,7 @@ impl Replica {
     }
 
     /// Whether the events for the ordering have to wait. Those that their senders repeat are dropped.
-    pub(super) fn holds_ordering(&mut self) -> bool {
+    pub(super) fn pauses_ordering(&mut self) -> bool {
         if let Some(until) = self.replaying.until {
             let rests = self.restoring.is_none() && self.draining.is_none() && self.executing.is_empty();
             if self.executed >= until || rests {
@@ -105,13 +105,13 @@ impl Replica {
         }
         // Without a vote, a replica only follows. After a loss of all trusted cores, the others need its
         // seal.
-        let holds = self.replaying.is_under_way() || (self.replaying.differs() && self.local.votes);
-        if holds {
+        let is_paused = self.replaying.is_under_way() || (self.replaying.differs() && self.local.votes);
+        if is_paused {
             self.inbox.retain(|event| {
                 !matches!(event, EngineEvent::Message(_) | EngineEvent::Offer(_) | EngineEvent::Settled(_))
             });
         }
-        holds
+        is_paused
     }
 
     fn end_replay(&mut self) {
@@ -134,7 +134,7 @@ impl Replica {
         let results = || Results { slot, history: abridged(history), program, commands: commands.to_vec() };
         let Replaying { witness, differing, .. } = &mut self.replaying;
         let is_past =
-            |of: &&mut Differing| of.difference.kind == DifferenceKind::Result && of.difference.slot <= slot;
+            |known: &&mut Differing| known.difference.kind == DifferenceKind::Result && known.difference.slot <= slot;
         if let Some(differing) = differing.as_mut().filter(is_past) {
             differing.results.insert(slot, results());
             return;
@@ -148,7 +148,7 @@ impl Replica {
                 self.effects.push(Effect::Result { slot, which: WhichCommand::Nth(equal) });
             }
             // The command has ended after all.
-            Some(_) if differing.as_ref().is_some_and(|of| of.difference.slot == slot) => {
+            Some(_) if differing.as_ref().is_some_and(|known| known.difference.slot == slot) => {
                 self.resume_signing();
             }
             Some(_) => {}
@@ -187,7 +187,7 @@ impl Replica {
     /// would undo a command that has ended before.
     pub(super) fn stalls_replay(&mut self, slot: Slot, word: &str) -> bool {
         let stored =
-            self.executing.get(&slot).and_then(|of| self.replaying.witness.commands(slot, &of.history));
+            self.executing.get(&slot).and_then(|executing| self.replaying.witness.commands(slot, &executing.history));
         if stored.is_some() && !self.replaying.differs() {
             let difference = Difference { slot, command: word.to_owned(), kind: DifferenceKind::Endless };
             self.differ(difference, self.executed.next(), BTreeMap::new());
@@ -230,7 +230,7 @@ impl Replica {
     }
 
     pub(super) fn on_history(&mut self, from: ReplicaId, first: Slot, confirmed: Slot) {
-        if let Some(differing) = self.replaying.differing.as_mut().filter(|of| of.difference.slot == first) {
+        if let Some(differing) = self.replaying.differing.as_mut().filter(|known| known.difference.slot == first) {
             differing.confirmed.insert(from, confirmed);
         }
     }
@@ -266,7 +266,7 @@ impl Replica {
 
     /// Handles the operator's order to give up the witnessed history from `slot` on.
     pub(super) fn on_replay_accepted(&mut self, slot: Slot, accepted: Accepted) {
-        let Some(differing) = self.replaying.differing.as_mut().filter(|of| of.difference.slot == slot)
+        let Some(differing) = self.replaying.differing.as_mut().filter(|known| known.difference.slot == slot)
         else {
             return;
         };
@@ -285,7 +285,7 @@ impl Replica {
     fn resume_signing(&mut self) {
         self.replaying.differing = None;
         if let Some(first) = self.cases.differs_from.take() {
-            self.go_on_signing(first);
+            self.continue_signing(first);
         }
     }
 
@@ -407,11 +407,11 @@ mod tests {
     #[test]
     fn a_replay_that_starves_does_not_vote_before_it_has_compared() {
         let mut replica = starved();
-        assert!(replica.holds_ordering());
+        assert!(replica.pauses_ordering());
         let difference = replica.status().replay_differs.expect("it does not end");
         assert_eq!(difference.to_string(), "a command in slot 1 does not end, though it did before");
         step(&mut replica, executed([1, 2]));
-        assert!(!replica.holds_ordering());
+        assert!(!replica.pauses_ordering());
     }
 
     #[test]
@@ -419,7 +419,7 @@ mod tests {
         let mut replica = starved();
         step(&mut replica, Event::AcceptReplay { slot: SLOT, accepted: Accepted::Replay });
         step(&mut replica, Event::Timer(Timer::Repeat));
-        assert!(!replica.holds_ordering());
+        assert!(!replica.pauses_ordering());
         step(&mut replica, executed([9, 9]));
         assert_eq!(replica.status().replay_differs, None);
     }

@@ -117,8 +117,9 @@ impl Comparing {
 }
 
 impl Replica {
-    /// Shows the results of new slots to the others, and goes on comparing theirs. Called every `repeat_ms`.
-    pub(super) fn mind_results(&mut self) {
+    /// Shows the results of new slots to the others, and continues to compare theirs. Called every
+    /// `repeat_ms`.
+    pub(super) fn tick_results(&mut self) {
         let (oldest, now) = (self.executed.minus(RESULTS_KEPT), self.system.slot);
         let comparing = &mut self.comparing;
         comparing.results = comparing.results.split_off(&oldest);
@@ -208,12 +209,12 @@ impl Replica {
     /// Notes the commands of `slot` that did something else at a peer.
     pub(super) fn on_command_results(&mut self, from: ReplicaId, slot: Slot, theirs: &[u64]) {
         let most = self.comparing.differing_max(from, &self.cases.foreseen);
-        let (_, told) = self.comparing.differing.entry(from).or_default();
+        let (_, count) = self.comparing.differing.entry(from).or_default();
         // Periods of two replicas may overlap.
-        if *told >= 2 * most {
+        if *count >= 2 * most {
             return;
         }
-        *told += 1;
+        *count += 1;
         let theirs: BTreeSet<&u64> = theirs.iter().collect();
         let own = self.comparing.results.get(&slot).map_or(&[][..], Vec::as_slice);
         for (index, _) in own.iter().enumerate().filter(|(_, result)| !theirs.contains(result)) {

@@ -1,5 +1,5 @@
 //! Notices that the disk of this replica was set back, for example with its whole virtual machine. Its store
-//! then lacks votes, and nothing on the machine tells.
+//! then lacks votes, and nothing on the machine shows that.
 //!
 //! Before a replica votes for a checkpoint, its disk has the record that it has reached the slot. So if a
 //! certificate contains its vote for a slot that its store does not know, the store is older than the vote.
@@ -21,7 +21,7 @@ use crate::interface::status::Halt;
 const PERIODS: u32 = 8;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Remembering {
+pub(super) struct RollbackDetection {
     /// The last checkpoint that the store knew at the start, or for which this process has voted.
     known: Slot,
     periods_left: u32,
@@ -33,29 +33,29 @@ impl Replica {
         let (_, kept) = self.keeping.kept;
         let is_asked = self.returns && self.local.group.is_bound_by_disk();
         let periods_left = if is_asked { PERIODS } else { 0 };
-        self.remembering = Remembering { known: kept.max(self.finishing.last_cut()), periods_left };
+        self.rollback_detection = RollbackDetection { known: kept.max(self.finishing.last_cut()), periods_left };
     }
 
     /// Asks the others as after a return, since the protocol counts on the disk from now on. It may have been
     /// set back while trusted cores remembered the votes.
     pub(super) fn count_on_store(&mut self) {
         if self.returns {
-            self.remembering.periods_left = PERIODS;
+            self.rollback_detection.periods_left = PERIODS;
         }
     }
 
     /// Notes that this process votes for the checkpoint after `slot`.
     pub(super) fn note_checkpoint_vote(&mut self, slot: Slot) {
-        self.remembering.known = self.remembering.known.max(slot);
+        self.rollback_detection.known = self.rollback_detection.known.max(slot);
     }
 
     /// Begins a period. Asks the others for their last certificate, by a vote for a checkpoint that is
     /// stable.
-    pub(super) fn mind_memory(&mut self) {
-        if self.remembering.periods_left == 0 {
+    pub(super) fn tick_rollback_detection(&mut self) {
+        if self.rollback_detection.periods_left == 0 {
             return;
         }
-        self.remembering.periods_left -= 1;
+        self.rollback_detection.periods_left -= 1;
         let stable = self.checkpoints.certificate_from(Slot(0)).map(|certificate| certificate.checkpoint);
         let checkpoint = stable.unwrap_or(Checkpoint { slot: Slot(0), digest: Digest::default() });
         let signature = self.local.sign(&checkpoint.statement(&self.local.group));
@@ -71,7 +71,7 @@ impl Replica {
         let (slot, group) = (certificate.checkpoint.slot, &self.local.group);
         // Earlier votes may be those of an earlier incarnation.
         let is_present = self.local.votes && slot > self.transition.began_after();
-        let may_have = slot > self.remembering.known && is_present && group.is_bound_by_disk();
+        let may_have = slot > self.rollback_detection.known && is_present && group.is_bound_by_disk();
         let statement = certificate.checkpoint.statement(group);
         // The successor of a replaced replica has the same number.
         let is_own = |(author, signature): &(ReplicaId, Signature)| {

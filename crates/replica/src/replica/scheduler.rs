@@ -14,7 +14,7 @@ use crate::interface::effect::{Effect, WhichHost};
 use crate::state::system::SystemState;
 
 impl Replica {
-    /// The host for a state. `usual` if the present one has the right scheduler.
+    /// The host for a state. `usual` if the current one has the right scheduler.
     pub(super) fn host_for(&mut self, system: &SystemState, usual: WhichHost) -> WhichHost {
         let needed = &system.configurations.current().scheduling;
         if self.hosted == *needed {
@@ -25,7 +25,7 @@ impl Replica {
     }
 
     /// Replaces the host if the configuration that begins after `slot` has another scheduler.
-    pub(super) fn change_host(&mut self, slot: Slot) {
+    pub(super) fn replace_host(&mut self, slot: Slot) {
         let needed = self.system.configurations.current().scheduling.clone();
         if self.hosted == needed {
             return;

@@ -13,11 +13,11 @@ use crate::state::system::SystemCommand;
 impl Replica {
     pub(super) fn on_secrets(&mut self, secrets: Secrets) {
         self.secrets = secrets;
-        self.mind_keys();
+        self.advance_keys();
     }
 
     /// Takes the next step with the decryption keys, if one is due.
-    pub(super) fn mind_keys(&mut self) {
+    pub(super) fn advance_keys(&mut self) {
         if let Some(key) = self.superseding_key() {
             let (_, on_disk) = self.keeping.kept;
             if on_disk >= self.system.resharing.since {
@@ -41,14 +41,14 @@ impl Replica {
         }
     }
 
-    /// Whether a resharing is about to begin, or goes on with a key that this replica has lost.
+    /// Whether a resharing is about to begin, or is in progress with a key that this replica has lost.
     fn needs_next_key(&self) -> bool {
         let Some(pending) = &self.system.resharing.pending else { return self.expects_resharing() };
         let receiver = pending.ceremony().setup().encryption_keys.get(self.local.me.index());
         receiver.is_some_and(|key| self.secrets.decrypting(*key).is_none())
     }
 
-    /// The next decryption key, if the present share is encrypted to it.
+    /// The next decryption key, if the current share is encrypted to it.
     fn superseding_key(&self) -> Option<EncryptionKey> {
         self.secrets.next_key().filter(|next| self.system.receiver(self.local.me) == Some(*next))
     }

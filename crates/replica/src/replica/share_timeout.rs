@@ -84,7 +84,7 @@ impl Replica {
         let late: Vec<(Slot, Missing)> =
             self.awaiting.blocks.iter().map(|(slot, missing)| (*slot, *missing)).collect();
         // Four times the usual wait, since a busy service would be busier if all replicas signed.
-        let patience_ms = LOOK_MS.max(4 * self.awaiting.usual_ms);
+        let timeout_ms = LOOK_MS.max(4 * self.awaiting.usual_ms);
         for (slot, Missing { since, is_asked }) in late {
             let waited_ms = self.clock.since(since);
             if !self.is_awaited(slot) {
@@ -93,7 +93,7 @@ impl Replica {
                     self.unsettled.remove(&slot);
                     self.report_settled();
                 }
-            } else if waited_ms >= patience_ms && !is_asked && !self.has_shares(slot) {
+            } else if waited_ms >= timeout_ms && !is_asked && !self.has_shares(slot) {
                 self.awaiting.blocks.insert(slot, Missing { since, is_asked: true });
                 self.ask_shares(slot);
             }

@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::interface::effect::Effect;
-use crate::state::state_size::Change;
+use crate::state::state_size::Estimate;
 use crate::state::system::SystemCommand;
 use crate::parameters::version::Version;
 
@@ -23,9 +23,9 @@ impl Replica {
     }
 
     pub(super) fn on_growth(&mut self, growth: Option<i64>) {
-        let unmeasured = Change::Unmeasured { time: self.system.time, log_bytes: self.since_checkpoint };
-        let change = growth.map_or(unmeasured, Change::Growth);
-        if self.may_vote_on_size() && self.system.size.is_outdated(change, &self.config) {
+        let unmeasured = Estimate::Unmeasured { time: self.system.time, log_bytes: self.since_checkpoint };
+        let estimate = growth.map_or(unmeasured, Estimate::Growth);
+        if self.may_vote_on_size() && self.system.size.is_outdated(estimate, &self.config) {
             self.has_offered_size = true;
             self.offer_system(&SystemCommand::Resized { last: self.system.size.slot() });
         }

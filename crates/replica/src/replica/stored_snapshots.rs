@@ -42,20 +42,20 @@ pub struct Found {
     /// The last order for other members that this replica knows. Without a checkpoint, it begins with their
     /// group.
     pub order: Option<Box<Reconfiguration>>,
-    /// The administrator's key of now, if it is not that of the genesis.
+    /// The administrator's current key, if it is not that of the genesis.
     pub administrator: Option<PublicKey>,
 }
 
 /// Reason why a replica cannot resume from its disk.
 #[derive(Debug, thiserror::Error)]
-pub enum CannotGoOn {
+pub enum CannotResume {
     #[error(transparent)]
     Unfit(#[from] Unfit),
     /// The snapshot is certified, but this version of the program cannot read it.
     #[error("the state on disk was written by another version of this program: {0}")]
     Foreign(String),
     /// The replica is no member any more.
-    #[error("configuration {0} of the service goes on without this replica")]
+    #[error("configuration {0} of the service continues without this replica")]
     Left(ConfigurationNumber),
 }
 
@@ -70,7 +70,7 @@ pub(super) enum Restoring {
     Application { certificate: CheckpointCertificate, system: Box<SystemState> },
     /// Being restored by a new host, which then executes the later slots again.
     Again { slot: Slot, system: Box<SystemState> },
-    /// The present state after this slot, being restored by a host with another scheduler.
+    /// The current state after this slot, being restored by a host with another scheduler.
     Rescheduled(Slot),
 }
 
@@ -96,7 +96,7 @@ impl Replica {
         incarnations: impl Into<Incarnations>,
         verifier: Arc<Verifier>,
         found: Found,
-    ) -> Result<Replica, CannotGoOn> {
+    ) -> Result<Replica, CannotResume> {
         let (Found { checkpoint, mut records, initial, order, administrator }, incarnations) =
             (found, incarnations.into());
         let last_order = order.clone();
@@ -123,12 +123,12 @@ impl Replica {
         let mut base = None;
         if let Some((certificate, image)) = checkpoint {
             let (mut system, application) =
-                image.read(&replica.genesis).map_err(|why| CannotGoOn::Foreign(why.to_string()))?;
+                image.read(&replica.genesis).map_err(|why| CannotResume::Foreign(why.to_string()))?;
             let configuration = system.configurations.current();
             let identity = replica.secrets.identity.public();
             if !configuration.names(me, &identity) {
                 let order = last_order.filter(|order| order.adds_after(me, &identity, configuration.number));
-                return replica.join_again(order.ok_or(CannotGoOn::Left(configuration.number))?, records);
+                return replica.join_again(order.ok_or(CannotResume::Left(configuration.number))?, records);
             }
             if configuration.number > ConfigurationNumber(0) {
                 let beginning = Beginning::after(&mut system, replica.service, &certificate);
@@ -161,7 +161,7 @@ impl Replica {
         self,
         order: Box<Reconfiguration>,
         mut records: Vec<Written>,
-    ) -> Result<Replica, CannotGoOn> {
+    ) -> Result<Replica, CannotResume> {
         records.retain(|written| written.configuration > order.configuration);
         let Replica { genesis, local, secrets, incarnations, initial, transition, .. } = self;
         let administrator = transition.administrator;
@@ -263,7 +263,7 @@ impl Replica {
             let standing = self.engine.standing().into_iter().map(|record| self.written(record)).collect();
             self.effects.push(Effect::Prune { slot: before, standing });
             self.keep_newest();
-            self.mind_keys();
+            self.advance_keys();
         }
     }
 
@@ -306,7 +306,7 @@ impl Replica {
         self.effects.push(Effect::Restore { slot, chunks, host });
     }
 
-    /// Has a new host restore the fetched state, if one is being restored. In the old one, some command does
+    /// Restores the fetched state in a new host, if one is being restored. In the old one, some command does
     /// not end.
     pub(super) fn restore_in_new_host(&mut self) {
         if let Some(Restoring::Application { certificate, .. }) = &self.restoring

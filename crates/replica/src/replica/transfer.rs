@@ -124,7 +124,7 @@ impl Replica {
 
     /// Continues after an answer, or checks more of the local chunks. The rest of them waits for a timer, so
     /// that other events come first.
-    pub(super) fn go_on_fetching(&mut self) {
+    pub(super) fn continue_fetching(&mut self) {
         self.transfer.look_at_hand();
         if self.transfer.has_to_look() {
             self.arm(Timer::AtHand, 0);
@@ -186,7 +186,7 @@ impl Replica {
         self.drop_replay();
         self.healed(&certificate);
         self.unsettled.clear();
-        self.blocks.restart(slot);
+        self.blocks.reset(slot);
         self.send_away();
         self.checkpoints.stabilise(certificate.clone());
         self.take_key();

@@ -33,7 +33,7 @@ impl Quota {
         *answered <= ANSWERS_MAX
     }
 
-    pub fn restart(&mut self) {
+    pub fn reset(&mut self) {
         *self = Quota::default();
     }
 }
@@ -50,7 +50,7 @@ mod tests {
         assert_eq!(answered(&mut quota, 1), ANSWERS_MAX);
         assert_eq!(answered(&mut quota, 2), ANSWERS_MAX);
         assert_eq!((0..1000).filter(|_| quota.may_ask()).count(), QUERIES_MAX);
-        quota.restart();
+        quota.reset();
         assert_eq!(answered(&mut quota, 1), ANSWERS_MAX);
     }
 }

@@ -220,7 +220,7 @@ impl Configurations {
     /// Applies a readmission certificate that `author` had ordered at `place`. Returns whether the next
     /// configuration will name the new incarnation. Several certificates in one configuration share the
     /// barrier of the first.
-    pub fn admit(
+    pub fn readmit(
         &mut self,
         author: ReplicaId,
         readmission: &ReadmissionCertificate,
@@ -231,8 +231,8 @@ impl Configurations {
         self.replace_incarnation(author, readmission, &administrator, place, genesis)
     }
 
-    /// As [`Configurations::admit`], for a certificate that the supervisor of a zone has signed.
-    pub fn admit_in_zone(
+    /// As [`Configurations::readmit`], for a certificate that the supervisor of a zone has signed.
+    pub fn readmit_in_zone(
         &mut self,
         author: ReplicaId,
         ZoneReadmission { readmission, grant }: &ZoneReadmission,
@@ -242,7 +242,7 @@ impl Configurations {
         let (service, administrator) = (genesis.service(), self.current.administrator);
         let member = self.current.members.get(&author);
         let is_granted =
-            member.is_some_and(|of| grant.check(service, &administrator, &of.identity, place.now).is_ok());
+            member.is_some_and(|member| grant.check(service, &administrator, &member.identity, place.now).is_ok());
         place.version >= Version::V0_2_0
             && is_granted
             && self.replace_incarnation(author, readmission, &grant.key, place, genesis)
@@ -295,12 +295,12 @@ impl Configurations {
         version: Version,
         genesis: &Genesis,
     ) -> Result<(), Misfit> {
-        let (told, here) = (order.configuration, self.current.number);
+        let (ordered, here) = (order.configuration, self.current.number);
         if version < Version::V0_2_0 {
             return Err(Misfit::Outdated);
         }
-        if told != here {
-            return Err(Misfit::OtherConfiguration { told, here });
+        if ordered != here {
+            return Err(Misfit::OtherConfiguration { ordered, here });
         }
         if self.next.is_some() {
             return Err(Misfit::Pending);
@@ -330,7 +330,7 @@ impl Configurations {
             // All replies are certified there.
             agreed.settings.remove(CERTIFIED_REPLIES);
         } else if may_lie(self.current.protocol) && genesis.config.certified_replies == 0 {
-            // Clients of before go on to ask for the signature of the service.
+            // Earlier clients continue to ask for the signature of the service.
             agreed.settings.insert(CERTIFIED_REPLIES.to_owned(), 1);
         }
         self.next = Some((barrier, Configuration { protocol, faults, members, next_member, agreed, ..next }));
@@ -414,7 +414,7 @@ pub(crate) mod tests {
         let end = Barrier { slot: requests.plus(consensus.window_slots), requests };
         let admit = |configurations: &mut Configurations, replica, seed, slot| {
             let word = readmission(&genesis, 99, replica, 0, seed);
-            configurations.admit(ReplicaId(replica), &word, at(slot, Version::LATEST), &genesis)
+            configurations.readmit(ReplicaId(replica), &word, at(slot, Version::LATEST), &genesis)
         };
         assert!(admit(&mut configurations, 1, 50, 10));
         assert_eq!(configurations.barrier(), Some(end));
@@ -436,7 +436,7 @@ pub(crate) mod tests {
         let genesis = genesis(ProtocolName::Ebawa, 1);
         let mut configurations = Configurations::new(&genesis);
         let word = readmission(&genesis, 99, 1, 0, 50);
-        assert!(configurations.admit(ReplicaId(1), &word, at(10, Version::V0_1_0), &genesis));
+        assert!(configurations.readmit(ReplicaId(1), &word, at(10, Version::V0_1_0), &genesis));
         let end = configurations.barrier().expect("just admitted");
         assert_eq!((end.slot, end.requests), (Slot(10 + drain_slots(&genesis)), end.slot));
     }
@@ -446,7 +446,7 @@ pub(crate) mod tests {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let mut configurations = Configurations::new(&genesis);
         let mut admit = |author, word: &ReadmissionCertificate, slot| {
-            let admitted = configurations.admit(ReplicaId(author), word, at(slot, Version::LATEST), &genesis);
+            let admitted = configurations.readmit(ReplicaId(author), word, at(slot, Version::LATEST), &genesis);
             (admitted, configurations.clone())
         };
         for (author, bad, why) in [
@@ -464,7 +464,7 @@ pub(crate) mod tests {
         let end = configurations.barrier().expect("just admitted");
         assert!(configurations.end_slot(end.slot));
         let again = at(200, Version::LATEST);
-        assert!(!configurations.admit(ReplicaId(1), &word, again, &genesis), "used up");
+        assert!(!configurations.readmit(ReplicaId(1), &word, again, &genesis), "used up");
     }
 
     #[test]
@@ -477,7 +477,7 @@ pub(crate) mod tests {
             let readmission = readmission(&genesis, signer, replica, 0, 50);
             let mut configurations = Configurations::new(&genesis);
             let word = ZoneReadmission { readmission, grant };
-            let admitted = configurations.admit_in_zone(ReplicaId(replica), &word, place, &genesis);
+            let admitted = configurations.readmit_in_zone(ReplicaId(replica), &word, place, &genesis);
             assert_eq!(admitted, configurations.will_name(&key(50).public()));
             admitted
         };
@@ -494,7 +494,7 @@ pub(crate) mod tests {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let mut configurations = Configurations::new(&genesis);
         let word = readmission(&genesis, 99, 1, 0, 50);
-        assert!(configurations.admit(ReplicaId(1), &word, at(1, Version::LATEST), &genesis));
+        assert!(configurations.readmit(ReplicaId(1), &word, at(1, Version::LATEST), &genesis));
         let cores: Vec<PublicKey> = [60, 61, 62].map(|seed| key(seed).public()).into();
         let certificate = RestartCertificate::sign(
             &key(99),

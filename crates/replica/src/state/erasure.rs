@@ -4,14 +4,14 @@
 //! their keys, f+1 disks would give away the service key, however far apart they were stolen or discarded.
 //!
 //! ```text
-//!   order of the administrator --> each member makes a decryption key, and has `NextKey` ordered
+//!   order of the administrator --> each member makes a decryption key, and offers `NextKey`
 //!     n-f `NextKey`: the log accepts the order --> barrier --> resharing, encrypted to these keys
 //!     Close in slot s --> checkpoint of s --> on disk: each member erases its earlier key
 //! ```
 //!
-//! - A member makes its next key only after it has erased the one before its present key. So `NextKey`
+//! - A member makes its next key only after it has erased the one before its current key. So `NextKey`
 //!   confirms that erasure, and no change begins without n-f confirmations.
-//! - A member that announces no key before the barrier gets its share under its present key. It reports
+//! - A member that announces no key before the barrier gets its share under its current key. It reports
 //!   [`OldShares::Kept`] until a later resharing. If it has lost that key, it announces one during the
 //!   resharing, which then begins again. Its confirmation may be needed.
 //! - The key stays until the checkpoint, because a rescue from an earlier state needs the earlier shares.
@@ -65,7 +65,7 @@ pub enum OldShares {
 }
 
 impl SystemState {
-    /// The key to which the present share of a member is encrypted.
+    /// The key to which the current share of a member is encrypted.
     pub fn receiver(&self, member: ReplicaId) -> Option<EncryptionKey> {
         let ceremony = self.resharing.shares.as_ref().map_or(&self.ceremony, |shares| shares.ceremony());
         ceremony.setup().encryption_keys.get(member.index()).copied()

@@ -2,7 +2,7 @@
 //! service key.
 //!
 //! ```text
-//!   Reconfiguration accepted --> barrier --> configuration g+1 begins; the shares of before sign
+//!   Reconfiguration accepted --> barrier --> configuration g+1 begins; the previous shares sign
 //!     its members reshare the key in its log, as in key generation
 //!     Close in slot s: the new shares sign the blocks after s, and the earlier ones are erased
 //! ```
@@ -40,9 +40,9 @@ pub struct ResharingState {
     pub opening: Option<(ConfigurationNumber, Option<Digest>)>,
     /// Number of resharings that have ended.
     pub reshared: u32,
-    /// The present shares sign what comes after this slot.
+    /// The current shares sign what comes after this slot.
     pub since: Slot,
-    /// The transcript from which a replica gets its present share. `None` for the shares of key generation.
+    /// The transcript from which a replica gets its current share. `None` for the shares of key generation.
     pub shares: Option<Resharing>,
     /// The resharing that has yet to end.
     pub pending: Option<Resharing>,
@@ -59,7 +59,7 @@ impl ResharingState {
 }
 
 impl SystemState {
-    /// The ceremony that goes on, or else the last one.
+    /// The ceremony in progress, or else the last one.
     pub fn last_ceremony(&self) -> &Ceremony {
         let resharing = self.resharing.pending.as_ref().or(self.resharing.shares.as_ref());
         resharing.map_or(&self.ceremony, Resharing::ceremony)
@@ -70,7 +70,7 @@ impl SystemState {
         Epoch(if self.key.is_some() { 1 + self.resharing.reshared } else { 0 })
     }
 
-    /// The present share of a replica.
+    /// The current share of a replica.
     pub fn key_share(&self, me: ReplicaId, secrets: &Secrets) -> Result<KeyShare, NoShare> {
         let receiver = self.receiver(me).ok_or(NoShare::NoParticipant(me.0))?;
         let key = secrets.decrypting(receiver).ok_or(NoShare::OtherKey)?;
@@ -80,7 +80,7 @@ impl SystemState {
         }
     }
 
-    /// Ends the present configuration for the one that `order` asks for. The caller has checked the order.
+    /// Ends the current configuration for the one that `order` asks for. The caller has checked the order.
     pub(crate) fn accept(&mut self, order: Box<Reconfiguration>, place: LogPosition, genesis: &Genesis) {
         let begun = self.resharing.begun(self.configurations.current());
         self.resharing.order_before = begun.cloned().map(Box::new);

@@ -3,11 +3,11 @@
 //! ```text
 //!   slot s: an order with a higher number    all replicas judge the commands after it by the new list
 //!     a client without rights                opens no session, and its new commands are refused
-//!     a client that may only read            the application tells whether a command only reads
+//!     a client that may only read            the application decides whether a command only reads
 //! ```
 //!
-//! Each refusal is a certified outcome. A command that the log admitted before the order goes on, also if it
-//! waits for another one, and a repeat of it still gets its outcome.
+//! Each refusal is a certified outcome. A command that the log admitted before the order continues, also if
+//! it waits for another one, and a repeat of it still gets its outcome.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -571,7 +571,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_session_that_was_given_up_tells_outcomes_until_that_slot_has_ended() {
+    fn a_session_that_was_given_up_repeats_outcomes_until_that_slot_has_ended() {
         let config = Config { client_sessions_max: 1, ..tight() };
         let (mut sessions, id) = with_session(4);
         assert_eq!(admit(&mut sessions, id, 1), Verdict::Run);

@@ -3,9 +3,9 @@
 //! ```text
 //!   a replica sees other results than its own, or a command that computes for too long
 //!     --Report--> log: the other replicas add their reports on this command
-//!     n-f reports, f+1 of them equal --> that result holds; the others take it over
+//!     n-f reports, f+1 of them equal --> that result counts; the others take it over
 //!     no f+1 equal ones              --> the case waits for the other reports, for a limited time; then
-//!                                        the reply becomes a fault; writes hold that f+1 replicas share;
+//!                                        the reply becomes a fault; writes stay that f+1 replicas share;
 //!                                        other entries are marked, and reading them is a fault
 //!     f+1 replicas see no end        --> all replicas execute again without the command
 //! ```
@@ -185,7 +185,7 @@ impl Settled {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// All replicas have the same result, as far as the reports tell.
+    /// All replicas have the same result, as far as the reports show.
     Stands,
     /// Some replicas may have other results.
     Corrected {
@@ -761,7 +761,7 @@ mod tests {
         let verdict = bench.verdict([endless(1), ended(1, "x", 1), endless(1)]);
         assert_eq!(verdict, Some(Verdict::Endless));
         assert_eq!(bench.kinds(), [&FaultKind::Endless]);
-        // One liar cannot stop a command that ends.
+        // One faulty replica cannot stop a command that ends.
         let verdict = bench.verdict([endless(2), ended(2, "x", 1), ended(2, "x", 1)]);
         assert_eq!(verdict, Some(Verdict::Stands));
     }

@@ -1,7 +1,7 @@
 //! The size of the application's state, by which all replicas apply `state_bytes_max` alike.
 //!
 //! ```text
-//!   checkpoint --> its size holds for all slots up to the next checkpoint
+//!   checkpoint --> its size counts for all slots up to the next checkpoint
 //!     the live size crosses the limit, or halves --> Resized, from each replica into the log
 //!       f+1 of them --> a checkpoint follows the slot
 //! ```
@@ -37,7 +37,7 @@ pub struct StateSize {
 
 /// What a replica knows of the state since the last checkpoint.
 #[derive(Clone, Copy, Debug)]
-pub enum Change {
+pub enum Estimate {
     /// The state has grown by this many bytes.
     Growth(i64),
     /// The application keeps the state itself. The log has reached `time`, with batches of `log_bytes`.
@@ -68,15 +68,15 @@ impl StateSize {
         config.state_bytes_max > 0 || self.bytes >= HALVING_BYTES_MIN
     }
 
-    /// Whether a replica votes for a checkpoint after this change.
-    pub fn is_outdated(&self, change: Change, config: &Config) -> bool {
-        match change {
-            Change::Growth(growth) => {
+    /// Whether a replica votes for a checkpoint with this estimate.
+    pub fn is_outdated(&self, estimate: Estimate, config: &Config) -> bool {
+        match estimate {
+            Estimate::Growth(growth) => {
                 let live = self.bytes.saturating_add_signed(growth);
                 let has_halved = self.bytes >= HALVING_BYTES_MIN && live <= self.bytes / 2;
                 exceeds(live, config) != self.exceeds(config) || has_halved
             }
-            Change::Unmeasured { time, log_bytes } => {
+            Estimate::Unmeasured { time, log_bytes } => {
                 time.since(self.time) >= UNMEASURED_MS && exceeds(self.bytes + log_bytes, config)
             }
         }
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_size_is_outdated_when_the_live_one_is_across_the_limit_or_half_of_a_large_one() {
-        let is_outdated = |bytes, growth, max| size(bytes).is_outdated(Change::Growth(growth), &limit(max));
+        let is_outdated = |bytes, growth, max| size(bytes).is_outdated(Estimate::Growth(growth), &limit(max));
         assert_eq!([10, 11, -90].map(|growth| is_outdated(90, growth, 100)), [false, true, false]);
         assert_eq!([-9, -10, 90].map(|growth| is_outdated(110, growth, 100)), [false, true, false]);
         let large = [-(7 << 20), -(8 << 20), 1 << 40].map(|growth| is_outdated(16 << 20, growth, 0));
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn without_a_live_size_an_old_checkpoint_near_the_limit_is_outdated() {
         let is_outdated = |bytes, time, log_bytes| {
-            size(bytes).is_outdated(Change::Unmeasured { time: Timestamp(time), log_bytes }, &limit(100))
+            size(bytes).is_outdated(Estimate::Unmeasured { time: Timestamp(time), log_bytes }, &limit(100))
         };
         assert!(is_outdated(90, UNMEASURED_MS, 11) && is_outdated(101, UNMEASURED_MS, 0));
         assert!(!is_outdated(90, UNMEASURED_MS, 10) && !is_outdated(101, UNMEASURED_MS - 1, 11));

@@ -43,7 +43,7 @@ pub struct SystemState {
     pub results: Digest,
     /// The transcript of key generation. It stays, so that a late replica finds its first share.
     pub ceremony: Ceremony,
-    /// Number of attempts at key generation and resharing before the present one.
+    /// Number of attempts at key generation and resharing before the current one.
     pub attempt: u32,
     pub key: Option<GroupKey>,
     /// The current contacts, once there is a key to certify them.
@@ -147,9 +147,9 @@ impl SystemState {
         self.results = Digest::of("SMRCLOUD-RESULTS-V1", &parts);
     }
 
-    /// Begins the digest of results anew, after replicas had different ones. `history` covers the log up to
+    /// Resets the digest of results, after replicas had different ones. `history` covers the log up to
     /// the executed slot.
-    pub fn restart_results(&mut self, history: &Digest) {
+    pub fn reset_results(&mut self, history: &Digest) {
         self.results = Digest::of("SMRCLOUD-SETTLED-V1", &[&history.0]);
     }
 
@@ -166,12 +166,12 @@ impl SystemState {
             SystemCommand::Timers { .. } => return Some(Applied::Timers),
             SystemCommand::Rejoin(readmission) => {
                 let place = self.place();
-                let replaced = self.configurations.admit(author, &readmission, place, genesis);
+                let replaced = self.configurations.readmit(author, &readmission, place, genesis);
                 return replaced.then_some(Applied::Configures);
             }
             SystemCommand::RejoinInZone(readmission) => {
                 let place = self.place();
-                let replaced = self.configurations.admit_in_zone(author, &readmission, place, genesis);
+                let replaced = self.configurations.readmit_in_zone(author, &readmission, place, genesis);
                 return replaced.then_some(Applied::Configures);
             }
             SystemCommand::NextKey(next) => {
@@ -238,7 +238,7 @@ impl SystemState {
     }
 
     /// A command in the current attempt. Replicas cannot deal themselves if trusted cores do: f+1 of 2f+1
-    /// replicas could not tell a bad dealing from receivers that lie.
+    /// replicas could not distinguish a bad dealing from receivers that lie.
     fn unattested(&self, attempt: u32, command: dkg::Command) -> Option<dkg::Command> {
         let cores_deal = self.last_ceremony().setup().assurance == Assurance::Attested;
         let deals = matches!(command, dkg::Command::Deal(_));
@@ -259,8 +259,8 @@ impl SystemState {
             && ceremony.phase() == dkg::Phase::Dealing;
         let window_slots = rules.config.window_slots;
         let scope = Scope { group: rules.group, window_slots, replica: author };
-        let holds = counts && dealing.holds(&scope, setup, rules.verifier);
-        holds.then_some(dkg::Command::Deal(dealing.dealing))
+        let is_valid = counts && dealing.verify(&scope, setup, rules.verifier);
+        is_valid.then_some(dkg::Command::Deal(dealing.dealing))
     }
 
     /// Checks that the next configuration may be the one that `order` asks for.
@@ -282,7 +282,7 @@ impl SystemState {
 
     pub(crate) fn issue_endpoints(&mut self, genesis: &Genesis) {
         let current = self.configurations.current();
-        // The date tells two certificates apart.
+        // The date distinguishes two certificates.
         let last = self.endpoints.as_ref().map(|last| last.issued.plus_ms(1));
         let issued = self.time.max(last.unwrap_or_default());
         self.endpoints = Some(current.endpoints(genesis, self.epoch(), issued));
@@ -326,7 +326,7 @@ pub enum Applied {
     /// A checkpoint follows this slot.
     Checkpoint,
     CeremonyProgressed,
-    /// Key generation begins anew, for this reason.
+    /// Key generation begins again, for this reason.
     CeremonyFailed(String),
     /// The trusted cores of these replicas made bad dealings, so they are compromised.
     CoresBroken(Vec<u16>),

@@ -18,7 +18,7 @@ pub(super) enum Trick {
     AttestByItself,
     /// Replaces all encryption keys by its own, so that it could read all shares and compute the polynomial.
     DealToItself,
-    /// Has the core deal for the next attempt, and presents that dealing in this one.
+    /// Asks the core to deal for the next attempt, and presents that dealing in this one.
     AnotherAttempt,
     /// Waits for the dealing of another core, and presents it as its own.
     Borrow,

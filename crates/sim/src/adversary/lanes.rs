@@ -124,11 +124,11 @@ impl Adversary {
     /// It cannot change the registers that its core reports.
     fn claim_turns(&mut self, change: &ViewChange, core: Option<&mut SoftwareCore>) -> Vec<Lanes> {
         let mut claimed = change.clone();
-        let told: Vec<_> = change.open().into_iter().zip(change.grounds.iter().cloned()).collect();
+        let claims: Vec<_> = change.open().into_iter().zip(change.grounds.iter().cloned()).collect();
         claimed.lanes = core.map_or(claimed.lanes, |core| core.registers().lanes().to_vec());
         let mut bodies = Vec::new();
         let ground = |vote: &Register| {
-            let true_one = told.iter().find(|(other, _)| other == vote).map(|(_, ground)| ground.clone());
+            let true_one = claims.iter().find(|(other, _)| other == vote).map(|(_, ground)| ground.clone());
             true_one.or_else(|| {
                 let own = |(slot, batch, _): &&(Slot, Batch, _)| {
                     *slot == vote.item.slot && batch.digest() == vote.item.digest

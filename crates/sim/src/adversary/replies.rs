@@ -24,7 +24,7 @@ impl Adversary {
             _ => return reply,
         }
         let session = reply.about.session;
-        let earlier = self.told.insert(session, reply.clone());
+        let earlier = self.last_replies.insert(session, reply.clone());
         if self.rng.chance(500) {
             lie(&mut reply);
         } else if let Some(earlier) = earlier.filter(|_| self.rng.chance(500)) {

@@ -83,7 +83,7 @@ pub enum Voter {
 
 type Verdict = Result<(), Violation>;
 
-fn holds(invariant: Invariant, is_so: bool, what: impl FnOnce() -> String) -> Verdict {
+fn require(invariant: Invariant, is_so: bool, what: impl FnOnce() -> String) -> Verdict {
     if is_so { Ok(()) } else { Err(Violation::Lanes { invariant, what: what() }) }
 }
 
@@ -132,12 +132,12 @@ impl Watch {
         let others = self.votes.entry((slot, view)).or_default();
         let first = *others.entry(who).or_insert(digest);
         let count = others.values().filter(|other| **other == digest).count();
-        holds(Invariant::Proposal, first == digest, || {
+        require(Invariant::Proposal, first == digest, || {
             format!("{who} votes for two batches in slot {slot} of view {view}")
         })?;
         if let Voter::Correct(decided) = voter {
             self.stays_within(who, decided, slot)?;
-            holds(Invariant::Proposal, self.rightful(view, slot) == Some(digest), || {
+            require(Invariant::Proposal, self.rightful(view, slot) == Some(digest), || {
                 format!("{who} votes in slot {slot} of view {view} for what nobody had the right to propose")
             })?;
         }
@@ -156,7 +156,7 @@ impl Watch {
             self.is_within(slot, || format!("{who} votes in slot {slot}"))?;
         }
         let end = decided.plus(self.config.window_slots);
-        holds(Invariant::Window, slot <= end, || format!("{who} votes in slot {slot}, above {end}"))
+        require(Invariant::Window, slot <= end, || format!("{who} votes in slot {slot}, above {end}"))
     }
 
     /// Whether votes in this slot decide nothing, because the administrator has ended the configuration below
@@ -168,7 +168,7 @@ impl Watch {
     /// Checks that `slot` belongs to this configuration.
     fn is_within(&self, slot: Slot, what: impl FnOnce() -> String) -> Verdict {
         let end = self.end.unwrap_or(slot);
-        holds(Invariant::Configuration, slot <= end, || {
+        require(Invariant::Configuration, slot <= end, || {
             format!("{}, above {end}, where a configuration ended", what())
         })
     }
@@ -187,8 +187,8 @@ impl Watch {
     fn proposes(&mut self, who: ReplicaId, view: View, Item { slot, digest }: Item) -> Verdict {
         let leads = |begun: &Beginning| begun.leader(self.schedule, &self.group, slot) == who;
         let has_right = self.begun.get(&view).is_some_and(|begun| slot > begun.bound() && leads(begun));
-        holds(Invariant::Proposal, has_right, || format!("{who} proposes in slot {slot} without the right"))?;
-        holds(Invariant::Proposal, self.rightful(view, slot).is_none_or(|first| first == digest), || {
+        require(Invariant::Proposal, has_right, || format!("{who} proposes in slot {slot} without the right"))?;
+        require(Invariant::Proposal, self.rightful(view, slot).is_none_or(|first| first == digest), || {
             format!("{who} proposes two batches in slot {slot} of view {view}")
         })?;
         self.ahead.insert((slot, view), digest);
@@ -199,7 +199,7 @@ impl Watch {
     fn is_on_disks(&self, who: ReplicaId, Register { view, item }: Register) -> Verdict {
         let votes = self.votes.get(&(item.slot, view)).into_iter().flat_map(BTreeMap::values);
         let stored = votes.filter(|digest| **digest == item.digest).count();
-        holds(
+        require(
             Invariant::Agreement,
             stored >= self.quorum || !self.ahead.contains_key(&(item.slot, view)),
             || format!("{who} decides slot {} with {stored} votes on disk", item.slot),
@@ -211,7 +211,7 @@ impl Watch {
         let Some((earlier, digest)) = self.decided.get(&slot).filter(|(earlier, _)| *earlier < view) else {
             return Ok(());
         };
-        holds(Invariant::Lock, self.rightful(view, slot).is_none_or(|other| other == *digest), || {
+        require(Invariant::Lock, self.rightful(view, slot).is_none_or(|other| other == *digest), || {
             format!(
                 "slot {slot} was decided in view {earlier}, and another batch has the right to it in {view}"
             )
@@ -225,7 +225,7 @@ impl Watch {
         let first = self.decided.entry(slot).or_insert((view, digest));
         first.0 = first.0.min(view);
         let agreed = first.1 == digest;
-        holds(Invariant::Agreement, agreed, || format!("two batches are decided in slot {slot}"))?;
+        require(Invariant::Agreement, agreed, || format!("two batches are decided in slot {slot}"))?;
         let later: Vec<View> = self.begun.range(view.next()..).map(|(later, _)| *later).collect();
         later.into_iter().try_for_each(|later| self.is_bound(later, slot))
     }
@@ -238,7 +238,7 @@ impl Watch {
         self.acknowledged.entry((view, digest)).or_default().insert(who);
         let of_view = self.acknowledged.range((view, Digest([0; 32]))..=(view, Digest([255; 32])));
         let begun = of_view.filter(|(_, authors)| authors.len() >= self.quorum).count();
-        holds(Invariant::View, begun <= 1, || format!("view {view} begins in two ways"))
+        require(Invariant::View, begun <= 1, || format!("view {view} begins in two ways"))
     }
 
     /// Records how a view begins for a correct replica.
@@ -248,15 +248,15 @@ impl Watch {
     pub fn begins(&mut self, who: ReplicaId, beginning: &Beginning) -> Verdict {
         let Beginning { view, decided, excluded, .. } = beginning;
         if let Some(first) = self.begun.get(view) {
-            return holds(Invariant::View, first == beginning, || format!("view {view} begins in two ways"));
+            return require(Invariant::View, first == beginning, || format!("view {view} begins in two ways"));
         }
         self.begun.insert(*view, beginning.clone());
         let out = excluded.iter().filter(|e| e.until > beginning.bound()).count();
-        holds(Invariant::View, out <= usize::from(self.group.faults), || {
+        require(Invariant::View, out <= usize::from(self.group.faults), || {
             format!("{out} replicas get no turns in view {view}")
         })?;
         let known = self.stood.values().map(|(decided, _)| *decided).max().unwrap_or_default();
-        holds(Invariant::Lock, *decided <= known, || {
+        require(Invariant::Lock, *decided <= known, || {
             format!(
                 "view {view}, as {who} has it, takes slots up to {decided} as decided; no correct replica has more than {known}"
             )
@@ -284,7 +284,7 @@ impl Watch {
         let state = &outline.state;
         let decided = state.log_base.plus(state.log.len() as u64);
         let (before, stable) = self.stood.insert(who, (decided, state.stable.0)).unwrap_or_default();
-        holds(Invariant::State, decided >= before && state.stable.0 >= stable, || {
+        require(Invariant::State, decided >= before && state.stable.0 >= stable, || {
             format!(
                 "{who} had decided {before} and has {decided}; its checkpoint was {stable} and is {}",
                 state.stable.0
@@ -305,11 +305,11 @@ impl Watch {
             .try_for_each(|what| self.decides(what))?;
         outline.begun.iter().try_for_each(|beginning| self.begins(who, beginning))?;
         let begun = self.begun.get(&outline.beginning.view);
-        holds(Invariant::Schedule, begun == Some(&outline.beginning), || {
+        require(Invariant::Schedule, begun == Some(&outline.beginning), || {
             format!("{who} has turns of its own in view {}", outline.beginning.view)
         })?;
         let outgrown = memory::outgrown(outline, &self.group, &self.config);
-        holds(Invariant::Memory, outgrown.is_none(), || {
+        require(Invariant::Memory, outgrown.is_none(), || {
             format!("{who} remembers {}", outgrown.unwrap_or_default())
         })
     }
@@ -321,7 +321,7 @@ impl Watch {
     /// The violated invariant.
     pub fn answers(&self, who: ReplicaId, outline: &Outline, core: Option<&Registers>) -> Verdict {
         let registers = &outline.registers;
-        holds(Invariant::Lanes, core.is_none_or(|core| core == registers), || {
+        require(Invariant::Lanes, core.is_none_or(|core| core == registers), || {
             format!("the core of {who} does not hold what it thinks")
         })?;
         let decided = outline.state.log_base.plus(outline.state.log.len() as u64);
@@ -329,22 +329,22 @@ impl Watch {
         for slot in decided.up_to(decided.plus(lanes)) {
             let lane = usize::try_from(slot.0 % lanes).expect("smaller than a list");
             let held = registers.lanes()[lane].filter(|last| last.item.slot == slot);
-            holds(Invariant::Lanes, held == self.last_vote(who, slot), || {
+            require(Invariant::Lanes, held == self.last_vote(who, slot), || {
                 format!("the lane of slot {slot} of {who} does not hold its last vote there")
             })?;
         }
         Ok(())
     }
 
-    /// Checks the read index that a correct replica tells in `view`. Any of its votes there may have decided
-    /// a slot, even if no read has missed that slot yet.
+    /// Checks the read index that a correct replica reports in `view`. Any of its votes there may have
+    /// decided a slot, even if no read has missed that slot yet.
     ///
     /// # Errors
     /// I5.
-    pub fn tells_read_index(&self, who: ReplicaId, view: View, index: Slot) -> Verdict {
+    pub fn reports_read_index(&self, who: ReplicaId, view: View, index: Slot) -> Verdict {
         let mut above = self.votes.range((index.next(), View(0))..);
-        let omits = above.any(|((_, of), votes)| *of == view && votes.contains_key(&who));
-        holds(Invariant::Lanes, !omits, || format!("{who} tells the read index {index}, below a vote of it"))
+        let omits = above.any(|((_, voted_in), votes)| *voted_in == view && votes.contains_key(&who));
+        require(Invariant::Lanes, !omits, || format!("{who} reports the read index {index}, below a vote of it"))
     }
 
     fn last_vote(&self, who: ReplicaId, slot: Slot) -> Option<Register> {
@@ -365,9 +365,9 @@ impl Watch {
                 let refused = change.check(rules).err().map(|why| why.to_string());
                 let unfounded = !change.is_right(self.schedule, &self.group);
                 let why = refused.or(unfounded.then(|| "a vote without ground".to_owned()));
-                holds(Invariant::Lanes, why.is_none(), || {
+                require(Invariant::Lanes, why.is_none(), || {
                     format!(
-                        "what {who} tells for view {} does not convince: {}",
+                        "what {who} reports for view {} does not convince: {}",
                         change.to,
                         why.unwrap_or_default()
                     )

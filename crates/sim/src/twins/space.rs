@@ -94,12 +94,12 @@ impl Space {
     /// The number of scenarios after the reduction by symmetry, by Burnside's lemma: the average number of
     /// scenarios that a renaming leaves unchanged.
     pub fn canonical(&self) -> u64 {
-        let of = |copies| {
+        let count = |copies| {
             let all: Vec<Renaming> = renamings(copies, self.rounds).collect();
             let fixed: u64 = all.iter().map(|renaming| self.fixed_by(renaming)).sum();
             fixed * REACHES / all.len() as u64
         };
-        of(Copies::Honest) + of(Copies::SecondContradicts)
+        count(Copies::Honest) + count(Copies::SecondContradicts)
     }
 
     fn fixed_by(&self, renaming: &Renaming) -> u64 {

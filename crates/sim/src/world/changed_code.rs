@@ -43,7 +43,7 @@ impl World {
     pub(super) fn apply_code(&self, machine: usize, work: &mut SlotWork) {
         let changed = self.programs.changed.get(&machine).and_then(Option::as_ref);
         if changed.is_some_and(|slots| slots.contains(&work.slot)) {
-            let puts = work.commands.iter_mut().filter(|of| of.command.starts_with(b"put "));
+            let puts = work.commands.iter_mut().filter(|command| command.command.starts_with(b"put "));
             puts.for_each(|put| put.command.push(b'!'));
         }
     }

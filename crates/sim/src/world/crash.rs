@@ -1,7 +1,7 @@
 //! Crashes and restarts of machines with disks, and the effects that wait for a disk.
 
 use smr_consensus::{Protocol as _, Record};
-use smr_replica::{CannotGoOn, Effect, Event, Found, Incarnations, Replica};
+use smr_replica::{CannotResume, Effect, Event, Found, Incarnations, Replica};
 
 use crate::event::{DiskWork, Fault, Note, Party, SimEvent};
 use super::{World, idle_core};
@@ -23,8 +23,8 @@ impl World {
             self.watch_vote_under_way(machine, vote.ballot);
         }
         if let Effect::Regroup(known) = &effect {
-            let of = &mut self.machines[machine];
-            (of.known, of.order) = (known.clone(), known.order.clone().or(of.order.take()));
+            let host = &mut self.machines[machine];
+            (host.known, host.order) = (known.clone(), known.order.clone().or(host.order.take()));
         }
         let Some(disk) = &mut self.machines[machine].disk else {
             self.act(machine, effect);
@@ -114,7 +114,7 @@ impl World {
         let back = match disk.crash(&mut self.rng, rots, &self.genesis) {
             Ok(back) => back,
             Err(damage) => {
-                self.note(|_| Note::says(Party::Replica(machine), format!("begins anew: {damage}")));
+                self.note(|_| Note::says(Party::Replica(machine), format!("begins a new incarnation: {damage}")));
                 return self.forget(machine);
             }
         };
@@ -134,10 +134,10 @@ impl World {
             Ok(replica) => replica.running(self.programs.running(machine)),
             // Damage to a fetched state leaves a gap before the later records.
             Err(why) if rots => {
-                self.note(|_| Note::says(Party::Replica(machine), format!("begins anew: {why}")));
+                self.note(|_| Note::says(Party::Replica(machine), format!("begins a new incarnation: {why}")));
                 return self.forget(machine);
             }
-            Err(CannotGoOn::Left(_)) => return,
+            Err(CannotResume::Left(_)) => return,
             Err(why) => panic!("a replica cannot restart from an undamaged disk: {why}"),
         };
         let finds = self.observer.finds(machine, replica.status().decided);

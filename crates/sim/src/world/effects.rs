@@ -192,10 +192,10 @@ impl World {
                         reply
                     }
                 };
-                self.tell_client(machine, connection, &FromContact::Reply(reply));
+                self.send_to_client(machine, connection, &FromContact::Reply(reply));
             }
             Effect::Hint { connection, about, hint } => {
-                self.tell_client(machine, connection, &FromContact::Hint { about, hint });
+                self.send_to_client(machine, connection, &FromContact::Hint { about, hint });
             }
             // Simulated contacts take any number of requests.
             Effect::Parked { .. } => {}
@@ -289,10 +289,10 @@ impl World {
     fn treats_well(&self, machine: usize, observation: &Observation) -> Result<(), Violation> {
         match observation {
             _ if !self.is_correct(machine) => Ok(()),
-            Observation::BadShare(liar) => {
+            Observation::BadShare(accused) => {
                 let correct =
-                    self.machines_at(machine, *liar).into_iter().find(|liar| self.is_correct(*liar));
-                let wronged = |replica| Violation::Wronged { replica, wrong: "is taken for a liar" };
+                    self.machines_at(machine, *accused).into_iter().find(|accused| self.is_correct(*accused));
+                let wronged = |replica| Violation::Wronged { replica, wrong: "is taken for faulty" };
                 correct.map_or(Ok(()), |replica| Err(wronged(replica)))
             }
             Observation::TransferFailed(_) => {
@@ -323,7 +323,7 @@ impl World {
     fn proves(&self, machine: usize, connection: ConnectionId, reply: &Reply) -> Result<(), Violation> {
         let client = usize::try_from(connection.0).expect("a connection is a client's index here");
         let scheme = self.setting.scheme;
-        let holds = match reply.statement(&self.group.service, &self.clients.id(client)) {
+        let is_proven = match reply.statement(&self.group.service, &self.clients.id(client)) {
             Some((digest, signature)) => {
                 // A faulty replica can spoil a signature with its share. The client notices.
                 let is_spoiled =
@@ -332,8 +332,8 @@ impl World {
             }
             None => self.machines[machine].model() == FaultModel::Crash,
         };
-        let wrong = Violation::Wronged { replica: machine, wrong: "tells a client what it cannot prove" };
-        if holds || !self.is_correct(machine) { Ok(()) } else { Err(wrong) }
+        let wrong = Violation::Wronged { replica: machine, wrong: "sends a client what it cannot prove" };
+        if is_proven || !self.is_correct(machine) { Ok(()) } else { Err(wrong) }
     }
 
     /// Checks that faulty replicas alone cannot make a correct one leave its view.
@@ -429,11 +429,11 @@ impl World {
             }
             let event = match event {
                 HostEvent::Executed { slot, outcomes, late, results } => {
-                    let told = self.outcomes(machine, outcomes.clone());
+                    let reported = self.outcomes(machine, outcomes.clone());
                     // A replica that lies about replies does so in reports too.
-                    let lie = u64::from(told != outcomes);
+                    let lie = u64::from(reported != outcomes);
                     let results = results.into_iter().map(|result| result ^ lie).collect();
-                    Event::Executed { slot, outcomes: told, late, results }
+                    Event::Executed { slot, outcomes: reported, late, results }
                 }
                 HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
                 HostEvent::CheckpointFailed { slot, why } => {
@@ -561,7 +561,7 @@ impl World {
         self.plan(due_us, SimEvent::Event { machine, event });
     }
 
-    pub(super) fn tell_client(&mut self, contact: usize, connection: ConnectionId, frame: &FromContact) {
+    pub(super) fn send_to_client(&mut self, contact: usize, connection: ConnectionId, frame: &FromContact) {
         let client = usize::try_from(connection.0).expect("a connection is a client's index here");
         self.dispatch(&Letter::ToClient { client, contact, frame: frame.clone() });
     }
@@ -586,7 +586,7 @@ impl World {
             ToContact::Hello { .. } => {
                 let certificate = self.machines[contact].replica.endpoint_certificate().cloned();
                 let welcome = FromContact::Welcome { version: WIRE_VERSION, certificate };
-                self.tell_client(contact, connection, &welcome);
+                self.send_to_client(contact, connection, &welcome);
             }
             ToContact::Identify { client, signature } => {
                 let statement = channel_statement(self.group.service, client, &CHANNEL);
@@ -617,7 +617,7 @@ impl World {
                     }
                     Err(error) => {
                         let hint = Hint::Unacceptable(error.to_string());
-                        self.tell_client(contact, connection, &FromContact::Hint { about: None, hint });
+                        self.send_to_client(contact, connection, &FromContact::Hint { about: None, hint });
                     }
                 }
             }
@@ -626,8 +626,8 @@ impl World {
 
     /// Sends the frames of a client, and schedules its next timer.
     pub(super) fn serve_client(&mut self, client: usize) {
-        for told in self.clients.take_told(client) {
-            self.note(|words| Note::says(Party::Client(client), words.told(&told)));
+        for notice in self.clients.take_notices(client) {
+            self.note(|words| Note::says(Party::Client(client), words.notice(&notice)));
         }
         for (contact, frame) in self.clients.take_frames(client) {
             for contact in self.machines_of(ReplicaId::at(contact)) {

@@ -65,8 +65,8 @@ impl World {
             let at_us = self.rng.within(0, chaos_us);
             let island = (0..size).filter(|_| self.rng.chance(400)).collect();
             self.schedule(now_us + at_us, Fault::Cut(island));
-            let mend_us = at_us + self.rng.within(10_000, chaos_us / 2);
-            self.schedule(now_us + mend_us.min(chaos_us), Fault::Mend);
+            let reconnect_us = at_us + self.rng.within(10_000, chaos_us / 2);
+            self.schedule(now_us + reconnect_us.min(chaos_us), Fault::Reconnect);
         }
         for _ in 0..self.rng.within(0, 3) {
             let at_us = self.rng.within(0, chaos_us);
@@ -95,12 +95,12 @@ impl World {
         now_us + chaos_us
     }
 
-    /// Schedules random faults of the present members and their links, which all end within `span_us`. Faulty
+    /// Schedules random faults of the current members and their links, which all end within `span_us`. Faulty
     /// replicas flood for as long.
     pub(crate) fn schedule_passing_faults(&mut self, span_us: u64) {
         let (now_us, end_us) = (self.now_us, self.now_us + span_us);
         let end = self.clock().plus_ms(span_us / 1000);
-        self.machines.iter_mut().flat_map(|of| &mut of.adversary).for_each(|of| of.flood_until(end));
+        self.machines.iter_mut().flat_map(|host| &mut host.adversary).for_each(|adversary| adversary.flood_until(end));
         let (victims, failing) = (self.survivors(), self.with_failing_memory());
         // All machines are down while they get a new program.
         let faults = if victims.is_empty() { 0 } else { self.rng.within(1, 3) };
@@ -109,7 +109,7 @@ impl World {
             let for_us = self.rng.within(1, end_us - at_us);
             let fault = match self.rng.within(0, if self.setting.durable { 3 } else { 1 }) {
                 0 => {
-                    self.schedule(at_us + for_us, Fault::Mend);
+                    self.schedule(at_us + for_us, Fault::Reconnect);
                     Fault::Cut([self.host(Party::Replica(victim))].into())
                 }
                 1 => Fault::Pause(victim, for_us),
@@ -174,7 +174,7 @@ impl World {
             // While the members change, the service survives one failure less.
             Fault::Kill(_) if self.wanted.is_some() => self.schedule(self.now_us + 200_000, fault),
             Fault::Cut(island) => self.network.cut(island),
-            Fault::Mend => self.network.mend_one(),
+            Fault::Reconnect => self.network.reconnect_one(),
             Fault::Pause(machine, pause_us) => {
                 if self.machines[machine].health == Health::Up {
                     self.machines[machine].health = Health::PausedUntil(self.now_us + pause_us);
@@ -191,12 +191,12 @@ impl World {
             Fault::Crash(machine, down_us) => self.crash(machine, down_us, false),
             Fault::Rot(machine, down_us) => self.crash(machine, down_us, true),
             Fault::Return(machine, _) if self.machines[machine].model() == FaultModel::Hybrid => {
-                self.begin_anew(machine);
+                self.begin_incarnation(machine);
             }
             Fault::Return(machine, rots) => self.come_back(machine, rots),
             Fault::Reboot(machine) | Fault::Forget(machine)
                 if self.machines[machine].health == Health::Dead => {}
-            Fault::Reboot(machine) => self.begin_anew(machine),
+            Fault::Reboot(machine) => self.begin_incarnation(machine),
             Fault::Forget(machine) => self.forget(machine),
             Fault::Flip(machine, draw) => {
                 self.machines[machine].disk.iter_mut().for_each(|disk| disk.flip_next(draw));

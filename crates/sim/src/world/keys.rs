@@ -39,7 +39,7 @@ impl World {
         let system = replica.system();
         let has_key = system.receiver(local.me) == Some(secrets.decryption.public());
         let is_certified =
-            self.machines.iter().any(|of| of.replica.status().stable >= system.resharing.since);
+            self.machines.iter().any(|host| host.replica.status().stable >= system.resharing.since);
         let wrong = Violation::Wronged { replica: machine, wrong: "erases a key that it may still need" };
         if (has_key && is_certified) || !self.is_correct(machine) { Ok(()) } else { Err(wrong) }
     }

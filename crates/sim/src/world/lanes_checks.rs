@@ -16,7 +16,7 @@ use crate::observe::Violation;
 
 impl World {
     /// Checks a replica after a step, before its effects are executed. The state does not count while it
-    /// depends on a promise that is not durable; `promises` tells whether this step adds one.
+    /// depends on a promise that is not durable; `promises` says whether this step adds one.
     pub(super) fn look_before(&mut self, machine: usize, promises: bool) -> Option<Outline> {
         let is_correct = self.is_correct(machine);
         let replica = &self.machines[machine].replica;
@@ -144,7 +144,7 @@ impl World {
             && !self.machines[machine].is_set_back
         {
             let (who, view) = (self.machines[machine].local.me, self.status(machine).view);
-            self.watched(machine, |watch, _| watch.tells_read_index(who, view, *slot));
+            self.watched(machine, |watch, _| watch.reports_read_index(who, view, *slot));
         }
     }
 

@@ -45,7 +45,7 @@ fn returns(event: &SimEvent, machine: usize) -> bool {
 }
 
 impl World {
-    /// Has the administrator bring the service to a group with these members, step by step.
+    /// The administrator brings the service to a group with these members, step by step.
     pub fn want(&mut self, protocol: ProtocolName, faults: u16, seats: &[Seat]) {
         let present = self.membership(protocol);
         let mut member = |(place, seat): (usize, &Seat)| match seat {
@@ -57,7 +57,7 @@ impl World {
         self.plan(self.now_us, SimEvent::Administrator);
     }
 
-    /// Has the administrator change the group at `at_us`, if the service can do that by then. Half of the
+    /// The administrator changes the group at `at_us`, if the service can do that by then. Half of the
     /// runs replace a replica: a faulty one, or else a random one. The others get another protocol.
     pub fn schedule_renewal(&mut self, seed: u64, at_us: u64) {
         let (size, mut rng) = (self.group.size() as u64, Rng::new(seed ^ 0x4e3e_11a1));
@@ -75,7 +75,7 @@ impl World {
         self.plan(at_us, event);
     }
 
-    /// Has the administrator change to another protocol, with as many replicas as it needs.
+    /// The administrator changes to another protocol, with as many replicas as it needs.
     pub(super) fn switch(&mut self, protocol: ProtocolName) {
         let system = self.machines[self.foremost()].replica.system();
         let Membership { faults, members, .. } = system.configurations.current().membership();
@@ -206,7 +206,7 @@ impl World {
         }
     }
 
-    /// Whether a member reports a present share. `None` while it lags. A faulty member always claims one.
+    /// Whether a member reports a current share. `None` while it lags. A faulty member always claims one.
     fn reports_share(&self, machine: usize) -> Option<bool> {
         if !self.is_correct(machine) {
             return Some(true);
@@ -237,7 +237,7 @@ impl World {
         self.machines[machine].core = Some(core);
     }
 
-    /// Has replicas readmitted whose trusted cores were lost while the protocol changed.
+    /// Readmits replicas whose trusted cores were lost while the protocol changed.
     fn readmit_all(&mut self) {
         for machine in 0..self.machines.len() {
             let Machine { known, health, .. } = &self.machines[machine];
@@ -337,8 +337,8 @@ impl World {
                 .any(|known| known.key == channel)
     }
 
-    /// Tells all clients the new contacts, once a machine can prove them.
-    pub(super) fn tell_contacts(&mut self, machine: usize) {
+    /// Sends all clients the new contacts, once a machine can prove them.
+    pub(super) fn announce_contacts(&mut self, machine: usize) {
         let Machine { replica, certified, .. } = &mut self.machines[machine];
         let certificate = replica.endpoint_certificate();
         let Some(certificate) = certificate.filter(|certificate| certificate.endpoints.epoch > Epoch(1))
@@ -351,7 +351,7 @@ impl World {
         }
         let welcome = FromContact::Welcome { version: WIRE_VERSION, certificate: Some(certificate.clone()) };
         for client in 0..self.setting.clients {
-            self.tell_client(machine, ConnectionId(client as u64), &welcome);
+            self.send_to_client(machine, ConnectionId(client as u64), &welcome);
         }
     }
 

@@ -78,8 +78,8 @@ impl Rest {
     pub fn wake(&self, awakening: Awakening, trace: Trace) -> World {
         let Awakening { setting, seed, rounds } = awakening;
         let (mut rng, rest) = (Rng::new(seed), &self.world);
-        let machine = |(index, of): (usize, usize)| {
-            let (before, state) = (&rest.machines[of], self.applications[of].clone());
+        let machine = |(index, source): (usize, usize)| {
+            let (before, state) = (&rest.machines[source], self.applications[source].clone());
             let adversary = adversary(&setting, index, &before.local, &mut rng, &rest.verifier);
             before.again(&rest.genesis, adversary, rng.draw(), self.slot, state)
         };

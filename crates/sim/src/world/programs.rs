@@ -23,7 +23,7 @@ const START_US_MAX: u64 = 100_000;
 pub(super) struct Programs {
     /// The program of the last complete release.
     released: Digest,
-    /// The programs that machines got during the present release.
+    /// The programs that machines got during the current release.
     installed: BTreeMap<usize, Digest>,
     /// The program that executed the commands of each slot.
     executed: BTreeMap<Slot, Digest>,

@@ -7,7 +7,7 @@ use smr_consensus::trusted_core::SoftwareCore;
 use smr_crypto::IdentityKey;
 use smr_crypto::dkg::DealingSeed;
 use smr_replica::{
-    CannotGoOn, Event, Found, Incarnations, Phase, ReadmissionCertificate, Replica, ZoneGrant,
+    CannotResume, Event, Found, Incarnations, Phase, ReadmissionCertificate, Replica, ZoneGrant,
     ZoneReadmission,
 };
 use smr_wire::Timestamp;
@@ -28,12 +28,12 @@ impl World {
     /// Restarts a machine with its keys only.
     pub(super) fn forget(&mut self, machine: usize) {
         self.machines[machine].remembers = false;
-        self.begin_anew(machine);
+        self.begin_incarnation(machine);
     }
 
     /// Starts a new incarnation on a machine. The disk stays usable if a trusted core guarantees the votes,
     /// and if the group has readmitted the replica since the disk was empty.
-    pub(super) fn begin_anew(&mut self, machine: usize) {
+    pub(super) fn begin_incarnation(&mut self, machine: usize) {
         let key = Arc::new(IdentityKey::from_seed(&self.rng.bytes32()).known_to(self.verifier.clone()));
         let incarnation = key.public();
         self.incarnations.insert(incarnation);
@@ -56,30 +56,30 @@ impl World {
         let (genesis, found) = (self.genesis.clone(), Found { order: order.clone(), ..found });
         let replica = Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, found);
         let replica = match replica {
-            Err(CannotGoOn::Left(_)) => return,
+            Err(CannotResume::Left(_)) => return,
             replica => replica.expect("a disk that does what it should keeps all that matters"),
         };
         let replica = replica.running(self.programs.running(machine));
         self.observer.returns(machine, replica.status().decided);
-        let mut anew = Machine::new(local, secrets, replica, &self.genesis, None, seed);
+        let mut fresh = Machine::new(local, secrets, replica, &self.genesis, None, seed);
         let window_slots = self.genesis.config.consensus.window_slots;
-        anew.core = Some(SoftwareCore::new(self.group.clone(), window_slots, me, key, dealing));
-        (anew.incarnations, anew.channel) = (incarnations, channel);
-        (anew.remembers, anew.disk, anew.order) = (remembers, disk, order);
-        self.machines[machine] = anew;
+        fresh.core = Some(SoftwareCore::new(self.group.clone(), window_slots, me, key, dealing));
+        (fresh.incarnations, fresh.channel) = (incarnations, channel);
+        (fresh.remembers, fresh.disk, fresh.order) = (remembers, disk, order);
+        self.machines[machine] = fresh;
         self.watch.iter_mut().for_each(|watch| watch.forgets(me));
         self.drop_own_work(machine);
         self.plan(self.now_us, SimEvent::Event { machine, event: Event::Start });
         self.plan(self.now_us + OPERATOR_US, SimEvent::Operator { machine });
     }
 
-    /// Has a replica readmitted that enters a configuration which names an earlier trusted core of it. That
+    /// Readmits a replica that enters a configuration which names an earlier trusted core of it. That
     /// core was lost in a crash under a protocol without cores, so the restart began no new incarnation.
     pub(super) fn notice_lost_core(&mut self, machine: usize) {
-        let of = &self.machines[machine];
+        let host = &self.machines[machine];
         let is_check =
             |event: &SimEvent| matches!(event, SimEvent::Operator { machine: at } if *at == machine);
-        if of.model() == FaultModel::Hybrid && !of.replica.votes() && !self.queue.values().any(is_check) {
+        if host.model() == FaultModel::Hybrid && !host.replica.votes() && !self.queue.values().any(is_check) {
             self.plan(self.now_us + OPERATOR_US, SimEvent::Operator { machine });
         }
     }
@@ -96,8 +96,8 @@ impl World {
     /// Signs a readmission certificate, if the replica requests one in its current configuration. The
     /// supervisor of a zone may do that in place of the administrator.
     pub(super) fn readmit(&mut self, machine: usize) {
-        let (status, of) = (self.status(machine), &self.machines[machine]);
-        let incarnation = of.incarnations.under(of.model());
+        let (status, host) = (self.status(machine), &self.machines[machine]);
+        let incarnation = host.incarnations.under(host.model());
         let me = self.machines[machine].local.me;
         if status.phase == Phase::Rejoining && self.machines[machine].health != Health::Dead {
             let service = self.group.service;

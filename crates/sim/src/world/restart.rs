@@ -23,26 +23,26 @@ impl World {
         let roster = self.roster();
         let said: BTreeMap<ReplicaId, Standing> =
             self.asked(&roster).map(|at| (at.0, self.standing(at.1))).collect();
-        for (replica, of) in &said {
-            if let Some(restart_certificate) = self.restart_certificates.get(&of.configuration).cloned() {
+        for (replica, standing) in &said {
+            if let Some(restart_certificate) = self.restart_certificates.get(&standing.configuration).cloned() {
                 self.step(roster[replica.index()], Event::Restart(restart_certificate));
             }
         }
-        let configuration = said.values().map(|of| of.configuration).max().unwrap_or_default();
+        let configuration = said.values().map(|standing| standing.configuration).max().unwrap_or_default();
         if self.restart_certificates.contains_key(&configuration) {
             return;
         }
-        let liars: BTreeSet<ReplicaId> = (0..)
+        let faulty: BTreeSet<ReplicaId> = (0..)
             .map(ReplicaId::at)
             .zip(&roster)
             .filter(|(_, machine)| !self.is_correct(**machine) || !self.machines[**machine].remembers)
             .map(|(replica, _)| replica)
             .collect();
         let size = Size::of(self.replica(self.foremost()).group());
-        match restart::next(&said, size, &liars) {
+        match restart::next(&said, size, &faulty) {
             Step::Needless | Step::Wait(_) => {}
             Step::Seal { whom, configuration, slot } => {
-                for replica in whom.into_iter().chain(liars) {
+                for replica in whom.into_iter().chain(faulty) {
                     self.step(roster[replica.index()], Event::Seal { configuration, slot });
                 }
             }
@@ -50,12 +50,12 @@ impl World {
                 if self.rng.within(0, 999) < ERRS_OF_1000 && slot > Slot(0) {
                     let wrong = self.restart_certificate(configuration, slot.minus(1), &roster);
                     let whom =
-                        said.iter().find(|(replica, of)| !liars.contains(replica) && of.decided == slot);
+                        said.iter().find(|(replica, standing)| !faulty.contains(replica) && standing.decided == slot);
                     let (whom, _) = whom.expect("somebody has decided it");
                     self.step(roster[whom.index()], Event::Restart(wrong));
                 }
                 let watch = self.watch.as_mut();
-                let ends = watch.map_or(Ok(()), |watch| watch.restarts(configuration, slot, liars));
+                let ends = watch.map_or(Ok(()), |watch| watch.restarts(configuration, slot, faulty));
                 self.fail(ends);
                 self.observer.restarts(slot);
                 let (now_us, step) = (self.now_us, self.happened);

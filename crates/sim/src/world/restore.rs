@@ -1,4 +1,4 @@
-//! Backups, and services that are restored from them while their clients go on.
+//! Backups, and services that are restored from them while their clients continue.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub struct Backup {
 }
 
 impl World {
-    /// Has the service take a checkpoint that covers all acknowledged commands, and copies it.
+    /// Takes a checkpoint that covers all acknowledged commands, and copies it.
     ///
     /// # Errors
     /// A violation during this time.

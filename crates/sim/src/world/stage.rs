@@ -194,7 +194,7 @@ impl World {
     }
 
     /// Removes all partitions.
-    pub fn mend(&mut self) {
+    pub fn reconnect(&mut self) {
         self.network.heal();
     }
 

@@ -146,7 +146,7 @@ impl World {
             self.act_durably(machine, effect);
         }
         self.look_after(machine, outline);
-        self.tell_contacts(machine);
+        self.announce_contacts(machine);
         if self.is_correct(machine) {
             let status = self.machines[machine].replica.status();
             // Results differ on purpose until the log settles them, and execution may wait for that.

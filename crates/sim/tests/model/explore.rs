@@ -395,7 +395,7 @@ pub(crate) fn walk(model: &impl Explored, seed: u64, steps: usize) -> Found {
 }
 
 /// Checks that all properties hold, and that all required situations occurred.
-pub(crate) fn holds(found: &Found) {
+pub(crate) fn assert_safe(found: &Found) {
     assert!(found.violations.is_empty(), "{}\n{}", found.summary, found.violations.join("\n"));
     assert!(found.missed.is_empty(), "{}\nnever reached: {:?}", found.summary, found.missed);
 }

@@ -51,7 +51,7 @@ impl Scene<'_> {
         let own = self.mine.outline.state.view_votes.first().map_or(View(0), |(_, wants)| *wants);
         let next = self.mine.outline.state.view.next();
         if next.0 < self.kit.case.views && own < next {
-            moves.push(if self.mine.outline.state.installed { Move::Patience } else { Move::NewViewTimeout });
+            moves.push(if self.mine.outline.state.installed { Move::RequestTimeout } else { Move::NewViewTimeout });
         }
     }
 
@@ -74,20 +74,20 @@ impl Scene<'_> {
 
     fn view_votes(&self, moves: &mut Vec<Move>) {
         let current = self.mine.outline.state.view;
-        let of = |(id, key): (ReplicaId, &Key)| -> Vec<(ReplicaId, View)> {
+        let votes_of = |(id, key): (ReplicaId, &Key)| -> Vec<(ReplicaId, View)> {
             key.sent.view_votes.iter().filter(|wants| **wants > current).map(|wants| (id, *wants)).collect()
         };
-        let mut choices: Vec<Vec<_>> = self.others().map(of).collect();
+        let mut choices: Vec<Vec<_>> = self.others().map(votes_of).collect();
         choices.push(self.views().filter(|v| *v > current).map(|v| (self.kit.faulty(), v)).collect());
         moves.extend(selections(&choices).into_iter().map(Move::Wishes));
     }
 
     /// The view changes for `to` of each correct replica, and all that the faulty one can sign.
     fn all_changes(&self, to: View) -> Vec<Vec<ChangeOutline>> {
-        let told = |(_, key): &(ReplicaId, &Key)| {
+        let changes_of = |(_, key): &(ReplicaId, &Key)| {
             key.sent.changes.iter().filter(|change| change.to == to).cloned().collect()
         };
-        let mut all: Vec<Vec<ChangeOutline>> = self.all.iter().map(told).collect();
+        let mut all: Vec<Vec<ChangeOutline>> = self.all.iter().map(changes_of).collect();
         all.push(self.faulty_changes(to));
         all
     }

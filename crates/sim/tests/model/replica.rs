@@ -56,7 +56,7 @@ pub(crate) enum Wrong {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Move {
     /// The view-change timeout expires, repeatedly, until the replica votes for another view.
-    Patience,
+    RequestTimeout,
     /// The new view does not begin in time.
     NewViewTimeout,
     Proposal(View, Slot, Digest),
@@ -102,7 +102,7 @@ impl Replica {
     fn take(&mut self, step: &Move, kit: &Kit) -> bool {
         let before = self.key.clone();
         let messages = match step {
-            Move::Patience => return self.wait(EngineTimer::Patience, &before, kit),
+            Move::RequestTimeout => return self.wait(EngineTimer::Request, &before, kit),
             Move::NewViewTimeout => return self.wait(EngineTimer::NewView, &before, kit),
             Move::Proposal(view, slot, digest) => vec![kit.proposal(*view, *slot, *digest)],
             Move::Votes(votes) => votes.iter().map(|(author, ballot)| kit.vote(*author, *ballot)).collect(),

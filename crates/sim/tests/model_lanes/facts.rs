@@ -68,7 +68,7 @@ impl Testimony {
             votes: key.said.votes.clone(),
             openings: key.said.openings.clone(),
             acknowledged: key.said.acknowledged.clone(),
-            reported: reported.map(|told| told.item).collect(),
+            reported: reported.map(|claim| claim.item).collect(),
             decisions: key.decisions().collect(),
             decided: key.decided(),
             begun: installed.map(|outline| (outline.state.view, outline.beginning.clone())),

@@ -36,7 +36,7 @@ impl Faulty {
             Move::Open(opening) => {
                 Operation::Begin { view: opening.beginning.view, digest: kit.opening_digest(opening) }
             }
-            Move::Patience | Move::NewViewTimeout | Move::Answer | Move::Hear(_) => {
+            Move::RequestTimeout | Move::NewViewTimeout | Move::Answer | Move::Hear(_) => {
                 unreachable!("it needs no reason")
             }
         };
@@ -52,7 +52,7 @@ impl Faulty {
             Move::Open(opening) => {
                 said.openings.insert(opening.clone());
             }
-            Move::Patience | Move::NewViewTimeout | Move::Answer | Move::Hear(_) => {}
+            Move::RequestTimeout | Move::NewViewTimeout | Move::Answer | Move::Hear(_) => {}
         }
         Some(next)
     }
@@ -170,8 +170,8 @@ impl Scene<'_> {
         let mut prefixes = Vec::new();
         for decided in Slot(0).up_to(Slot(self.kit.case.slots)).chain([Slot(0)]) {
             let shown = decided.minus(self.kit.case.window).up_to(decided);
-            let of = |slot| self.certified.iter().filter(|what| what.item.slot == slot).copied().collect();
-            let proofs = complete(&shown.map(of).collect::<Vec<Vec<_>>>());
+            let certified_in = |slot| self.certified.iter().filter(|what| what.item.slot == slot).copied().collect();
+            let proofs = complete(&shown.map(certified_in).collect::<Vec<Vec<_>>>());
             prefixes.extend(proofs.into_iter().map(|proof| (decided, proof)));
             prefixes.push((decided, Vec::new()));
         }

@@ -85,7 +85,7 @@ pub(crate) enum Wrong {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Move {
     /// The view-change timeout expires, repeatedly, until the replica votes for another view.
-    Patience,
+    RequestTimeout,
     /// The new view does not begin in time.
     NewViewTimeout,
     /// The trusted core answers its oldest request.
@@ -124,7 +124,7 @@ impl Replica {
         let entries = if kit.case.idle == Some(id.0) { 0 } else { kit.case.slots + 1 };
         (0..entries).for_each(|number| replica.step(EngineEvent::Offer(kit.entry(number)), kit));
         replica.look(kit);
-        replica.lose_patience(kit);
+        replica.time_out(kit);
         replica
     }
 
@@ -139,18 +139,18 @@ impl Replica {
         }
         let shows = taken.unwrap_or(true);
         if shows && replica.key.wrong.is_none() {
-            replica.lose_patience(kit);
+            replica.time_out(kit);
         }
         shows.then_some(replica)
     }
 
     /// Votes for the next view, unless this makes the replica leave its view. Such a vote prevents no other
     /// step, so it may come at once.
-    fn lose_patience(&mut self, kit: &Kit) {
-        let Some(step) = self.key.patience(kit).filter(|_| kit.case.steps == Steps::Fewest) else { return };
-        let (view, mut impatient) = (self.view(), self.clone());
-        if impatient.take(&step, kit) && impatient.view() == view {
-            *self = impatient;
+    fn time_out(&mut self, kit: &Kit) {
+        let Some(step) = self.key.timeout(kit).filter(|_| kit.case.steps == Steps::Fewest) else { return };
+        let (view, mut timed_out) = (self.view(), self.clone());
+        if timed_out.take(&step, kit) && timed_out.view() == view {
+            *self = timed_out;
         }
     }
 
@@ -170,7 +170,7 @@ impl Replica {
     fn take(&mut self, step: &Move, kit: &Kit) -> bool {
         let before = self.key.clone();
         let heard = match step {
-            Move::Patience => return self.wait(EngineTimer::Patience, &before, kit),
+            Move::RequestTimeout => return self.wait(EngineTimer::Request, &before, kit),
             Move::NewViewTimeout => return self.wait(EngineTimer::NewView, &before, kit),
             Move::Answer => {
                 let operation = self.asked.pop_front().expect("only then it can answer");
@@ -406,12 +406,12 @@ impl Key {
     }
 
     /// The timeout that makes the replica vote for the next view, if there is one and it has not voted yet.
-    pub(crate) fn patience(&self, kit: &Kit) -> Option<Move> {
+    pub(crate) fn timeout(&self, kit: &Kit) -> Option<Move> {
         let state = &self.outline.as_ref()?.state;
         let view_vote =
             state.view_votes.iter().find(|(author, _)| *author == self.id).map(|(_, wants)| *wants);
         let next = Some(state.view.next()).filter(|next| next.0 < kit.case.views && view_vote < Some(*next));
-        next.map(|_| if state.installed { Move::Patience } else { Move::NewViewTimeout })
+        next.map(|_| if state.installed { Move::RequestTimeout } else { Move::NewViewTimeout })
     }
 
     /// Whether its trusted core has open requests.

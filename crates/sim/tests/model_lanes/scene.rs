@@ -35,7 +35,7 @@ impl<'a> Scene<'a> {
     pub(crate) fn moves(&self, mine: &Key) -> Vec<Move> {
         let mut moves = Vec::new();
         moves.extend(mine.waits_for_core().then_some(Move::Answer));
-        moves.extend(mine.patience(self.kit));
+        moves.extend(mine.timeout(self.kit));
         self.votes(mine, &mut moves);
         self.view_votes(mine, &mut moves);
         self.changes(mine, &mut moves);
@@ -94,11 +94,11 @@ impl<'a> Scene<'a> {
     fn view_votes(&self, mine: &Key, moves: &mut Vec<Move>) {
         let Some(outline) = &mine.outline else { return };
         let later = (outline.state.view.0 + 1..self.kit.case.views).map(View);
-        let of = |(id, said): (ReplicaId, &Said)| -> Vec<Heard> {
+        let votes_of = |(id, said): (ReplicaId, &Said)| -> Vec<Heard> {
             let is_said = |view: &View| Some(id) == self.kit.faulty() || said.view_votes.contains(view);
             later.clone().filter(is_said).map(|view| Heard::Wish(id, view)).collect()
         };
-        let view_votes = selections(&self.others().map(of).collect::<Vec<_>>());
+        let view_votes = selections(&self.others().map(votes_of).collect::<Vec<_>>());
         for to in later.clone().filter(|to| self.kit.group.primary_of(*to) == self.me) {
             let before = self.changes_of_others(to);
             if self.others().all(|(id, _)| id < self.me) {
@@ -115,8 +115,8 @@ impl<'a> Scene<'a> {
     }
 
     fn changes_of_others(&self, to: View) -> Vec<Vec<Heard>> {
-        let heard = |(of, (id, _)): (Vec<ChangeOutline>, &(ReplicaId, &Said))| {
-            (*id != self.me).then(|| of.into_iter().map(Heard::Change).collect())
+        let heard = |(chosen, (id, _)): (Vec<ChangeOutline>, &(ReplicaId, &Said))| {
+            (*id != self.me).then(|| chosen.into_iter().map(Heard::Change).collect())
         };
         self.all_changes(to).into_iter().zip(&self.all).filter_map(heard).collect()
     }
@@ -124,13 +124,13 @@ impl<'a> Scene<'a> {
     /// The view changes for `to` of each replica: those that the correct ones sent, and all that the faulty
     /// one can make.
     pub(crate) fn all_changes(&self, to: View) -> Vec<Vec<ChangeOutline>> {
-        let of = |(id, said): &(ReplicaId, &Said)| {
+        let changes_of = |(id, said): &(ReplicaId, &Said)| {
             if Some(*id) == self.kit.faulty() {
                 return self.faulty_changes(to);
             }
             said.changes.iter().filter(|change| change.to == to).cloned().collect()
         };
-        self.all.iter().map(of).collect()
+        self.all.iter().map(changes_of).collect()
     }
 
     /// The beginning of `view` after these view changes.
@@ -173,10 +173,10 @@ impl<'a> Scene<'a> {
 
 /// The batches with a quorum of votes.
 pub(crate) fn certified(kit: &Kit, all: [&BTreeSet<Vote>; 3]) -> Vec<Register> {
-    let of = |vote: &Vote| -> Vec<Register> {
+    let registers_of = |vote: &Vote| -> Vec<Register> {
         vote.items.iter().map(|item| Register { view: vote.view, item: *item }).collect()
     };
-    let mut voted: BTreeSet<Register> = all.into_iter().flatten().flat_map(of).collect();
+    let mut voted: BTreeSet<Register> = all.into_iter().flatten().flat_map(registers_of).collect();
     voted.retain(|what| all.iter().filter(|votes| is_for(votes, what)).count() >= kit.group.quorum());
     voted.into_iter().collect()
 }

@@ -88,7 +88,7 @@ fn does(world: &mut World, verb: &str, rest: &[&str]) -> Done {
     match (verb, rest) {
         ("begin", []) => {
             world.start();
-            Ok(told(world))
+            Ok(transcript(world))
         }
         ("begin", ["ready"]) => begin_ready(world),
         ("begin", _) => Err("say `begin` or `begin ready`".into()),
@@ -97,7 +97,7 @@ fn does(world: &mut World, verb: &str, rest: &[&str]) -> Done {
             let names: Vec<String> = contacts.iter().map(|contact| format!("r{contact}")).collect();
             world.remark(Note::says(Party::Client(client), format!("knows {}", names.join(" "))));
             world.connect(client, &contacts);
-            Ok(told(world))
+            Ok(transcript(world))
         }
         ("connect", _) => Err("say `connect c0 to r1 r2`".into()),
         ("ask", [name, command @ ..]) if !command.is_empty() => {
@@ -121,18 +121,18 @@ fn does(world: &mut World, verb: &str, rest: &[&str]) -> Done {
             Ok(vec![format!("{} cut off, {lost} letters lost", names.join(" "))])
         }
         ("heal", []) => {
-            world.mend();
+            world.reconnect();
             Ok(vec!["no cuts".into()])
         }
         ("forge", _) => forge(world, rest),
         ("miscompute", [_, ..]) => {
             for machine in replicas(rest, world)? {
-                liar(world, machine)?;
+                adversary(world, machine)?;
                 world.miscompute(machine);
                 let words = "computes something else from now on".into();
                 world.remark(Note::says(Party::Replica(machine), words));
             }
-            Ok(told(world))
+            Ok(transcript(world))
         }
         ("spoil", [_, ..]) => {
             for machine in replicas(rest, world)? {
@@ -142,7 +142,7 @@ fn does(world: &mut World, verb: &str, rest: &[&str]) -> Done {
                     ));
                 }
             }
-            Ok(told(world))
+            Ok(transcript(world))
         }
         ("status", []) => status(world, &["all"]),
         ("status", _) => status(world, rest),
@@ -152,20 +152,20 @@ fn does(world: &mut World, verb: &str, rest: &[&str]) -> Done {
     }
 }
 
-fn told(world: &mut World) -> Vec<String> {
-    record::told(world.take_notes(), world.size())
+fn transcript(world: &mut World) -> Vec<String> {
+    record::transcript(world.take_notes(), world.size())
 }
 
 /// The record of a step; with `quietly`, only a summary.
 fn ended(world: &mut World, quietly: bool) -> Vec<String> {
     world.hush(false);
-    if quietly { record::tallied(world.take_notes()) } else { told(world) }
+    if quietly { record::tallied(world.take_notes()) } else { transcript(world) }
 }
 
 /// The adversary on a machine, if a script demands its misdeeds.
-fn liar(world: &World, machine: usize) -> Result<&Adversary, String> {
-    let liar = world.adversary(machine).filter(|adversary| adversary.follows_script());
-    liar.ok_or_else(|| format!("r{machine} does not lie; begin with `service r{machine}=follow-script`"))
+fn adversary(world: &World, machine: usize) -> Result<&Adversary, String> {
+    let adversary = world.adversary(machine).filter(|adversary| adversary.follows_script());
+    adversary.ok_or_else(|| format!("r{machine} does not lie; begin with `service r{machine}=follow-script`"))
 }
 
 fn begin_ready(world: &mut World) -> Done {
@@ -201,11 +201,11 @@ fn ask(world: &mut World, client: usize, command: &str) -> Done {
     let is_known = |record: &Record| record.client == client && record.ask == ask;
     if is_write && world.clients().history().iter().any(is_known) {
         return Err(
-            "a client writes each value once, as otherwise a command executed twice could not be told".into(),
+            "a client writes each value once, as otherwise a command executed twice could not be detected".into(),
         );
     }
     world.ask(client, ask);
-    Ok(told(world))
+    Ok(transcript(world))
 }
 
 /// Acts on waiting messages.
@@ -263,7 +263,7 @@ fn alter(world: &mut World, place: usize) -> Result<(), String> {
     let (from, to) = letter.ends();
     let before = world.words_of(&letter);
     let Party::Replica(machine) = from else { return Err(format!("{from} does not lie")) };
-    liar(world, machine)?;
+    adversary(world, machine)?;
     let no_lie = || format!("no lie is known for {before}");
     let letter = match letter {
         Letter::Peer { from, to, configuration, message } => {
@@ -309,12 +309,12 @@ fn quietly<'a, 'b>(words: &'b [&'a str]) -> (&'b [&'a str], bool) {
 
 /// Lets a timer of replicas expire, or the next one of clients.
 fn tick(world: &mut World, words: &[&str]) -> Done {
-    const HOW: &str = "say `tick status r1` or `tick c0`; timers are status, patience, new-view, repeat, ceremony, transfer";
+    const HOW: &str = "say `tick status r1` or `tick c0`; timers are status, request, new-view, repeat, ceremony, transfer";
     let (words, quietly) = quietly(words);
     let (first, who) = words.split_first().ok_or(HOW)?;
     let timer = match *first {
         "status" => Timer::Consensus(EngineTimer::Status),
-        "patience" => Timer::Consensus(EngineTimer::Patience),
+        "request" => Timer::Consensus(EngineTimer::Request),
         "new-view" => Timer::Consensus(EngineTimer::NewView),
         "repeat" => Timer::Repeat,
         "ceremony" => Timer::Ceremony,
@@ -365,11 +365,11 @@ fn forge(world: &mut World, words: &[&str]) -> Done {
     let to = words.iter().position(|word| *word == "to").filter(|to| *to > from + 1).ok_or(HOW)?;
     let receivers = replicas(&words[to + 1..], world)?;
     for machine in replicas(&words[from + 1..to], world)? {
-        let liar = liar(world, machine)?;
+        let adversary = adversary(world, machine)?;
         let message = match words[..from] {
-            ["Pruned", base] => liar.pruned(slot(base)?),
-            ["Status", in_view, decided] => liar.claim(view(in_view)?, slot(decided)?),
-            ["Suspects", wants] => liar.view_vote(view(wants)?),
+            ["Pruned", base] => adversary.pruned(slot(base)?),
+            ["Status", in_view, decided] => adversary.claim(view(in_view)?, slot(decided)?),
+            ["Suspects", wants] => adversary.view_vote(view(wants)?),
             _ => return Err(HOW.into()),
         };
         let configuration = world.replica(machine).group().configuration;
@@ -378,7 +378,7 @@ fn forge(world: &mut World, words: &[&str]) -> Done {
             world.send(&Letter::Peer { from: machine, to, configuration, message });
         }
     }
-    Ok(told(world))
+    Ok(transcript(world))
 }
 
 fn status(world: &mut World, who: &[&str]) -> Done {
@@ -391,7 +391,7 @@ fn status(world: &mut World, who: &[&str]) -> Done {
         );
         world.remark(Note::RunsOut { who: Party::Replica(machine), words });
     }
-    Ok(told(world))
+    Ok(transcript(world))
 }
 
 fn timers(world: &mut World, who: &[&str]) -> Done {
@@ -404,5 +404,5 @@ fn timers(world: &mut World, who: &[&str]) -> Done {
         let words = if armed.is_empty() { "no timer".into() } else { armed.join(", ") };
         world.remark(Note::RunsOut { who: Party::Replica(machine), words });
     }
-    Ok(told(world))
+    Ok(transcript(world))
 }

@@ -36,14 +36,14 @@ enum What {
         lost: Vec<Party>,
     },
     /// Like `Sends`, to all other replicas.
-    Tells {
+    Broadcasts {
         words: String,
         lost: Vec<Party>,
     },
 }
 
 /// The full record of a step, in a group of `size` replicas.
-pub(crate) fn told(notes: Vec<Note>, size: usize) -> Vec<String> {
+pub(crate) fn transcript(notes: Vec<Note>, size: usize) -> Vec<String> {
     let mut folded: Vec<Passage> = Vec::new();
     for passage in passages(notes, size) {
         match folded.last_mut() {
@@ -92,9 +92,9 @@ fn counts(words: &[String]) -> Option<String> {
         let place = KINDS.iter().position(|known| *known == kind).expect("every letter begins with its kind");
         *counts.entry(place).or_default() += 1;
     }
-    let told: Vec<String> =
+    let parts: Vec<String> =
         counts.iter().map(|(place, count)| format!("{count} {}", KINDS[*place])).collect();
-    (!told.is_empty()).then(|| told.join(", "))
+    (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 fn or_nothing(lines: Vec<String>) -> Vec<String> {
@@ -165,7 +165,7 @@ impl Passage {
             let is_to_all = others.clone().count() == to.len() + lost.len()
                 && others.clone().all(|other| to.contains(&other) || lost.contains(&other));
             if is_to_all {
-                effect.what = What::Tells { words: words.clone(), lost: lost.clone() };
+                effect.what = What::Broadcasts { words: words.clone(), lost: lost.clone() };
             }
         }
     }
@@ -206,8 +206,8 @@ impl What {
             What::Sends { words, to, lost } if lost.is_empty() => format!("{words} > {}", names(to)),
             What::Sends { words, to, lost } if to.is_empty() => format!("{words} > {} (lost)", names(lost)),
             What::Sends { words, to, lost } => format!("{words} > {} (lost to {})", names(to), names(lost)),
-            What::Tells { words, lost } if lost.is_empty() => format!("{words} > all"),
-            What::Tells { words, lost } => format!("{words} > all (lost to {})", names(lost)),
+            What::Broadcasts { words, lost } if lost.is_empty() => format!("{words} > all"),
+            What::Broadcasts { words, lost } => format!("{words} > all (lost to {})", names(lost)),
         }
     }
 }

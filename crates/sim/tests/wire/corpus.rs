@@ -33,7 +33,7 @@ pub(crate) const SPOKEN: [(ProtocolName, usize); 3] =
 /// A system that will send messages of all kinds: the last replica but one lags behind, and a primary is
 /// replaced.
 pub(crate) fn world(protocol: ProtocolName) -> World {
-    let laggard = usize::from(protocol.profile().replicas(1)) - 2;
+    let lagging = usize::from(protocol.profile().replicas(1)) - 2;
     let mut setting = Campaign::new(protocol, 1, Some(Misdeed::StaySilent)).setting(SEED);
     setting.misdeeds.clear();
     setting.version = Version::V0_1_0;
@@ -41,10 +41,10 @@ pub(crate) fn world(protocol: ProtocolName) -> World {
     (setting.application, setting.clients, setting.commands) = ("kv".into(), 3, 1_000);
     let mut world = World::new(setting, SEED, Trace::of_what_is_said());
     for (at_us, fault) in [
-        (1_000_000, Fault::Cut([laggard].into())),
-        (3_500_000, Fault::Mend),
+        (1_000_000, Fault::Cut([lagging].into())),
+        (3_500_000, Fault::Reconnect),
         (4_500_000, Fault::Cut([0].into())),
-        (5_500_000, Fault::Mend),
+        (5_500_000, Fault::Reconnect),
     ] {
         world.schedule(at_us, fault);
     }

@@ -66,7 +66,7 @@ struct Recorded {
     /// The commands of each slot that a copy has executed.
     executed: BTreeMap<Slot, SlotWork>,
     /// The faulty replica, which is the last one.
-    liar: usize,
+    faulty: usize,
 }
 
 /// A copy of a replica at one moment.
@@ -98,13 +98,13 @@ struct Tally {
 impl Recorded {
     fn new(protocol: ProtocolName, spoken: usize) -> Recorded {
         let mut world = world(protocol);
-        let liar = usize::from(protocol.profile().replicas(1)) - 1;
+        let faulty = usize::from(protocol.profile().replicas(1)) - 1;
         let mut stages: Vec<Stage> = Vec::new();
         while world.happened() < STEPS {
             world.run(u64::MAX, world.happened() + STRIDE).expect("a run in which nobody lies");
             // Backups come first. A copied primary would propose other batches than those for which the
             // others voted.
-            for target in world.survivors().into_iter().rev().filter(|machine| *machine != liar) {
+            for target in world.survivors().into_iter().rev().filter(|machine| *machine != faulty) {
                 let (replica, phase) = (world.replica(target), world.status(target).phase);
                 // The state of the application is not copied, so no command may be running.
                 let is_idle = replica.status().executed == replica.system().slot && world.core_rests(target);
@@ -143,7 +143,7 @@ impl Recorded {
         assert!(phases.len() >= phases_min(protocol), "only these phases occurred: {phases:?}");
         let said = between(&world).map(|(from, to, message)| (from, to, Encoding::of(message))).collect();
         let kinds = kinds.into_values().collect();
-        Recorded { world, said, kinds, stages, executed: BTreeMap::new(), liar }
+        Recorded { world, said, kinds, stages, executed: BTreeMap::new(), faulty }
     }
 
     /// A copy receives its original messages in order, with changed messages in between.
@@ -202,7 +202,7 @@ impl Recorded {
             _ => dice.pick(dice.clone().pick(&self.kinds)?)?,
         };
         let changed = encoding.wild(&near, dice, |bytes| decode(bytes).is_some());
-        self.checked(self.liar, Some(sign_again(self.world.local(self.liar), decode(&changed)?)))
+        self.checked(self.faulty, Some(sign_again(self.world.local(self.faulty), decode(&changed)?)))
     }
 
     fn checked(&self, from: usize, message: Option<Message>) -> Option<Event> {
@@ -302,6 +302,6 @@ fn lie_to(protocol: ProtocolName, spoken: usize) {
     }
     let slots = recorded.executed.len();
     println!("{protocol}: {all} lies, {slots} slots executed meanwhile");
-    // Each copy goes on up to the next checkpoint, since none is taken of its state.
-    assert!(slots >= 3, "only {slots} slots were executed, so replicas did not go on");
+    // Each copy continues up to the next checkpoint, since none is taken of its state.
+    assert!(slots >= 3, "only {slots} slots were executed, so replicas did not continue");
 }

@@ -159,11 +159,11 @@ fn only_the_latest_view_change_of_a_replica_counts() {
 fn claims_on_leaving(replica: &mut Alone) -> Vec<Ballot> {
     let left = replica
         .hears(2, Message::SyncMessage(SyncMessage::ViewChangeVotes(vec![view_vote(2, 2), view_vote(3, 2)])));
-    let told = left.iter().find_map(|effect| match effect {
+    let claims = left.iter().find_map(|effect| match effect {
         EngineEffect::Broadcast(Message::ViewChange(change)) => Some(change.claims.clone()),
         _ => None,
     });
-    told.expect("the replica leaves").into_iter().map(|claim| claim.ballot).collect()
+    claims.expect("the replica leaves").into_iter().map(|claim| claim.ballot).collect()
 }
 
 fn batch(number: u64) -> Batch {

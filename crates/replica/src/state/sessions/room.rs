@@ -47,7 +47,7 @@ pub(super) enum Use {
 impl Ord for Use {
     /// Active sessions are compared by their use alone.
     fn cmp(&self, other: &Use) -> Ordering {
-        let place = |of: &Use| match *of {
+        let place = |last_use: &Use| match *last_use {
             Use::Opened => (0, Timestamp(0), Timestamp(0), Timestamp(0)),
             Use::Executed(at) => (1, at, Timestamp(0), Timestamp(0)),
             Use::Active { until, owed } => (2, until, owed, Timestamp(0)),

@@ -7,7 +7,7 @@ use smr_consensus::lanes::Lanes;
 use smr_consensus::{Config, Group};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
-use super::{Invariant, Verdict, Watch, holds};
+use super::{Invariant, Verdict, Watch, require};
 
 /// The observations of a service, by configuration.
 #[derive(Clone, Debug)]
@@ -43,11 +43,11 @@ impl Watches {
             return Ok(());
         }
         let end = *watch.end.get_or_insert(slot);
-        holds(Invariant::Configuration, end == slot, || {
+        require(Invariant::Configuration, end == slot, || {
             format!("configuration {configuration} ends with slot {end} and with slot {slot}")
         })?;
         let beyond = watch.decided.keys().next_back().copied().filter(|last| *last > slot);
-        holds(Invariant::Configuration, beyond.is_none(), || {
+        require(Invariant::Configuration, beyond.is_none(), || {
             format!("configuration {configuration} ends with slot {slot}, but more is decided in it")
         })
     }
@@ -67,7 +67,7 @@ impl Watches {
         let Some(watch) = self.0.get_mut(&configuration) else { return Ok(()) };
         (watch.end, watch.restarts, watch.left_out) = (Some(slot), true, left_out);
         let known = watch.stood.values().map(|(decided, _)| *decided).max().unwrap_or_default();
-        holds(Invariant::Configuration, known <= slot, || {
+        require(Invariant::Configuration, known <= slot, || {
             format!("configuration {configuration} is ended with slot {slot}, but {known} is decided")
         })
     }
@@ -78,7 +78,7 @@ impl Watches {
     /// I8: replicas disagree on its members, or a slot above `slot` was decided in an earlier configuration.
     pub fn enters(&mut self, lanes: &Lanes, group: &Arc<Group>, slot: Slot) -> Verdict {
         if let Some(watch) = self.0.get(&group.configuration) {
-            return holds(Invariant::Configuration, watch.group == *group, || {
+            return require(Invariant::Configuration, watch.group == *group, || {
                 format!("replicas differ on who votes in configuration {}", group.configuration)
             });
         }
@@ -88,7 +88,7 @@ impl Watches {
             before.decided.keys().next_back().copied().filter(|last| *last > end && !before.restarts);
         let new = Watch::new(lanes, group.clone(), before.config.clone());
         self.0.insert(group.configuration, new);
-        holds(Invariant::Configuration, beyond.is_none(), || {
+        require(Invariant::Configuration, beyond.is_none(), || {
             format!(
                 "configuration {} begins after slot {end}, but more was decided before",
                 group.configuration

@@ -19,8 +19,8 @@ pub(super) fn outgrown(outline: &Outline, group: &Group, config: &Config) -> Opt
     let (size, state) = (group.size(), &outline.state);
     let slots = |count: u64| usize::try_from(count).expect("limits fit in memory");
     let window = slots(config.window_slots);
-    let most = |of: fn(&PlaceOutline) -> usize| {
-        state.places.iter().map(|(_, place)| of(place)).max().unwrap_or_default()
+    let most = |count: fn(&PlaceOutline) -> usize| {
+        state.places.iter().map(|(_, place)| count(place)).max().unwrap_or_default()
     };
     let waiting = slots(config.pool_entries_max.into()) + size * SYSTEM_ENTRIES_MAX;
     let counts = [

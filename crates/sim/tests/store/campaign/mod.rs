@@ -50,7 +50,7 @@ pub(crate) struct Summary {
     pub(crate) torn: u64,
     pub(crate) damages: u64,
     /// Number of damages that the store reported.
-    pub(crate) told: u64,
+    pub(crate) reported: u64,
     /// Number of damages that cost a checkpoint while another one existed.
     pub(crate) skipped: u64,
     /// Number of damages that removed a group without a remaining proof.
@@ -74,7 +74,7 @@ impl Summary {
             crashes: self.crashes + other.crashes,
             torn: self.torn + other.torn,
             damages: self.damages + other.damages,
-            told: self.told + other.told,
+            reported: self.reported + other.reported,
             skipped: self.skipped + other.skipped,
             unprovable: self.unprovable + other.unprovable,
             kept: self.kept + other.kept,
@@ -402,7 +402,7 @@ impl Run {
             let given = self.state.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
             self.summary.built_on += u64::from(kept.written_bytes < given);
             if let Some(damage) = kept.repaired {
-                return Err(Wrong::Found(format!("mended what nothing had damaged: {damage}")));
+                return Err(Wrong::Found(format!("repaired what nothing had damaged: {damage}")));
             }
             // A checkpoint may exist although its call failed, so its size is unknown.
             if !self.fails {
@@ -502,13 +502,13 @@ impl Run {
                 }
             }
             Err(OpenError::Damaged(damage)) if !matches!(damage.fault, Fault::NoCheckpoint { .. }) => {
-                self.summary.told += 1;
+                self.summary.reported += 1;
                 if self.disk.image() != damaged {
                     return Err(format!("{done}: what was damaged was changed"));
                 }
             }
             // The disk itself may report the error.
-            Err(OpenError::Store(StoreError::Io { doing: "reading", .. })) => self.summary.told += 1,
+            Err(OpenError::Store(StoreError::Io { doing: "reading", .. })) => self.summary.reported += 1,
             Err(error) => return Err(format!("{done}: {error}")),
         }
         self.disk.put_back(&image);

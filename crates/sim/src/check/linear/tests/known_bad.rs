@@ -6,7 +6,7 @@ use super::*;
 /// A description, and the history of one key. Its last operation is the responsible one.
 type Story = (&'static str, Vec<KeyOp>);
 
-fn told(client: usize, op: Op, asked: u64, answered: u64, answer: &str) -> KeyOp {
+fn seen(client: usize, op: Op, asked: u64, answered: u64, answer: &str) -> KeyOp {
     operation(client, op, asked, Some((answered, answer)))
 }
 
@@ -22,148 +22,148 @@ fn stories() -> Vec<Story> {
     vec![
         (
             "a read of what was never written",
-            vec![told(0, put("a"), 0, 10, "ok"), told(1, Op::Get, 5, 15, "b")],
+            vec![seen(0, put("a"), 0, 10, "ok"), seen(1, Op::Get, 5, 15, "b")],
         ),
         (
             "a read of what is written only later",
-            vec![told(0, put("b"), 20, 30, "ok"), told(1, Op::Get, 0, 10, "b")],
+            vec![seen(0, put("b"), 20, 30, "ok"), seen(1, Op::Get, 0, 10, "b")],
         ),
         (
             "a stale read by another client",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(0, put("b"), 20, 30, "ok"),
-                told(1, Op::Get, 31, 40, "a"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(0, put("b"), 20, 30, "ok"),
+                seen(1, Op::Get, 31, 40, "a"),
             ],
         ),
         (
             "a client that does not read its own write",
-            vec![told(0, put("a"), 0, 10, "ok"), told(0, Op::Get, 11, 20, "(none)")],
+            vec![seen(0, put("a"), 0, 10, "ok"), seen(0, Op::Get, 11, 20, "(none)")],
         ),
         (
             "two reads that go back, beside a write",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(0, put("b"), 20, 99, "ok"),
-                told(1, Op::Get, 30, 40, "b"),
-                told(1, Op::Get, 41, 50, "a"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(0, put("b"), 20, 99, "ok"),
+                seen(1, Op::Get, 30, 40, "b"),
+                seen(1, Op::Get, 41, 50, "a"),
             ],
         ),
         (
             "two readers who see two writes in different orders",
             vec![
-                told(0, put("a"), 0, 100, "ok"),
-                told(1, put("b"), 0, 100, "ok"),
-                told(2, Op::Get, 10, 20, "a"),
-                told(2, Op::Get, 30, 40, "b"),
-                told(3, Op::Get, 41, 50, "a"),
+                seen(0, put("a"), 0, 100, "ok"),
+                seen(1, put("b"), 0, 100, "ok"),
+                seen(2, Op::Get, 10, 20, "a"),
+                seen(2, Op::Get, 30, 40, "b"),
+                seen(3, Op::Get, 41, 50, "a"),
             ],
         ),
         (
             "a lost update",
             vec![
-                told(0, put("0"), 0, 10, "ok"),
-                told(0, cas("0", "1"), 20, 40, "ok"),
-                told(1, Op::Get, 50, 60, "0"),
+                seen(0, put("0"), 0, 10, "ok"),
+                seen(0, cas("0", "1"), 20, 40, "ok"),
+                seen(1, Op::Get, 50, 60, "0"),
             ],
         ),
         (
             "one cas that succeeds for two clients",
             vec![
-                told(0, put("0"), 0, 10, "ok"),
-                told(0, cas("0", "1"), 20, 40, "ok"),
-                told(1, cas("0", "1"), 21, 41, "ok"),
+                seen(0, put("0"), 0, 10, "ok"),
+                seen(0, cas("0", "1"), 20, 40, "ok"),
+                seen(1, cas("0", "1"), 21, 41, "ok"),
             ],
         ),
         (
             "a key that two clients create",
-            vec![told(0, create("a"), 0, 20, "ok"), told(1, create("b"), 1, 21, "ok")],
+            vec![seen(0, create("a"), 0, 20, "ok"), seen(1, create("b"), 1, 21, "ok")],
         ),
         (
             "a cas that fails on the value it expects",
-            vec![told(0, put("a"), 0, 10, "ok"), told(0, cas("a", "b"), 20, 30, "differs a")],
+            vec![seen(0, put("a"), 0, 10, "ok"), seen(0, cas("a", "b"), 20, 30, "differs a")],
         ),
         (
             "a cas that fails on a value of the past",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(0, put("b"), 20, 30, "ok"),
-                told(1, cas("b", "c"), 40, 50, "differs a"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(0, put("b"), 20, 30, "ok"),
+                seen(1, cas("b", "c"), 40, 50, "differs a"),
             ],
         ),
         (
             "a counter that counted one cas twice",
             vec![
-                told(0, create("1"), 0, 10, "ok"),
-                told(0, cas("1", "2"), 20, 30, "ok"),
-                told(1, Op::Get, 40, 50, "3"),
+                seen(0, create("1"), 0, 10, "ok"),
+                seen(0, cas("1", "2"), 20, 30, "ok"),
+                seen(1, Op::Get, 40, 50, "3"),
             ],
         ),
         (
             "a put that is executed again after it was overwritten",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(1, put("b"), 20, 30, "ok"),
-                told(1, Op::Get, 40, 50, "b"),
-                told(1, Op::Get, 60, 70, "a"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(1, put("b"), 20, 30, "ok"),
+                seen(1, Op::Get, 40, 50, "b"),
+                seen(1, Op::Get, 60, 70, "a"),
             ],
         ),
         (
             "a put of unknown outcome that is executed twice",
             vec![
                 lost(0, put("a"), 0),
-                told(1, Op::Get, 10, 20, "a"),
-                told(1, put("b"), 30, 40, "ok"),
-                told(1, Op::Get, 50, 60, "b"),
-                told(1, Op::Get, 70, 80, "a"),
+                seen(1, Op::Get, 10, 20, "a"),
+                seen(1, put("b"), 30, 40, "ok"),
+                seen(1, Op::Get, 50, 60, "b"),
+                seen(1, Op::Get, 70, 80, "a"),
             ],
         ),
         (
             "a put of unknown outcome that is seen before it was asked",
-            vec![lost(0, put("a"), 30), told(1, Op::Get, 10, 20, "a")],
+            vec![lost(0, put("a"), 30), seen(1, Op::Get, 10, 20, "a")],
         ),
         (
             "a put of unknown outcome that is seen, gone, and seen again",
-            vec![lost(0, put("a"), 0), told(1, Op::Get, 10, 20, "a"), told(1, Op::Get, 30, 40, "(none)")],
+            vec![lost(0, put("a"), 0), seen(1, Op::Get, 10, 20, "a"), seen(1, Op::Get, 30, 40, "(none)")],
         ),
         (
             "one delete that succeeds twice",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(0, Op::Delete, 20, 40, "ok"),
-                told(1, Op::Delete, 21, 41, "ok"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(0, Op::Delete, 20, 40, "ok"),
+                seen(1, Op::Delete, 21, 41, "ok"),
             ],
         ),
         (
             "a deleted value that comes back",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(0, Op::Delete, 20, 30, "ok"),
-                told(1, Op::Get, 40, 50, "a"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(0, Op::Delete, 20, 30, "ok"),
+                seen(1, Op::Get, 40, 50, "a"),
             ],
         ),
         (
             "a delete that finds nothing where something is",
-            vec![told(0, put("a"), 0, 10, "ok"), told(1, Op::Delete, 20, 30, "(none)")],
+            vec![seen(0, put("a"), 0, 10, "ok"), seen(1, Op::Delete, 20, 30, "(none)")],
         ),
         (
             "more deletes that succeed than unknown puts that nobody saw",
             vec![
                 lost(0, put("a"), 0),
                 lost(1, put("b"), 0),
-                told(2, Op::Delete, 10, 20, "ok"),
-                told(2, Op::Delete, 30, 40, "ok"),
-                told(2, Op::Delete, 50, 60, "ok"),
+                seen(2, Op::Delete, 10, 20, "ok"),
+                seen(2, Op::Delete, 30, 40, "ok"),
+                seen(2, Op::Delete, 50, 60, "ok"),
             ],
         ),
         (
-            "halves that each go on alone",
+            "halves that each continue alone",
             vec![
-                told(0, put("a"), 0, 10, "ok"),
-                told(0, put("left"), 20, 30, "ok"),
-                told(1, put("right"), 20, 30, "ok"),
-                told(0, Op::Get, 40, 50, "left"),
-                told(1, Op::Get, 40, 51, "right"),
+                seen(0, put("a"), 0, 10, "ok"),
+                seen(0, put("left"), 20, 30, "ok"),
+                seen(1, put("right"), 20, 30, "ok"),
+                seen(0, Op::Get, 40, 50, "left"),
+                seen(1, Op::Get, 40, 51, "right"),
             ],
         ),
     ]

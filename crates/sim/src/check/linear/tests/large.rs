@@ -8,7 +8,7 @@ use super::*;
 const OPERATIONS: u64 = 100_000;
 
 /// Maximum time for checking a history.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The parameters of a random history.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +59,6 @@ fn extended_a_hundred_thousand_operations_are_judged_within_a_minute() {
         let how = if matches!(verdict, Err(NotLinear::Stuck(_))) { "found" } else { "undecided" };
         println!("{shape:?}: {good:.1?} if right, {bad:.1?} if wrong ({how})");
         assert!(verdict.is_err(), "{shape:?}");
-        assert!(good < PATIENCE && bad < PATIENCE, "{shape:?}");
+        assert!(good < TIME_MAX && bad < TIME_MAX, "{shape:?}");
     }
 }
