@@ -7,29 +7,21 @@
 //!
 //! A kind of order is a file here that implements [`Kind`], and a line in the list below.
 
-mod administrator;
-mod checkpoint;
+pub mod administrator;
+pub mod checkpoint;
 mod members;
 mod release;
-mod rights;
-mod scheduler;
-mod settings;
-mod upgrade;
+pub mod rights;
+pub mod scheduler;
+pub mod settings;
+pub mod upgrade;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
 use smr_wire::ServiceId;
 
-pub use self::administrator::NewAdministrator;
-pub use self::checkpoint::CheckpointOrder;
-pub use self::rights::NewRights;
-pub use self::scheduler::NewScheduling;
-pub use self::settings::NewSettings;
-pub use self::upgrade::Upgrade;
 use crate::genesis::Genesis;
-use crate::state::programs::Release;
-use crate::membership::reconfiguration::Reconfiguration;
 use crate::state::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
 use crate::parameters::version::Version;
 
@@ -94,14 +86,14 @@ macro_rules! orders {
 // The number is the first byte of the entry in the log, which no `SystemCommand` may have too. New orders
 // count on from 64.
 orders! {
-    Upgrade(Upgrade) = 6,
-    Release(Release) = 8,
-    Settings(NewSettings) = 9,
-    Reconfigure(Reconfiguration) = 11,
-    Administrator(NewAdministrator) = 12,
-    Checkpoint(CheckpointOrder) = 13,
-    Schedule(NewScheduling) = 14,
-    Rights(NewRights) = 15,
+    Upgrade(upgrade::Upgrade) = 6,
+    Release(crate::state::programs::Release) = 8,
+    Settings(settings::NewSettings) = 9,
+    Reconfigure(crate::membership::reconfiguration::Reconfiguration) = 11,
+    Administrator(administrator::NewAdministrator) = 12,
+    Checkpoint(checkpoint::CheckpointOrder) = 13,
+    Schedule(scheduler::NewScheduling) = 14,
+    Rights(rights::NewRights) = 15,
 }
 
 impl Order {

@@ -96,7 +96,7 @@ mod tests {
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
-    use crate::orders::{NewAdministrator, NewRights, Upgrade};
+    use crate::{NewAdministrator, NewRights, Upgrade};
     use crate::state::rights::Rights;
     use crate::parameters::version::Version;
 
