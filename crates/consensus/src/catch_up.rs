@@ -134,7 +134,10 @@ mod tests {
         assert_eq!(catch_up.tick(Slot(0), 2, false), Some(ReplicaId(1)));
         catch_up.learned(ReplicaId(1), Slot(64));
         assert_eq!((catch_up.tick(Slot(20), 2, true), catch_up.next_query(Slot(20))), (None, None));
-        assert_eq!((catch_up.tick(Slot(64), 2, true), catch_up.next_query(Slot(64))), (None, Some(ReplicaId(1))));
+        assert_eq!(
+            (catch_up.tick(Slot(64), 2, true), catch_up.next_query(Slot(64))),
+            (None, Some(ReplicaId(1)))
+        );
         assert_eq!(catch_up.tick(Slot(64), 2, false), Some(ReplicaId(2)), "the peer sends no more");
     }
 

@@ -4,8 +4,8 @@
 mod distance;
 mod gathering;
 mod outline;
-mod request_timer;
 mod proposing;
+mod request_timer;
 mod step;
 mod views;
 

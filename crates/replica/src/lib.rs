@@ -69,10 +69,15 @@ pub mod witness;
 
 pub use checkpoints::{checkpoint, transfer};
 pub use interface::{effect, gate, message, status};
-pub use membership::{incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone};
+pub use membership::{
+    incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
+};
 pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
 pub use recovery::{initial_state, rescue, restart, restore};
-pub use state::{configuration, erasure, parked, programs, rights, sessions, settling, snapshot, state_size, resharing, system};
+pub use state::{
+    configuration, erasure, parked, programs, resharing, rights, sessions, settling, snapshot, state_size,
+    system,
+};
 
 pub use config::Config;
 pub use configuration::{Configuration, Configurations};

@@ -22,8 +22,8 @@ use smr_crypto::PublicKey;
 use smr_wire::ServiceId;
 
 use crate::genesis::Genesis;
-use crate::state::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
 use crate::parameters::version::Version;
+use crate::state::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
 
 /// The rules of one kind of order. [`Order::apply`] checks the signature.
 pub(crate) trait Kind {

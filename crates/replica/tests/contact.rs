@@ -7,8 +7,8 @@ use smr_app::state::{Chunk, Section, Taken};
 use smr_app::{CommandFault, CommandOutcome, SlotRules, SlotWork};
 use smr_consensus::{Config as OrderingConfig, Entry, EntryBody, ProtocolName};
 use smr_crypto::{IdentityKey, Verifier};
-use smr_replica::effect::Observation;
 use smr_replica::ConnectionId;
+use smr_replica::effect::Observation;
 use smr_replica::status::{Flaw, Halt};
 use smr_replica::version::Outdated;
 use smr_replica::{

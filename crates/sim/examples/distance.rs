@@ -174,10 +174,12 @@ impl Distance {
     fn judge(&self, world: &World, slots_before: u64) -> Measured {
         let history = world.clients().history();
         let records = |client: usize| history.iter().filter(move |record| record.client == client);
-        let begun =
-            (0..self.clients).filter_map(|client| records(client).nth(FIRST).map(|record| record.asked_us)).max();
-        let over =
-            (0..self.clients).filter_map(|client| records(client).next_back().map(|record| record.asked_us)).min();
+        let begun = (0..self.clients)
+            .filter_map(|client| records(client).nth(FIRST).map(|record| record.asked_us))
+            .max();
+        let over = (0..self.clients)
+            .filter_map(|client| records(client).next_back().map(|record| record.asked_us))
+            .min();
         let (begun_us, over_us) = (begun.unwrap_or_default(), over.unwrap_or_default());
         let (mut times, mut in_time) = (Times::default(), 0u32);
         for record in history {

@@ -68,7 +68,10 @@ impl Changes {
             misdeeds: misdeed.map(|misdeed| (last, misdeed)).into_iter().collect(),
             commands: COMMANDS,
             pause_us_max: 2 * ROUND_US / COMMANDS as u64,
-            client_config: smr_client::Config { deadline_ms: ANSWER_US / 1000, ..drawn.client_config.clone() },
+            client_config: smr_client::Config {
+                deadline_ms: ANSWER_US / 1000,
+                ..drawn.client_config.clone()
+            },
             ..drawn
         };
         let mut changes = Change::all(last, &mut rng);
@@ -136,7 +139,8 @@ fn go_through(world: &mut World, changes: &[Change]) -> Result<(), Violation> {
     world.name_program(world.now_us() + LOOK_US);
     world.schedule(world.now_us(), Fault::Heal);
     demand(world, "the start", |world| {
-        let is_ready = |status: smr_replica::Status| status.phase == Phase::Ready && status.programs.last().is_some();
+        let is_ready =
+            |status: smr_replica::Status| status.phase == Phase::Ready && status.programs.last().is_some();
         world.survivors().into_iter().all(|machine| is_ready(world.status(machine)))
     })?;
     changes.iter().try_for_each(|change| change.make(world))?;

@@ -135,7 +135,8 @@ impl Clients {
             let key = IdentityKey::from_seed(&rng.bytes32()).known_to(verifier.clone());
             let proofs = Arc::new(Proofs { scheme: setting.scheme, key: known.clone() });
             let seed = rng.bytes32();
-            let invocation = Invocation::new(setting.client_config.clone(), genesis.service(), key, proofs, &seed);
+            let invocation =
+                Invocation::new(setting.client_config.clone(), genesis.service(), key, proofs, &seed);
             Client {
                 index,
                 invocation: invocation.expect("valid settings"),

@@ -23,8 +23,8 @@ use smr_replica::{Event, Message, Order, Timer};
 use smr_wire::{Call, ClientId, FromContact, Outcome, Slot, ToContact, View};
 
 use crate::clients::Notice;
-use crate::setting::START;
 use crate::event::{DiskWork, Letter, SimEvent};
+use crate::setting::START;
 
 /// The kinds of messages. The description of a message begins with its kind.
 pub const KINDS: [&str; 34] = [

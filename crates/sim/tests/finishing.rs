@@ -33,7 +33,8 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
         held.unwrap_or_else(|violation| panic!("{protocol}, seed {seed}: {violation}"));
         assert!(world.now_us() < LONG_US, "{protocol}, seed {seed}: it takes too long");
     };
-    let answered = |world: &World| world.clients().history().iter().filter(|record| record.answer.is_some()).count();
+    let answered =
+        |world: &World| world.clients().history().iter().filter(|record| record.answer.is_some()).count();
     if version == Version::LATEST {
         world.name_program(world.now_us());
     }

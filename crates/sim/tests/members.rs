@@ -150,7 +150,8 @@ fn the_disks_of_all_members_that_ever_were_give_too_few_earlier_shares_to_sign()
         seats[place] = New;
         world.want(PBFT, 1, &seats);
         let epoch = states[place].epoch();
-        let is_after = |world: &World| world.survivors().iter().all(|machine| world.status(*machine).epoch > epoch);
+        let is_after =
+            |world: &World| world.survivors().iter().all(|machine| world.status(*machine).epoch > epoch);
         run_until(&mut world, &|world| world.is_as_wanted() && is_after(world) && !world.is_erasing());
         states.push(state(&world));
     }

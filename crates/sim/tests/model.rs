@@ -35,7 +35,7 @@ mod system;
 
 use std::time::Duration;
 
-use explore::{explore, explore_deep, assert_safe, walks_are_safe};
+use explore::{assert_safe, explore, explore_deep, walks_are_safe};
 use kit::{Case, Mistake};
 use system::System;
 

@@ -38,7 +38,7 @@ use kit::{Answers, Case, Steps};
 use smr_consensus::lanes::schedule::Schedule;
 use system::System;
 
-use crate::model::explore::{Explored, explore, explore_deep, assert_safe, walks_are_safe};
+use crate::model::explore::{Explored, assert_safe, explore, explore_deep, walks_are_safe};
 
 /// Two slots and two views.
 const SMALL: Case = Case {

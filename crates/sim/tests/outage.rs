@@ -29,8 +29,14 @@ fn config() -> Config {
 fn world(protocol: ProtocolName, faults: u16) -> World {
     let client_config = smr_client::Config { deadline_ms: 60_000, ..smr_client::Config::default() };
     let (commands, pause_us_max) = (100_000, 20_000);
-    let setting =
-        Setting { faults, config: config(), client_config, commands, pause_us_max, ..Setting::calm(protocol) };
+    let setting = Setting {
+        faults,
+        config: config(),
+        client_config,
+        commands,
+        pause_us_max,
+        ..Setting::calm(protocol)
+    };
     World::new(setting, 1, Trace::off())
 }
 

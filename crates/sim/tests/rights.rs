@@ -60,6 +60,7 @@ fn a_revocation_takes_effect_at_one_slot_for_all_replicas() {
 
 /// Number of commands that a client asked after `since_us` and that were executed.
 fn answers(world: &World, client: usize, since_us: u64) -> usize {
-    let counts = |record: &&Record| record.client == client && record.asked_us > since_us && is_executed(record);
+    let counts =
+        |record: &&Record| record.client == client && record.asked_us > since_us && is_executed(record);
     world.clients().history().iter().filter(counts).count()
 }

@@ -10,8 +10,8 @@ use smr_consensus::{Group, LocalReplica};
 use smr_crypto::Signature;
 use smr_wire::{ReplicaId, Slot};
 
-use crate::parameters::config::Config;
 use crate::interface::message::PeerMessage;
+use crate::parameters::config::Config;
 use crate::state::snapshot::Snapshot;
 
 /// Stable snapshots that a replica stores besides those that peers fetch: the last one and the one before.

@@ -19,22 +19,22 @@ use smr_wire::{ClientId, ConfigurationNumber, Hint, ReplicaId, Reply, Slot, Time
 
 use crate::genesis::{Genesis, Member};
 use crate::interface::message::{Incoming, Message};
-use crate::orders::Order;
+use crate::interface::status::{Flaw, Halt, NotRestarted};
 use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::Reconfiguration;
+use crate::membership::restart_certificate::RestartCertificate;
+use crate::membership::secrets::{KeyChange, Secrets};
+use crate::membership::zone::ZoneReadmission;
+use crate::orders::Order;
+use crate::parameters::scheduling::Scheduling;
+use crate::parameters::settings::Settings;
+use crate::parameters::version::Version;
 use crate::replies::Statement;
 use crate::replies::waiting::ConnectionId;
-use crate::membership::restart_certificate::RestartCertificate;
-use crate::parameters::scheduling::Scheduling;
-use crate::membership::secrets::{KeyChange, Secrets};
-use crate::parameters::settings::Settings;
 use crate::state::settling::CommandRun;
 use crate::state::snapshot::Snapshot;
-use crate::interface::status::{Flaw, Halt, NotRestarted};
 use crate::state::system::SystemState;
-use crate::parameters::version::Version;
 use crate::witness::Accepted;
-use crate::membership::zone::ZoneReadmission;
 
 /// An event, and the machine's clock at that moment.
 #[derive(Debug)]

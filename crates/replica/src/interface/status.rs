@@ -7,15 +7,15 @@ use smr_consensus::{Group, ProtocolName};
 use smr_crypto::Digest;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
-use crate::state::erasure::OldShares;
-use crate::state::programs::{OtherProgram, Programs};
 use crate::membership::reconfiguration::Misfit;
-use crate::state::rights::Rights;
 use crate::parameters::scheduling::Scheduling;
 use crate::parameters::settings::{AgreedSettings, Settings};
-use crate::state::settling::ProgramFault;
 use crate::parameters::tuning::Tuned;
 use crate::parameters::version::{Outdated, Version};
+use crate::state::erasure::OldShares;
+use crate::state::programs::{OtherProgram, Programs};
+use crate::state::rights::Rights;
+use crate::state::settling::ProgramFault;
 use crate::witness::Difference;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,8 +7,8 @@ use smr_wire::{ConfigurationNumber, ServiceId};
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::state::system::{Applied, SystemState};
 use crate::parameters::version::Version;
+use crate::state::system::{Applied, SystemState};
 
 /// "After `configuration`, `key` signs the certificates of this service." It ends that configuration, so it
 /// cannot be used twice.

@@ -5,9 +5,9 @@ use smr_wire::Slot;
 
 use super::Kind;
 use crate::genesis::Genesis;
+use crate::parameters::version::Version;
 use crate::signed::signed;
 use crate::state::system::{Applied, SystemState};
-use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-CHECKPOINT-ORDER-V1";
@@ -40,8 +40,8 @@ mod tests {
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};
-    use crate::state::programs::{Begins, Release};
     use crate::orders::tests::applies;
+    use crate::state::programs::{Begins, Release};
 
     #[test]
     fn an_order_of_the_administrator_gives_one_checkpoint() {

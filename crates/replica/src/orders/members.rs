@@ -3,8 +3,8 @@
 use super::Kind;
 use crate::genesis::Genesis;
 use crate::membership::reconfiguration::Reconfiguration;
-use crate::state::system::{Applied, SystemState};
 use crate::parameters::version::Version;
+use crate::state::system::{Applied, SystemState};
 
 impl Kind for Reconfiguration {
     fn since(&self) -> Version {

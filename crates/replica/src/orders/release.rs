@@ -2,9 +2,9 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
+use crate::parameters::version::Version;
 use crate::state::programs::Release;
 use crate::state::system::{Applied, SystemState};
-use crate::parameters::version::Version;
 
 impl Kind for Release {
     fn since(&self) -> Version {

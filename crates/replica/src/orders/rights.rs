@@ -2,10 +2,10 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::state::rights::Rights;
-use crate::signed::signed;
-use crate::state::system::{Applied, SystemState};
 use crate::parameters::version::Version;
+use crate::signed::signed;
+use crate::state::rights::Rights;
+use crate::state::system::{Applied, SystemState};
 
 signed! {
     tag = "SMRCLOUD-RIGHTS-V1";
@@ -40,8 +40,8 @@ mod tests {
 
     use super::*;
     use crate::common::{genesis, key};
-    use crate::state::rights::Right;
     use crate::orders::tests::applies;
+    use crate::state::rights::Right;
 
     fn client(seed: u8) -> ClientId {
         ClientId(key(seed).public())
@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn only_a_later_order_of_the_administrator_changes_the_rights() {
         let genesis = genesis(ProtocolName::Pbft, 1);
-let service = genesis.service();
+        let service = genesis.service();
         let (reader, writer) = (client(50), client(51));
         let clients = Some([(reader.0, Right::Read), (writer.0, Right::All)].into());
         let order = |by, number| {
@@ -59,7 +59,7 @@ let service = genesis.service();
         let mut state = SystemState::new(&genesis);
         let mut follow = |order: &NewRights, version| {
             state.version = version;
-let follows = applies(order.clone(), &mut state, &genesis);
+            let follows = applies(order.clone(), &mut state, &genesis);
             (follows, [reader, writer, client(52)].map(|client| state.rights.of(client)))
         };
         let all = [Some(Right::All); 3];

@@ -5,9 +5,9 @@ use smr_wire::ConfigurationNumber;
 use super::Kind;
 use crate::genesis::Genesis;
 use crate::parameters::scheduling::Scheduling;
+use crate::parameters::version::Version;
 use crate::signed::signed;
 use crate::state::system::{Applied, SystemState};
-use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-SCHEDULING-V1";
@@ -46,8 +46,8 @@ mod tests {
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};
-    use crate::parameters::scheduling::AUTO;
     use crate::orders::tests::applies;
+    use crate::parameters::scheduling::AUTO;
 
     #[test]
     fn the_next_configuration_has_the_scheduler_that_the_administrator_signed_for_it() {

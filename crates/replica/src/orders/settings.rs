@@ -3,9 +3,9 @@
 use super::Kind;
 use crate::genesis::Genesis;
 use crate::parameters::settings::{AgreedSettings, version_needed};
+use crate::parameters::version::Version;
 use crate::signed::signed;
 use crate::state::system::{Applied, SystemState};
-use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-SETTINGS-V1";

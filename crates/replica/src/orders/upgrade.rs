@@ -2,9 +2,9 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
+use crate::parameters::version::Version;
 use crate::signed::signed;
 use crate::state::system::{Applied, SystemState};
-use crate::parameters::version::Version;
 
 signed! {
     tag = "SMRCLOUD-UPGRADE-V1";

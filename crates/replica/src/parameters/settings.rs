@@ -20,7 +20,19 @@ pub type Settings = BTreeMap<String, u64>;
 
 /// Agreed settings, with the number of the order for them. A later order has a higher number, so a replica
 /// that was away cannot bring an earlier one back.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Debug,
+    Default,
+    BorshSerialize,
+    BorshDeserialize,
+    Serialize,
+    Deserialize,
+)]
 pub struct AgreedSettings {
     pub order: u32,
     /// Those that differ from the settings of the genesis.

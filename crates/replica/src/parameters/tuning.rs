@@ -43,7 +43,9 @@ impl Tuned {
 /// Whether the replicas of a service tune themselves. They do unless its `genesis` has other values than the
 /// defaults.
 pub fn applies_to(genesis: &Config) -> bool {
-    let values = |config: &Config| (config.patience_ms, config.new_view_ms, config.slow_turn_ms, config.pipeline_slots);
+    let values = |config: &Config| {
+        (config.patience_ms, config.new_view_ms, config.slow_turn_ms, config.pipeline_slots)
+    };
     values(genesis) == values(&Config::default())
 }
 

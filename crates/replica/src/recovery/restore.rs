@@ -77,8 +77,8 @@ mod tests {
 
     use super::*;
     use crate::common::{genesis, genesis_at, key};
-    use crate::state::configuration::tests::readmission;
     use crate::parameters::version::Version;
+    use crate::state::configuration::tests::readmission;
 
     const MADE: Timestamp = Timestamp(1_800_000_000_000);
 

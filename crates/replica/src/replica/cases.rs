@@ -16,18 +16,18 @@ use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
+use super::overdue_cases::Waited;
 use super::result_comparison::RESULTS_KEPT;
 use super::stored_snapshots::Restoring;
-use super::overdue_cases::Waited;
+use crate::interface::effect::{Effect, Observation, WhichHost};
+use crate::interface::status::Flaw;
 use crate::orders::Order;
 use crate::parameters::config::ENDLESS_MS;
-use crate::interface::effect::{Effect, Observation, WhichHost};
+use crate::parameters::version::Version;
 use crate::replies::{BlockProof, Statement};
 use crate::state::sessions::LogPosition;
 use crate::state::settling::{Account, CommandRun, Finding, Report, Settled, Settling, Verdict};
-use crate::interface::status::Flaw;
 use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
-use crate::parameters::version::Version;
 
 /// How long a command that has ended may hold back signatures, in ms. Its case usually takes less than a
 /// second.
@@ -236,8 +236,10 @@ impl Replica {
                     }
                     continue;
                 }
-                Err(_) if let Some(Order::Upgrade(upgrade)) = Order::read(payload)
-                    && upgrade.verify(self.service, &self.system.configurations.current().administrator) =>
+                Err(_)
+                    if let Some(Order::Upgrade(upgrade)) = Order::read(payload)
+                        && upgrade
+                            .verify(self.service, &self.system.configurations.current().administrator) =>
                 {
                     self.cases.position.version = at.version.max(upgrade.version);
                     continue;

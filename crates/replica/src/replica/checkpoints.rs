@@ -7,9 +7,9 @@ use smr_wire::Slot;
 
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
+use crate::interface::status::Flaw;
 use crate::state::snapshot::Snapshot;
 use crate::state::state_size::StateSize;
-use crate::interface::status::Flaw;
 
 impl Replica {
     /// Asks the application for its state after `slot`. No later slot is admitted until it has answered.

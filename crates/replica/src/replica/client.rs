@@ -12,12 +12,12 @@ use smr_wire::{Call, EndpointCertificate, Hint, ReplicaId, Slot};
 
 use super::{Offering, Replica};
 use crate::interface::effect::{Effect, Observation};
-use crate::replies::waiting::ConnectionId;
 use crate::interface::message::PeerMessage;
+use crate::parameters::version::Version;
+use crate::replies::signers::BLOCKS_CHECKED;
+use crate::replies::waiting::ConnectionId;
 use crate::replies::{BlockProof, Enough, Statement};
 use crate::state::sessions::Key;
-use crate::replies::signers::BLOCKS_CHECKED;
-use crate::parameters::version::Version;
 
 impl Replica {
     /// Handles a verified request of a client. Stored replies are sent at once, and other commands are
@@ -315,8 +315,9 @@ impl Replica {
         let is_checked = match statement {
             Statement::Block(slot) => {
                 self.note_shares(slot);
-                let relies =
-                    |key: Key| self.waiting.connection(&key).is_some_and(|connection| self.relying.contains(&connection));
+                let relies = |key: Key| {
+                    self.waiting.connection(&key).is_some_and(|connection| self.relying.contains(&connection))
+                };
                 if self.system.version < Version::V0_2_0
                     || self.blocks.answered_by(slot, &self.waiting).any(relies)
                 {

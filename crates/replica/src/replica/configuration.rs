@@ -18,18 +18,18 @@ use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
 
 use super::Replica;
 use super::restart::Restarting;
-use crate::state::configuration::Configuration;
-use crate::replica::early_messages::Early;
-use crate::interface::effect::{Effect, KnownReplicas, Observation, Timer};
 use crate::genesis::{Genesis, Member};
+use crate::interface::effect::{Effect, KnownReplicas, Observation, Timer};
 use crate::interface::message::PeerMessage;
-use crate::orders::Order;
+use crate::interface::status::Halt;
 use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::{Misfit, Reconfiguration};
-use crate::interface::status::Halt;
-use crate::state::system::{SystemCommand, SystemState};
-use crate::parameters::version::Version;
 use crate::membership::zone::ZoneReadmission;
+use crate::orders::Order;
+use crate::parameters::version::Version;
+use crate::replica::early_messages::Early;
+use crate::state::configuration::Configuration;
+use crate::state::system::{SystemCommand, SystemState};
 
 /// The configuration of a replica, and its knowledge of later ones.
 #[derive(Clone, Debug, Default)]
@@ -262,7 +262,8 @@ impl Replica {
 
     /// Whether the administrator wants a resharing after the current configuration.
     pub(super) fn expects_resharing(&self) -> bool {
-        let mut orders = self.pending_reconfiguration().into_iter().chain(self.system.resharing.order.as_deref());
+        let mut orders =
+            self.pending_reconfiguration().into_iter().chain(self.system.resharing.order.as_deref());
         orders.any(|order| order.configuration == self.system.configurations.number())
     }
 
@@ -413,7 +414,8 @@ impl Replica {
         self.engine = configuration.protocol.start(self.local.clone(), self.config.consensus.clone());
         self.transition.opening = Some(certificate.clone());
         (self.transition.contacts, self.transition.members) = (configuration.contacts(), order);
-        (self.transition.later, self.transition.reported, self.transition.is_from_administrator) = (None, None, false);
+        (self.transition.later, self.transition.reported, self.transition.is_from_administrator) =
+            (None, None, false);
         self.transition.is_guess = false;
         self.transition.administrator = None;
     }
@@ -441,8 +443,7 @@ impl Replica {
         let new: BTreeSet<ReplicaId> = self.local.group.members().filter(is_new).collect();
         new.iter().for_each(|member| self.shares.replace(*member));
         self.accused.retain(|member| self.local.group.contains(*member) && !new.contains(member));
-        for timer in
-            [EngineTimer::Request, EngineTimer::NewView, EngineTimer::Status, EngineTimer::Gathering]
+        for timer in [EngineTimer::Request, EngineTimer::NewView, EngineTimer::Status, EngineTimer::Gathering]
         {
             self.effects.push(Effect::Disarm(Timer::Consensus(timer)));
         }
@@ -536,9 +537,9 @@ mod tests {
     use super::*;
     use crate::Genesis;
     use crate::common::{genesis, key, secrets};
-    use crate::state::configuration::tests::{at, readmission};
     use crate::interface::effect::{Event, Input};
     use crate::interface::message::Message;
+    use crate::state::configuration::tests::{at, readmission};
     use crate::state::system::SystemState;
     use smr_consensus::checkpoint::Checkpoint;
     use smr_consensus::sync::SyncMessage;
@@ -732,7 +733,10 @@ mod tests {
         replica.on_elsewhere(ReplicaId(3), genesis.members[3].channel, ConfigurationNumber(0), status);
         let reported = Message::Peer(PeerMessage::Reconfigured(present));
         assert!(
-            replica.effects.iter().any(|effect| matches!(effect, Effect::Send { message, .. } if *message == reported))
+            replica
+                .effects
+                .iter()
+                .any(|effect| matches!(effect, Effect::Send { message, .. } if *message == reported))
         );
     }
 

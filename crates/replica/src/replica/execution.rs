@@ -14,13 +14,13 @@ use super::program_end::has_commands;
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
 use crate::orders::Order;
+use crate::parameters::version::Version;
 use crate::replies::{Block, Member, MemberState};
-use crate::state::sessions::Key;
 use crate::state::rights::Right;
+use crate::state::sessions::Key;
 use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
 use crate::state::settling::Settled;
 use crate::state::system::Applied;
-use crate::parameters::version::Version;
 
 impl Replica {
     /// Admits decided slots in order. They wait while a snapshot is taken or a state is installed.
@@ -66,7 +66,7 @@ impl Replica {
                     let config = &self.config.consensus;
                     let rules = Rules { group: &self.local.group, config, verifier: &self.local.verifier };
                     let applied = self.system.apply(*author, payload, &self.genesis, &rules);
-match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
+                    match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
                         Some(Applied::Timers) => timers = !is_reserved,
                         Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => is_ordered = true,

@@ -13,8 +13,8 @@ use smr_wire::Slot;
 use super::Replica;
 use super::program_end::has_commands;
 use crate::parameters::config::IDLE_MS;
-use crate::state::system::SystemCommand;
 use crate::parameters::version::Version;
+use crate::state::system::SystemCommand;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Idling {

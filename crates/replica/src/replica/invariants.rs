@@ -28,7 +28,10 @@ impl Replica {
                 !is_state_final || end_of_run(admitted, decided).is_some(),
                 "the decided slots follow the admitted ones without a gap",
             ),
-            (self.draining.is_none_or(|slot| slot == admitted), "no slot is admitted while a snapshot is taken"),
+            (
+                self.draining.is_none_or(|slot| slot == admitted),
+                "no slot is admitted while a snapshot is taken",
+            ),
             (
                 !is_state_final || self.checkpoints.stable() <= self.executed,
                 "the stable checkpoint is of an executed slot",
@@ -42,7 +45,8 @@ impl Replica {
                 "the state is at most one configuration ahead of the ordering",
             ),
             (
-                !self.local.votes || (self.incarnations.votes(self.local.me, group) && ordering.sealed.is_none()),
+                !self.local.votes
+                    || (self.incarnations.votes(self.local.me, group) && ordering.sealed.is_none()),
                 "a replica votes only in an unsealed configuration that names its incarnation",
             ),
         ];
@@ -52,10 +56,14 @@ impl Replica {
 
 /// The last of the ascending `slots`, or `before` if there are none. `None` unless they follow `before`
 /// without a gap.
-fn end_of_run(before: Slot, mut slots: impl DoubleEndedIterator<Item = Slot> + ExactSizeIterator) -> Option<Slot> {
+fn end_of_run(
+    before: Slot,
+    mut slots: impl DoubleEndedIterator<Item = Slot> + ExactSizeIterator,
+) -> Option<Slot> {
     let end = before.plus(slots.len() as u64);
-    (slots.next().is_none_or(|first| first == before.next()) && slots.next_back().is_none_or(|last| last == end))
-        .then_some(end)
+    (slots.next().is_none_or(|first| first == before.next())
+        && slots.next_back().is_none_or(|last| last == end))
+    .then_some(end)
 }
 
 #[cfg(test)]
@@ -83,7 +91,8 @@ mod tests {
     #[test]
     fn each_invariant_can_be_broken() {
         let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
-        let mut sound = Replica::new(genesis, ReplicaId(1), secrets(1), key(21).public(), Arc::new(Verifier::new(8)));
+        let mut sound =
+            Replica::new(genesis, ReplicaId(1), secrets(1), key(21).public(), Arc::new(Verifier::new(8)));
         (1..=2).for_each(|slot| decide(&mut sound, slot));
         sound.admit_decided();
         decide(&mut sound, 3);
@@ -91,7 +100,10 @@ mod tests {
         let breaks = |invariant: &str, damage: fn(&mut Replica)| {
             let mut replica = sound.clone();
             damage(&mut replica);
-            assert!(replica.check_invariants().is_err_and(|broken| broken.contains(invariant)), "{invariant}");
+            assert!(
+                replica.check_invariants().is_err_and(|broken| broken.contains(invariant)),
+                "{invariant}"
+            );
         };
         breaks("each admitted slot", |replica| _ = replica.executing.pop_first());
         breaks("each admitted slot", |replica| _ = replica.executing.pop_last());

@@ -96,9 +96,9 @@ mod tests {
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
-    use crate::{NewAdministrator, NewRights, Upgrade};
-    use crate::state::rights::Rights;
     use crate::parameters::version::Version;
+    use crate::state::rights::Rights;
+    use crate::{NewAdministrator, NewRights, Upgrade};
 
     fn replica(version: Version) -> Replica {
         let genesis = Arc::new(genesis_at(version, ProtocolName::Pbft, 1));
@@ -114,7 +114,9 @@ mod tests {
         replica.inbox.clear();
         replica.tick_orders();
         let order = |event: &EngineEvent<_>| match event {
-            EngineEvent::Offer(entry) if let EntryBody::System(entry) = entry.body() => Order::read(&entry.payload),
+            EngineEvent::Offer(entry) if let EntryBody::System(entry) = entry.body() => {
+                Order::read(&entry.payload)
+            }
             _ => None,
         };
         replica.inbox.iter().filter_map(order).collect()
@@ -139,7 +141,8 @@ mod tests {
     fn an_order_is_dropped_when_the_key_that_signed_it_is_replaced() {
         let mut replica = replica(Version::LATEST);
         replica.on_order(rights(&replica, ADMINISTRATOR, 1));
-        let rekey = NewAdministrator::sign(&key(ADMINISTRATOR), &key(60), replica.service, ConfigurationNumber(0));
+        let rekey =
+            NewAdministrator::sign(&key(ADMINISTRATOR), &key(60), replica.service, ConfigurationNumber(0));
         assert!(Order::from(rekey).apply(&mut replica.system, &replica.genesis).is_some());
         assert_eq!(offered(&mut replica).len(), 1, "the key signs until the barrier");
         let configurations = &mut replica.system.configurations;

@@ -14,8 +14,8 @@ use smr_wire::Slot;
 use super::Replica;
 use super::program_end::has_commands;
 use crate::interface::effect::{Effect, WhichHost};
-use crate::state::programs::{OtherProgram, Running};
 use crate::interface::status::Halt;
+use crate::state::programs::{OtherProgram, Running};
 use crate::state::system::SystemState;
 
 /// The program of this replica, and its part in the service.

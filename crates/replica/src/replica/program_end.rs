@@ -21,9 +21,9 @@ use smr_wire::Slot;
 
 use super::Replica;
 use crate::orders::Order;
+use crate::parameters::version::Version;
 use crate::state::programs::Begins;
 use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
-use crate::parameters::version::Version;
 
 /// Number of fill markers that a primary keeps in progress. Each takes a slot of its own.
 pub(super) const MARKERS: u64 = 4;
@@ -142,7 +142,9 @@ impl Replica {
         let last = self.system.programs.last_checkpoint();
         let follows = self.system.version >= Version::V0_2_0 && self.on_demand.is_marked();
         let mut orders = self.orders.iter().map(|pending| &pending.order);
-        orders.find(|order| matches!(order, Order::Checkpoint(order) if follows && last == Some(order.last))).cloned()
+        orders
+            .find(|order| matches!(order, Order::Checkpoint(order) if follows && last == Some(order.last)))
+            .cloned()
     }
 
     /// Offers the order for a checkpoint, or some fill markers, if the administrator waits for a

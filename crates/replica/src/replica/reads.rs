@@ -25,11 +25,11 @@ use smr_wire::{ConfigurationNumber, Hint, Outcome, ReplicaId, Reply, ReplyProof,
 
 use super::Replica;
 use crate::interface::effect::Effect;
-use crate::replies::waiting::ConnectionId;
 use crate::interface::message::PeerMessage;
+use crate::parameters::version::Version;
+use crate::replies::waiting::ConnectionId;
 use crate::state::sessions::Key;
 use crate::state::sessions::room::ACTIVE_MS;
-use crate::parameters::version::Version;
 
 /// Most bytes of a command that needs no slot. With `waiting_max`, it limits the memory of waiting reads.
 const READ_BYTES_MAX: u32 = 4 << 10;

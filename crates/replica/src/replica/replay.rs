@@ -26,9 +26,9 @@ use smr_wire::{ReplicaId, Slot};
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::message::PeerMessage;
-use crate::state::programs::Right;
 use crate::interface::status::Flaw;
 use crate::parameters::version::Version;
+use crate::state::programs::Right;
 use crate::witness::{Accepted, Difference, DifferenceKind, Witness, abridged};
 
 /// Periods of `repeat_ms` after which a starving replay differs. The log has all slots that the earlier
@@ -133,8 +133,9 @@ impl Replica {
         let program = abridged(&self.running_program().program);
         let results = || Results { slot, history: abridged(history), program, commands: commands.to_vec() };
         let Replaying { witness, differing, .. } = &mut self.replaying;
-        let is_past =
-            |known: &&mut Differing| known.difference.kind == DifferenceKind::Result && known.difference.slot <= slot;
+        let is_past = |known: &&mut Differing| {
+            known.difference.kind == DifferenceKind::Result && known.difference.slot <= slot
+        };
         if let Some(differing) = differing.as_mut().filter(is_past) {
             differing.results.insert(slot, results());
             return;
@@ -186,8 +187,10 @@ impl Replica {
     /// Handles a command that does not end. Returns whether this replica must not report that: the verdict
     /// would undo a command that has ended before.
     pub(super) fn stalls_replay(&mut self, slot: Slot, word: &str) -> bool {
-        let stored =
-            self.executing.get(&slot).and_then(|executing| self.replaying.witness.commands(slot, &executing.history));
+        let stored = self
+            .executing
+            .get(&slot)
+            .and_then(|executing| self.replaying.witness.commands(slot, &executing.history));
         if stored.is_some() && !self.replaying.differs() {
             let difference = Difference { slot, command: word.to_owned(), kind: DifferenceKind::Endless };
             self.differ(difference, self.executed.next(), BTreeMap::new());
@@ -230,7 +233,9 @@ impl Replica {
     }
 
     pub(super) fn on_history(&mut self, from: ReplicaId, first: Slot, confirmed: Slot) {
-        if let Some(differing) = self.replaying.differing.as_mut().filter(|known| known.difference.slot == first) {
+        if let Some(differing) =
+            self.replaying.differing.as_mut().filter(|known| known.difference.slot == first)
+        {
             differing.confirmed.insert(from, confirmed);
         }
     }
@@ -309,10 +314,10 @@ mod tests {
 
     use super::*;
     use crate::common::{genesis, key, secrets};
-    use crate::interface::effect::{Event, Input, Timer};
     use crate::genesis::{FirstConfiguration, Genesis};
-    use crate::state::programs::Running;
+    use crate::interface::effect::{Event, Input, Timer};
     use crate::interface::status::Phase;
+    use crate::state::programs::Running;
     use crate::state::system::history_after;
     use crate::witness::ALL_SLOTS;
 

@@ -17,8 +17,8 @@ use smr_wire::{ConfigurationNumber, Slot};
 
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
-use crate::membership::restart_certificate::RestartCertificate;
 use crate::interface::status::NotRestarted;
+use crate::membership::restart_certificate::RestartCertificate;
 use crate::parameters::version::Version;
 
 /// The orders of the administrator to end this configuration.

@@ -33,7 +33,8 @@ impl Replica {
         let (_, kept) = self.keeping.kept;
         let is_asked = self.returns && self.local.group.is_bound_by_disk();
         let periods_left = if is_asked { PERIODS } else { 0 };
-        self.rollback_detection = RollbackDetection { known: kept.max(self.finishing.last_cut()), periods_left };
+        self.rollback_detection =
+            RollbackDetection { known: kept.max(self.finishing.last_cut()), periods_left };
     }
 
     /// Asks the others as after a return, since the protocol counts on the disk from now on. It may have been

@@ -3,8 +3,8 @@
 use smr_consensus::EngineEvent;
 
 use super::Replica;
-use crate::parameters::config::Config;
 use crate::interface::effect::Timer;
+use crate::parameters::config::Config;
 use crate::parameters::settings::Settings;
 
 impl Replica {

@@ -5,9 +5,9 @@ use smr_wire::{ReplicaId, Timestamp};
 
 use super::Replica;
 use crate::interface::effect::Effect;
-use crate::state::erasure::{NextKey, OldShares};
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::{KeyChange, Secrets};
+use crate::state::erasure::{NextKey, OldShares};
 use crate::state::system::SystemCommand;
 
 impl Replica {

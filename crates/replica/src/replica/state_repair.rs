@@ -13,8 +13,8 @@ use smr_wire::Slot;
 
 use super::Replica;
 use crate::interface::effect::Observation;
-use crate::state::snapshot::Snapshot;
 use crate::interface::status::{Flaw, Halt};
+use crate::state::snapshot::Snapshot;
 
 /// Most repairs at the same state. After that, the cause is not the state.
 const HEALS_MAX: u32 = 3;

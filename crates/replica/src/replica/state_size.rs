@@ -2,9 +2,9 @@
 
 use super::Replica;
 use crate::interface::effect::Effect;
+use crate::parameters::version::Version;
 use crate::state::state_size::Estimate;
 use crate::state::system::SystemCommand;
-use crate::parameters::version::Version;
 
 impl Replica {
     /// Measures after an executed slot, so that the state exceeds a limit by little.

@@ -21,13 +21,13 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use super::Replica;
 use super::configuration::Beginning;
-use crate::interface::effect::{Effect, Observation, WhichHost};
 use crate::genesis::Genesis;
+use crate::interface::effect::{Effect, Observation, WhichHost};
+use crate::interface::status::{Flaw, Halt};
 use crate::membership::incarnations::Incarnations;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::Secrets;
 use crate::state::snapshot::{Snapshot, Unreadable};
-use crate::interface::status::{Flaw, Halt};
 use crate::state::system::SystemState;
 
 /// The contents of a replica's disk.

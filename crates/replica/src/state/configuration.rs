@@ -30,16 +30,16 @@ use smr_crypto::{Digest, PublicKey};
 use smr_wire::client::{Contact, Endpoints, FaultModel};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
-use crate::parameters::config::Config;
 use crate::genesis::{Genesis, Member};
 use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::{Membership, Misfit, Reconfiguration};
 use crate::membership::restart_certificate::RestartCertificate;
+use crate::membership::zone::ZoneReadmission;
+use crate::parameters::config::Config;
 use crate::parameters::scheduling::Scheduling;
-use crate::state::sessions::LogPosition;
 use crate::parameters::settings::{AgreedSettings, CERTIFIED_REPLIES};
 use crate::parameters::version::Version;
-use crate::membership::zone::ZoneReadmission;
+use crate::state::sessions::LogPosition;
 
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Configuration {
@@ -241,8 +241,8 @@ impl Configurations {
     ) -> bool {
         let (service, administrator) = (genesis.service(), self.current.administrator);
         let member = self.current.members.get(&author);
-        let is_granted =
-            member.is_some_and(|member| grant.check(service, &administrator, &member.identity, place.now).is_ok());
+        let is_granted = member
+            .is_some_and(|member| grant.check(service, &administrator, &member.identity, place.now).is_ok());
         place.version >= Version::V0_2_0
             && is_granted
             && self.replace_incarnation(author, readmission, &grant.key, place, genesis)
@@ -446,7 +446,8 @@ pub(crate) mod tests {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let mut configurations = Configurations::new(&genesis);
         let mut admit = |author, word: &ReadmissionCertificate, slot| {
-            let admitted = configurations.readmit(ReplicaId(author), word, at(slot, Version::LATEST), &genesis);
+            let admitted =
+                configurations.readmit(ReplicaId(author), word, at(slot, Version::LATEST), &genesis);
             (admitted, configurations.clone())
         };
         for (author, bad, why) in [

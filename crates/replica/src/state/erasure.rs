@@ -27,8 +27,8 @@ use smr_crypto::dkg::{EncryptionKey, Resharing};
 use smr_wire::{Epoch, ReplicaId, Timestamp};
 
 use crate::genesis::Genesis;
-use crate::state::system::SystemState;
 use crate::parameters::version::Version;
+use crate::state::system::SystemState;
 
 /// Age after which a [`NextKey`] has no effect, in units of `skew_max_ms`.
 const AGE_MAX: u64 = 3;

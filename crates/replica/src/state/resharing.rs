@@ -18,10 +18,10 @@ use smr_crypto::threshold::KeyShare;
 use smr_crypto::{Digest, PublicKey};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 
-use crate::state::configuration::Configuration;
 use crate::genesis::Genesis;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::Secrets;
+use crate::state::configuration::Configuration;
 use crate::state::sessions::LogPosition;
 use crate::state::system::SystemState;
 

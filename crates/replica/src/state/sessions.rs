@@ -26,8 +26,8 @@ use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId, Slot, Times
 use self::room::Use;
 use self::shared::Shared;
 use crate::parameters::config::Config;
-use crate::state::sections;
 use crate::parameters::version::Version;
+use crate::state::sections;
 
 /// Identifies a command among those of all clients.
 pub type Key = (ClientId, CommandId);

@@ -26,8 +26,8 @@ use smr_wire::client::{CommandId, FaultModel};
 use smr_wire::{ClientId, Outcome, ReplicaId, Slot};
 
 use self::waits::{Overdue, Reason, Waits};
-use crate::state::sessions::LogPosition;
 use crate::parameters::version::Version;
+use crate::state::sessions::LogPosition;
 
 /// A command in the block of a slot.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]

@@ -15,11 +15,11 @@ use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, merkle};
 
 use crate::genesis::Genesis;
+use crate::parameters::version::{Outdated, Version};
 use crate::state::sections::sections_of;
 use crate::state::sessions::Sessions;
 use crate::state::state_size::StateSize;
 use crate::state::system::SystemState;
-use crate::parameters::version::{Outdated, Version};
 
 /// A snapshot, with the Merkle tree that proves each section.
 #[derive(Clone, Debug)]

@@ -12,21 +12,21 @@ use smr_crypto::threshold::GroupKey;
 use smr_wire::client::Endpoints;
 use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
 
-use crate::state::configuration::{Configuration, Configurations};
-use crate::state::erasure::{Erasure, NextKey};
 use crate::genesis::Genesis;
-use crate::state::parked::Parked;
-use crate::state::programs::Programs;
 use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::{Misfit, Reconfiguration};
+use crate::membership::zone::ZoneReadmission;
+use crate::parameters::version::Version;
+use crate::state::configuration::{Configuration, Configurations};
+use crate::state::erasure::{Erasure, NextKey};
+use crate::state::parked::Parked;
+use crate::state::programs::Programs;
+use crate::state::resharing::ResharingState;
 use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
 use crate::state::settling::waits::Overdue;
 use crate::state::settling::{Report, Settled, Settling};
 use crate::state::state_size::StateSize;
-use crate::state::resharing::ResharingState;
-use crate::parameters::version::Version;
-use crate::membership::zone::ZoneReadmission;
 
 /// Equal on all correct replicas that have admitted the same slots. [`stored`] has the encoding.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -187,7 +187,9 @@ impl Watch {
     fn proposes(&mut self, who: ReplicaId, view: View, Item { slot, digest }: Item) -> Verdict {
         let leads = |begun: &Beginning| begun.leader(self.schedule, &self.group, slot) == who;
         let has_right = self.begun.get(&view).is_some_and(|begun| slot > begun.bound() && leads(begun));
-        require(Invariant::Proposal, has_right, || format!("{who} proposes in slot {slot} without the right"))?;
+        require(Invariant::Proposal, has_right, || {
+            format!("{who} proposes in slot {slot} without the right")
+        })?;
         require(Invariant::Proposal, self.rightful(view, slot).is_none_or(|first| first == digest), || {
             format!("{who} proposes two batches in slot {slot} of view {view}")
         })?;
@@ -248,7 +250,9 @@ impl Watch {
     pub fn begins(&mut self, who: ReplicaId, beginning: &Beginning) -> Verdict {
         let Beginning { view, decided, excluded, .. } = beginning;
         if let Some(first) = self.begun.get(view) {
-            return require(Invariant::View, first == beginning, || format!("view {view} begins in two ways"));
+            return require(Invariant::View, first == beginning, || {
+                format!("view {view} begins in two ways")
+            });
         }
         self.begun.insert(*view, beginning.clone());
         let out = excluded.iter().filter(|e| e.until > beginning.bound()).count();
@@ -344,7 +348,9 @@ impl Watch {
     pub fn reports_read_index(&self, who: ReplicaId, view: View, index: Slot) -> Verdict {
         let mut above = self.votes.range((index.next(), View(0))..);
         let omits = above.any(|((_, voted_in), votes)| *voted_in == view && votes.contains_key(&who));
-        require(Invariant::Lanes, !omits, || format!("{who} reports the read index {index}, below a vote of it"))
+        require(Invariant::Lanes, !omits, || {
+            format!("{who} reports the read index {index}, below a vote of it")
+        })
     }
 
     fn last_vote(&self, who: ReplicaId, slot: Slot) -> Option<Register> {

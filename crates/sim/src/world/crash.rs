@@ -3,9 +3,9 @@
 use smr_consensus::{Protocol as _, Record};
 use smr_replica::{CannotResume, Effect, Event, Found, Incarnations, Replica};
 
-use crate::event::{DiskWork, Fault, Note, Party, SimEvent};
 use super::{World, idle_core};
 use crate::durable::Back;
+use crate::event::{DiskWork, Fault, Note, Party, SimEvent};
 use crate::host::{Health, Machine};
 
 /// Maximum time of a disk sync, in microseconds.
@@ -114,7 +114,9 @@ impl World {
         let back = match disk.crash(&mut self.rng, rots, &self.genesis) {
             Ok(back) => back,
             Err(damage) => {
-                self.note(|_| Note::says(Party::Replica(machine), format!("begins a new incarnation: {damage}")));
+                self.note(|_| {
+                    Note::says(Party::Replica(machine), format!("begins a new incarnation: {damage}"))
+                });
                 return self.forget(machine);
             }
         };
@@ -134,7 +136,9 @@ impl World {
             Ok(replica) => replica.running(self.programs.running(machine)),
             // Damage to a fetched state leaves a gap before the later records.
             Err(why) if rots => {
-                self.note(|_| Note::says(Party::Replica(machine), format!("begins a new incarnation: {why}")));
+                self.note(|_| {
+                    Note::says(Party::Replica(machine), format!("begins a new incarnation: {why}"))
+                });
                 return self.forget(machine);
             }
             Err(CannotResume::Left(_)) => return,

@@ -5,8 +5,8 @@ use smr_replica::{Config, Event, Genesis, Settings};
 use smr_wire::client::FaultModel;
 
 use super::World;
-use crate::event::{Note, Party, SimEvent};
 use crate::adversary::{Adversary, Misdeed};
+use crate::event::{Note, Party, SimEvent};
 use crate::host::Health;
 use crate::network::Weather;
 use crate::rng::Rng;
@@ -100,7 +100,10 @@ impl World {
     pub(crate) fn schedule_passing_faults(&mut self, span_us: u64) {
         let (now_us, end_us) = (self.now_us, self.now_us + span_us);
         let end = self.clock().plus_ms(span_us / 1000);
-        self.machines.iter_mut().flat_map(|host| &mut host.adversary).for_each(|adversary| adversary.flood_until(end));
+        self.machines
+            .iter_mut()
+            .flat_map(|host| &mut host.adversary)
+            .for_each(|adversary| adversary.flood_until(end));
         let (victims, failing) = (self.survivors(), self.with_failing_memory());
         // All machines are down while they get a new program.
         let faults = if victims.is_empty() { 0 } else { self.rng.within(1, 3) };

@@ -13,9 +13,9 @@ use smr_replica::{
 use smr_wire::client::{EndpointCertificate, FaultModel, WIRE_VERSION};
 use smr_wire::{Epoch, FromContact, ReplicaId};
 
-use crate::event::{Fault, SimEvent};
 use super::{World, idle_core, secrets};
 use crate::durable::Durable;
+use crate::event::{Fault, SimEvent};
 use crate::host::{Health, Machine};
 use crate::rng::Rng;
 

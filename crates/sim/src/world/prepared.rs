@@ -6,10 +6,10 @@ use smr_app::state::Chunk;
 use smr_replica::{Phase, Status};
 use smr_wire::{ReplicaId, Slot, View};
 
-use crate::event::SimEvent;
 use super::{Setting, World, adversary};
 use crate::clients::Clients;
 use crate::durable::Durable;
+use crate::event::SimEvent;
 use crate::host::Machine;
 use crate::network::Network;
 use crate::observe::Violation;

@@ -14,8 +14,8 @@ use smr_wire::Timestamp;
 use smr_wire::client::FaultModel;
 
 use super::World;
-use crate::event::SimEvent;
 use crate::durable::Durable;
+use crate::event::SimEvent;
 use crate::host::{Health, Machine};
 
 /// Interval at which the administrator checks a replica with a new incarnation, in microseconds.

@@ -24,7 +24,8 @@ impl World {
         let said: BTreeMap<ReplicaId, Standing> =
             self.asked(&roster).map(|at| (at.0, self.standing(at.1))).collect();
         for (replica, standing) in &said {
-            if let Some(restart_certificate) = self.restart_certificates.get(&standing.configuration).cloned() {
+            if let Some(restart_certificate) = self.restart_certificates.get(&standing.configuration).cloned()
+            {
                 self.step(roster[replica.index()], Event::Restart(restart_certificate));
             }
         }
@@ -49,8 +50,9 @@ impl World {
             Step::Sign { configuration, slot } => {
                 if self.rng.within(0, 999) < ERRS_OF_1000 && slot > Slot(0) {
                     let wrong = self.restart_certificate(configuration, slot.minus(1), &roster);
-                    let whom =
-                        said.iter().find(|(replica, standing)| !faulty.contains(replica) && standing.decided == slot);
+                    let whom = said
+                        .iter()
+                        .find(|(replica, standing)| !faulty.contains(replica) && standing.decided == slot);
                     let (whom, _) = whom.expect("somebody has decided it");
                     self.step(roster[whom.index()], Event::Restart(wrong));
                 }

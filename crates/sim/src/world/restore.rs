@@ -9,8 +9,8 @@ use smr_replica::{Event, RestartCertificate};
 use smr_wire::{ConfigurationNumber, ReplicaId};
 
 use super::World;
-use crate::event::{Fault, SimEvent};
 use crate::durable::Durable;
+use crate::event::{Fault, SimEvent};
 use crate::observe::Violation;
 
 /// Interval of the check for the checkpoint, in microseconds.

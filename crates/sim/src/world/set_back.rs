@@ -4,8 +4,8 @@
 use smr_replica::Halt;
 
 use super::World;
-use crate::event::Fault;
 use crate::durable::Durable;
+use crate::event::Fault;
 
 /// The contents of a disk at an earlier time.
 pub struct Image(Durable);

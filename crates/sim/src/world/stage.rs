@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use smr_replica::{Event, Message, Timer};
 use smr_wire::View;
 
-use crate::event::{Fault, Letter, Note, Party, SimEvent};
 use super::{Setting, World};
 use crate::adversary::{Adversary, Twist};
+use crate::event::{Fault, Letter, Note, Party, SimEvent};
 use crate::history::Ask;
 use crate::host::Machine;
 use crate::observe::Violation;

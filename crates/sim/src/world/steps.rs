@@ -7,9 +7,9 @@ use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Epoch, FromContact, Slot};
 
 use super::World;
-use crate::event::{Letter, Note, Party, SimEvent};
 use crate::careless::CARELESS;
 use crate::clients::CHANNEL;
+use crate::event::{Letter, Note, Party, SimEvent};
 use crate::host::Health;
 use crate::observe::Violation;
 use crate::words::Words;

@@ -51,7 +51,11 @@ impl Scene<'_> {
         let own = self.mine.outline.state.view_votes.first().map_or(View(0), |(_, wants)| *wants);
         let next = self.mine.outline.state.view.next();
         if next.0 < self.kit.case.views && own < next {
-            moves.push(if self.mine.outline.state.installed { Move::RequestTimeout } else { Move::NewViewTimeout });
+            moves.push(if self.mine.outline.state.installed {
+                Move::RequestTimeout
+            } else {
+                Move::NewViewTimeout
+            });
         }
     }
 

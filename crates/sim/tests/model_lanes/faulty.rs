@@ -170,7 +170,8 @@ impl Scene<'_> {
         let mut prefixes = Vec::new();
         for decided in Slot(0).up_to(Slot(self.kit.case.slots)).chain([Slot(0)]) {
             let shown = decided.minus(self.kit.case.window).up_to(decided);
-            let certified_in = |slot| self.certified.iter().filter(|what| what.item.slot == slot).copied().collect();
+            let certified_in =
+                |slot| self.certified.iter().filter(|what| what.item.slot == slot).copied().collect();
             let proofs = complete(&shown.map(certified_in).collect::<Vec<Vec<_>>>());
             prefixes.extend(proofs.into_iter().map(|proof| (decided, proof)));
             prefixes.push((decided, Vec::new()));

@@ -9,10 +9,10 @@ use crate::scenarios::record;
 use crate::scenarios::select::{Filter, client, parties, replicas};
 use smr_sim::adversary::{self, Adversary};
 use smr_sim::check::linear;
+use smr_sim::event::{Letter, Note, Party};
 use smr_sim::history::{Ask, BankOp, Record};
 use smr_sim::words;
 use smr_sim::world::World;
-use smr_sim::event::{Letter, Note, Party};
 
 /// Maximum number of deliveries in a step. It ends exchanges that would continue for ever.
 const DELIVERIES_MAX: usize = 20_000;
@@ -201,7 +201,8 @@ fn ask(world: &mut World, client: usize, command: &str) -> Done {
     let is_known = |record: &Record| record.client == client && record.ask == ask;
     if is_write && world.clients().history().iter().any(is_known) {
         return Err(
-            "a client writes each value once, as otherwise a command executed twice could not be detected".into(),
+            "a client writes each value once, as otherwise a command executed twice could not be detected"
+                .into(),
         );
     }
     world.ask(client, ask);
@@ -309,7 +310,8 @@ fn quietly<'a, 'b>(words: &'b [&'a str]) -> (&'b [&'a str], bool) {
 
 /// Lets a timer of replicas expire, or the next one of clients.
 fn tick(world: &mut World, words: &[&str]) -> Done {
-    const HOW: &str = "say `tick status r1` or `tick c0`; timers are status, request, new-view, repeat, ceremony, transfer";
+    const HOW: &str =
+        "say `tick status r1` or `tick c0`; timers are status, request, new-view, repeat, ceremony, transfer";
     let (words, quietly) = quietly(words);
     let (first, who) = words.split_first().ok_or(HOW)?;
     let timer = match *first {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use smr_sim::words::KINDS;
 use smr_sim::event::{Note, Party};
+use smr_sim::words::KINDS;
 
 /// An event at some replicas or clients, and its effects at each of them.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! Selects replicas, clients and messages by their names in a script.
 
+use smr_sim::event::Party;
 use smr_sim::words::KINDS;
 use smr_sim::world::World;
-use smr_sim::event::Party;
 
 /// The replicas and clients that these names currently denote.
 pub(crate) fn parties(names: &[&str], world: &World) -> Result<Vec<Party>, String> {

@@ -8,10 +8,13 @@ use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Message as Ordering, ProtocolName, lanes, pbft};
 use smr_crypto::IdentityKey;
 use smr_mutate::Encoding;
+use smr_replica::programs::{Begins, Release};
 use smr_replica::sessions::Session;
 use smr_replica::system::{SystemCommand, SystemState};
-use smr_replica::programs::{Begins, Release};
-use smr_replica::{AgreedSettings, Configuration, Genesis, Message, NewRights, NewScheduling, NewSettings, Order, Reconfiguration, Right, Rights, Scheduling, Version};
+use smr_replica::{
+    AgreedSettings, Configuration, Genesis, Message, NewRights, NewScheduling, NewSettings, Order,
+    Reconfiguration, Right, Rights, Scheduling, Version,
+};
 use smr_sim::trace::{Said, Trace};
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{World, hasty_config};
@@ -135,7 +138,8 @@ impl Corpus {
 
 /// The orders that contain lists or text. The recorded runs have none.
 fn orders(genesis: &Genesis) -> [Order; 5] {
-    let (key, service, first) = (&IdentityKey::from_seed(&[9; 32]), genesis.service(), Configuration::first(genesis));
+    let (key, service, first) =
+        (&IdentityKey::from_seed(&[9; 32]), genesis.service(), Configuration::first(genesis));
     let agreed = AgreedSettings { order: 1, settings: [("checkpoint_slots".into(), 70)].into() };
     let rights = Rights { order: 1, clients: Some([(key.public(), Right::Read)].into()) };
     [
@@ -143,7 +147,8 @@ fn orders(genesis: &Genesis) -> [Order; 5] {
         NewSettings::sign(key, service, agreed).into(),
         NewRights::sign(key, service, rights).into(),
         NewScheduling::sign(key, service, first.number, Scheduling::auto()).into(),
-        Reconfiguration::sign(key, service, first.number, first.membership().voters(), first.membership()).into(),
+        Reconfiguration::sign(key, service, first.number, first.membership().voters(), first.membership())
+            .into(),
     ]
 }
 

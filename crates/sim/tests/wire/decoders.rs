@@ -5,9 +5,9 @@ use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_mutate::{Dice, Encoding, runs};
-use smr_replica::{Message, Order};
 use smr_replica::sessions::Session;
 use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
+use smr_replica::{Message, Order};
 use smr_wire::{FromContact, ToContact};
 
 use crate::corpus::Corpus;

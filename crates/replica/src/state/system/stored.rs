@@ -6,13 +6,13 @@ use std::io;
 use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::SystemState;
-use crate::state::configuration::first_release::Voters;
 use crate::genesis::Genesis;
+use crate::parameters::version::Version;
+use crate::state::configuration::first_release::Voters;
+use crate::state::resharing::ResharingState;
 use crate::state::sessions::Sessions;
 use crate::state::settling::Settling;
 use crate::state::state_size::StateSize;
-use crate::state::resharing::ResharingState;
-use crate::parameters::version::Version;
 
 /// Without the sessions; see [`Sessions::sections`].
 impl BorshSerialize for SystemState {
