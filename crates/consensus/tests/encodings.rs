@@ -42,7 +42,7 @@ fn members() -> Vec<LocalReplica> {
 }
 
 #[test]
-fn encodings_are_those_of_before() {
+fn encodings_are_unchanged() {
     let mut pins = Pins::new();
     let members = members();
     let (local, group) = (&members[0], &members[0].group);

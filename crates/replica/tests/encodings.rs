@@ -85,7 +85,7 @@ fn state(genesis: &Genesis, version: Version) -> SystemState {
 }
 
 #[test]
-fn encodings_are_those_of_before() {
+fn encodings_are_unchanged() {
     let mut pins = Pins::new();
     let genesis = genesis();
     pins.add("genesis", &*genesis, hash);

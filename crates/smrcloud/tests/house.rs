@@ -53,7 +53,19 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["pack"],
         ],
     ),
-    ("replica", &[&["replica"], &["replies"], &["snapshots"], &["state"], &["orders"], &["genesis"]]),
+    (
+        "replica",
+        &[
+            &["replica"],
+            &["recovery", "checkpoints"],
+            &["interface"],
+            &["orders", "replies"],
+            &["state"],
+            &["membership"],
+            &["genesis"],
+            &["parameters", "signed", "witness"],
+        ],
+    ),
     (
         "node",
         &[
@@ -72,7 +84,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
 ];
 
 /// Crates whose modules still form circles.
-const UNTANGLED_LATER: &[&str] = &["cloud", "consensus", "replica", "sim"];
+const UNTANGLED_LATER: &[&str] = &["cloud"];
 
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
 /// tests.

@@ -57,9 +57,6 @@ const RELEASED: &[&str] = &[
 /// Folders and files that still have the dialect, or quote texts that do.
 const PLAIN_LATER: &[&str] = &[
     "crates/cloud",
-    "crates/consensus",
-    "crates/replica",
-    "crates/sim",
     "crates/smrcloud/src/commands/apply.rs",
     "crates/smrcloud/src/commands/backup.rs",
     "crates/smrcloud/src/commands/deployment_words.rs",
@@ -74,9 +71,7 @@ const PLAIN_LATER: &[&str] = &[
     "crates/smrcloud/tests/processes/access.rs",
     "crates/smrcloud/tests/torture/service.rs",
     "crates/smrcloud/tests/trusted_core.rs",
-    "docs/limits.md",
     "docs/operations",
-    "bugs",
 ];
 
 #[test]

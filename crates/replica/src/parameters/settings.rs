@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(with(&[]), Ok(Config::default()));
         assert_eq!(with(&[("window_slots", 32)]), Err(BadSetting::Fixed("window_slots".into())));
         assert_eq!(with(&[("checkpoint_slots", 32)]), Err(BadSetting::Agreed("checkpoint_slots".into())));
-        assert_eq!(with(&[("patience", 800)]), Err(BadSetting::Unknown("patience".into())));
+        assert_eq!(with(&[("timeout", 800)]), Err(BadSetting::Unknown("timeout".into())));
         let large = BadConfig { field: "waiting_max", value: 1 << 40, low: 1, high: 1 << 20 };
         assert_eq!(with(&[("waiting_max", 1 << 40)]), Err(BadSetting::Range(large)));
     }

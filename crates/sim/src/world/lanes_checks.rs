@@ -118,8 +118,8 @@ impl World {
             return;
         };
         let rules = self.rules(machine);
-        let is_of_now = written.configuration == rules.group.configuration;
-        if is_of_now && self.is_correct(machine) && certificate.check(&rules).is_err() {
+        let is_current = written.configuration == rules.group.configuration;
+        if is_current && self.is_correct(machine) && certificate.check(&rules).is_err() {
             let wrong = "keeps a certificate with a wrong signature";
             self.fail(Err(Violation::Wronged { replica: machine, wrong }));
         }
