@@ -38,6 +38,8 @@ pub struct Solo {
     log_base: Slot,
     /// The end of this configuration, once it is known.
     barrier: Option<Barrier>,
+    /// Whether one slot is open at a time, and another one only for a full batch.
+    opens_for_full_batch: bool,
 }
 
 /// A value that does not exist. A single replica sends no messages, has no views and does not vote.
@@ -75,7 +77,16 @@ impl Solo {
     pub fn new(config: Config) -> Solo {
         let pool = Pool::new(&config, 1);
         let (decided, executed, settled, log_base) = (Slot(0), Slot(0), Slot(0), Slot(0));
-        Solo { config, pool, decided, executed, settled, log_base, barrier: None }
+        Solo {
+            config,
+            pool,
+            decided,
+            executed,
+            settled,
+            log_base,
+            barrier: None,
+            opens_for_full_batch: false,
+        }
     }
 
     /// Whether the configuration continues, and execution and checkpoints keep up. All decisions above the
@@ -84,6 +95,14 @@ impl Solo {
         self.barrier.is_none_or(|barrier| self.decided < barrier.slot)
             && self.decided.since(self.executed) < self.config.backlog_slots_max
             && self.decided.since(self.log_base) < self.config.log_slots_max
+    }
+
+    /// The open slots that the batcher counts. Where a slot is a round of the scheduler, small slots leave
+    /// cores idle, so one open slot counts as a full pipeline.
+    fn open_slots(&self) -> u64 {
+        let open = self.decided.since(self.settled);
+        let gathers = self.opens_for_full_batch && open > 0 && !self.pool.fills_another_batch(0);
+        if gathers { open.max(self.config.pipeline_slots) } else { open }
     }
 
     fn decide(&mut self, clock: Timestamp, effects: &mut EngineEffects<Message, Record>) {
@@ -110,7 +129,7 @@ impl Solo {
                 commands.map(|commands| Batch::new(clock, commands))
             }
             None => {
-                let slots = (self.decided.since(self.settled), slots_left);
+                let slots = (self.open_slots(), slots_left);
                 batcher::cut(&mut self.pool, slots, clock, &self.config)
             }
         };
@@ -168,13 +187,13 @@ impl Protocol for Solo {
                 self.barrier = Some(barrier);
                 self.decide(input.clock, effects);
             }
+            EngineEvent::Tune(tuning) => self.opens_for_full_batch = tuning.opens_for_full_batch,
             // A single replica gets no messages, arms no timer and has no core.
             EngineEvent::Message(_)
             | EngineEvent::Start
             | EngineEvent::Timer(_)
             | EngineEvent::Attested(_)
             | EngineEvent::Resign
-            | EngineEvent::Tune(_)
             | EngineEvent::ProposeAhead
             | EngineEvent::Seal(_) => {}
         }
@@ -226,6 +245,7 @@ impl Protocol for Solo {
 mod tests {
     use super::*;
     use crate::checkpoint::{Checkpoint, CheckpointCertificate};
+    use crate::config::Tuning;
     use crate::pool::tests::entry;
     use smr_crypto::Digest;
 
@@ -250,6 +270,20 @@ mod tests {
             "two slots wait for their replies"
         );
         assert_eq!(decided(EngineEvent::Settled(Slot(1)), &mut solo), [Slot(3)]);
+    }
+
+    #[test]
+    fn where_a_slot_is_a_round_only_a_full_batch_opens_a_second_one() {
+        let mut solo = Solo::new(Config { batch_entries_max: 3, ..Config::default() });
+        let mut step = |event| {
+            solo.step(EngineInput { clock: Timestamp(5), event }, &mut EngineEffects::default());
+            solo.decided.0
+        };
+        let Config { patience_ms, new_view_ms, slow_turn_ms, pipeline_slots, .. } = Config::default();
+        let tuning =
+            Tuning { patience_ms, new_view_ms, slow_turn_ms, pipeline_slots, opens_for_full_batch: true };
+        step(EngineEvent::Tune(tuning));
+        assert_eq!([1, 2, 3, 4].map(|number| step(EngineEvent::Offer(entry(1, number)))), [1, 1, 1, 2]);
     }
 
     #[test]
