@@ -16,6 +16,9 @@ use crate::{root, target};
 /// Commands a second of one client, if a command took only its 40 ms of work.
 const ALONE: f64 = 25.0;
 
+/// A shape that the processor limits is noisier than the others, so it gets this many times the rounds.
+const BOUND_ROUNDS: u32 = 3;
+
 #[derive(Clone, Copy)]
 struct Shape {
     name: &'static str,
@@ -102,7 +105,9 @@ pub(super) fn shapes(options: &Options) -> Result<Table, Trouble> {
 /// The median rates under `sequential`, `mat`, the best fixed scheduler, and `auto`.
 fn rates(services: &[Service], shape: Shape, options: &Options) -> Result<[f64; 4], Trouble> {
     let rate = |service: &Service| service.rate(shape.command, shape.clients, options.seconds);
-    let rounds = options.each_round(|| services.iter().map(rate).collect::<Result<Vec<_>, _>>())?;
+    let rounds = 0..options.rounds * if shape.ideal.is_some() { 1 } else { BOUND_ROUNDS };
+    let rounds = rounds.map(|_| services.iter().map(rate).collect());
+    let rounds: Vec<Vec<f64>> = rounds.collect::<Result<_, _>>()?;
     let of = |scheduler: usize| median(rounds.iter().map(|round| round[scheduler]).collect());
     Ok([of(1), of(2), (1..SCHEDULERS.len()).map(of).fold(0.0, f64::max), of(0)])
 }
@@ -131,6 +136,15 @@ fn groups(folder: &Scratch) -> Result<Vec<Group>, Trouble> {
         Group { name: "atomic", description: in_go("atomic", "crash"), shapes: all(PLAIN) },
         Group { name: "not atomic", description: in_go("locks", "crash"), shapes: all(LOCKED) },
         Group { name: "atomic, `pbft`", description: in_go("atomic", "byzantine"), shapes: OWN_KEYS.into() },
-        Group { name: "atomic, Rust", description: in_rust, shapes: vec![COMPUTING] },
+        Group {
+            name: "atomic, Rust, `paxos`",
+            description: format!("protocol.name = 'paxos'\n{in_rust}"),
+            shapes: vec![COMPUTING],
+        },
+        Group {
+            name: "atomic, Rust, `solo`",
+            description: in_rust,
+            shapes: vec![COMPUTING, Shape { clients: 256, ..COMPUTING }],
+        },
     ])
 }
