@@ -1,103 +1,54 @@
-//! Deploys a service from a blueprint, and supervises it.
+//! The control plane: deploys a service from a blueprint, and keeps it as it is wanted.
 //!
-//! - [`service`], [`record`]: the files of each service on this machine;
-//! - [`mod@backup`], [`mod@restore`]: a running service as one file, and back;
-//! - [`mod@rescue`]: continues a service that has lost more replicas than it survives;
-//! - [`provider`]: starts and stops replicas; [`provider::process`] runs them as local processes;
-//! - [`machine`]: what the machine of a replica does for the administrator;
-//! - [`mod@deploy`]: from a blueprint to a running service and its service key;
-//! - [`pack`]: an application in another language as one executable;
-//! - [`mod@apply`]: other members while a service runs;
-//! - [`mod@rekey`], [`key_shares`]: another key for the administrator, and one key for several;
-//! - [`diagnosis`]: how well a service serves, and which [problems](problem) it has;
-//! - [`scheduler`]: whether the scheduler suits the program and the load;
-//! - [`status`]: the state of a service as data;
-//! - [`supervisor`]: restarts and readmits replicas;
-//! - `monitor`, `targets`: metrics of a service, and where Prometheus finds them;
-//! - [`refusal`]: why a service cannot continue after losses, and what helps;
-//! - [`logs`]: the logs of all replicas as one;
-//! - [`losses`]: warns about state that a restart of the machine would delete;
-//! - [`mod@leave`]: what stops when the machine of a supervisor shuts down;
-//! - [`mod@remove`]: stops or deletes a service.
+//! Each folder imports only from those below it:
+//!
+//! ```text
+//!   recovery      backup, restore, rescue
+//!   commands      store what is wanted, and run the loop until it is reached
+//!   supervisor    runs the loop without end, for a service or a zone
+//!   reconciler    the loop: observe, plan, perform
+//!   planner       wanted state and inventory in, steps out; pure
+//!   inventory     facts about machines and replicas, and their diagnosis
+//!   state         the record and the other files of a service
+//!   provider      starts and stops replicas; `pack` makes their executables
+//! ```
 
 #![allow(missing_docs, reason = "internal to the project: a comment tells what a name does not")]
 
-mod addresses;
-pub mod agent;
-pub mod apply;
-pub mod backup;
-mod blueprint;
-mod builds;
-mod certificates;
-mod change;
-pub mod deploy;
-mod described;
-pub mod diagnosis;
-mod error;
-mod finish;
-mod given_up;
-mod group;
-pub mod key_shares;
-pub mod leave;
-mod links;
-mod local;
-mod lock;
-pub mod logs;
-mod look;
-pub mod losses;
-pub mod machine;
-mod memory;
-mod monitor;
-mod options;
-mod other_faults;
-mod outliers;
+mod commands;
+mod inventory;
 pub mod pack;
-mod present;
-pub mod problem;
-mod programs;
-mod progress;
+mod planner;
 pub mod provider;
-pub mod record;
-pub mod refusal;
-mod rehearsal;
-pub mod rekey;
-mod releases;
-pub mod remove;
-mod repair;
-pub mod replays;
-mod replica_health;
-mod reports;
-pub mod rescue;
-pub mod restore;
-mod rights;
-pub mod scheduler;
-pub mod service;
-mod settings;
-mod shares;
-mod start;
-pub mod status;
-mod stragglers;
-pub mod supervisor;
-mod targets;
+mod reconciler;
+mod recovery;
+#[cfg(test)]
+mod simulator;
+mod state;
+mod supervisor;
 pub mod words;
-pub mod zone;
 
-pub use deploy::{Deployed, deploy};
-pub use diagnosis::Diagnosis;
-pub use error::DeployError;
-pub use group::Stage;
-pub use leave::{Departure, leave};
-pub use look::{health, needs_help, running, watch_of};
-pub use memory::{Shortage, StateUse};
-pub use options::{DeployOptions, Losses};
-pub use other_faults::Preparation;
-pub use problem::Verdict;
-pub use progress::Progress;
+pub use commands::deploy::{self, Deployed, deploy};
+pub use commands::leave::{Departure, leave};
+pub use commands::remove::{RemoveError, Removed, remove};
+pub use commands::{apply, key_shares, rekey, scheduler};
+pub use inventory::collection::{health, needs_help, running, watch_of};
+pub use inventory::diagnosis::Diagnosis;
+pub use inventory::memory::{Shortage, StateUse};
+pub use inventory::problem::{self, Verdict};
+pub use inventory::replica_health::{ReplicaHealth, ReplicaState};
+pub use inventory::{logs, losses, status};
+pub use planner::news::{Progress, Repair};
+pub use planner::preparation::Preparation;
+pub use planner::stages::Stage;
+pub use planner::wait::Wait;
+pub use planner::wish::Wish;
 pub use provider::process::Processes;
-pub use provider::{Handle, Lifetime, Places, Provider};
-pub use record::Record;
-pub use remove::{RemoveError, Removed, remove};
-pub use repair::Repair;
-pub use replica_health::{ReplicaHealth, ReplicaState};
-pub use service::{Home, ServiceDir};
-pub use supervisor::{Event, Supervision};
+pub use provider::{Handle, Lifetime, Places, Provider, agent, machine};
+pub use recovery::{backup, rescue, restore};
+pub use state::error::DeployError;
+pub use state::options::{DeployOptions, Losses};
+pub use state::record::Record;
+pub use state::record_store::{Lock, RecordStore};
+pub use state::service::{self, Home, ServiceDir};
+pub use supervisor::{Event, Supervision, zone};

@@ -1,9 +1,13 @@
 //! Starts and stops replicas. A new provider needs a module here and a variant of [`Handle`].
 
+pub mod agent;
 mod docker;
 pub(crate) mod enrolment;
+pub mod machine;
+mod network;
 pub(crate) mod places;
 pub mod process;
+pub(crate) mod rehearsal;
 mod site;
 mod ssh;
 
@@ -28,10 +32,11 @@ use smr_replica::programs::Right;
 use smr_transport::tls::ChannelKey;
 use tokio::time::{Instant, sleep};
 
-use crate::agent::AgentError;
-use crate::machine::{Reply, Request};
+use crate::provider::agent::AgentError;
+use crate::provider::machine::{Reply, Request};
 
-pub use places::{Away, Left, Places, Spot};
+pub(crate) use network::{any, reachable};
+pub use places::{AdministratorKeys, Away, Left, Places, Spot};
 pub use site::Remains;
 
 /// Starts replicas, and controls those that this provider, or another process with the same kind of provider,
@@ -43,6 +48,14 @@ pub trait Provider: Sync {
     /// # Errors
     /// The program does not start.
     fn start<'a>(&'a self, launch: &'a Launch) -> Work<'a, Handle>;
+
+    /// Checks that a replica can be started at this place.
+    ///
+    /// # Errors
+    /// The place does not answer.
+    fn check<'a>(&'a self, _spot: &'a Spot) -> Work<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// Must be called once the handle of a replica is on disk. From then on the replica lives as long as its
     /// [`Lifetime`] says.
@@ -164,6 +177,8 @@ impl Handle {
             (Handle::Agent(away), Some(process)) if away.process != *process => {
                 Some(Handle::Agent(Box::new(Away { process: process.clone(), ..(**away).clone() })))
             }
+            // The supervisor of a zone records only the process.
+            (Handle::Process { .. }, Some(process)) if self != process => Some(process.clone()),
             _ => None,
         }
     }
@@ -205,29 +220,29 @@ const POLL: Duration = Duration::from_millis(10);
 /// How long a killed process may take to disappear.
 const FORCED: Duration = Duration::from_secs(5);
 
-/// Asks all replicas to end, waits for at most `patience`, and kills the others.
+/// Asks all replicas to end, waits for at most `time_limit`, and kills the others.
 ///
 /// # Errors
 /// A replica cannot be stopped. The others are stopped nevertheless.
 pub async fn stop_all(
     provider: &dyn Provider,
     handles: &[Handle],
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Vec<Ending>, ProviderError> {
     let (mut endings, mut failed, mut undying) = (vec![Ending::Gone; handles.len()], None, 0);
-    for (patience, how, request) in
-        [(patience, Ending::Asked, Request::AskToEnd), (FORCED, Ending::Forced, Request::Kill)]
+    for (time_limit, how, request) in
+        [(time_limit, Ending::Asked, Request::AskToEnd), (FORCED, Ending::Forced, Request::Kill)]
     {
         for (handle, ending) in handles.iter().zip(&mut endings) {
             let runs = provider.runs(handle).await;
-            let told = provider.tell(handle, request.clone()).await;
+            let told = provider.request(handle, request.clone()).await;
             // An agent has to know it also of a replica that has ended.
             if runs {
                 *ending = how;
                 failed = told.err().or(failed);
             }
         }
-        let until = Instant::now() + patience;
+        let until = Instant::now() + time_limit;
         loop {
             let Some(handle) = first_running(provider, handles).await else {
                 return failed.map_or(Ok(endings), Err);

@@ -1,202 +1,35 @@
-//! The supervisor: restarts replicas whose process ended, and readmits replicas that lost their votes.
-//! [`Supervisor`] decides purely from the diagnosis, and [`Supervision`] is the loop that acts.
+//! The supervisor of a service. It runs the loop for as long as the service does, and reports its health.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod monitor;
+pub mod zone;
+
 use std::time::Duration;
 
 use serde::Serialize;
-use smr_node::{Cause, NodeStatus, clock};
 use smr_plan::ServiceName;
-use smr_wire::ReplicaId;
-use tokio::time::{Instant, sleep};
+use smr_wire::Slot;
+use tokio::time::Instant;
 
-use crate::addresses::follow_addresses;
-use crate::certificates::due;
-use crate::diagnosis::{Diagnosis, statuses};
-use crate::error::DeployError;
-use crate::look::{health, running};
-use crate::monitor::Monitor;
-use crate::options::DeployOptions;
-use crate::problem::{Problem, Verdict};
+use crate::inventory::Inventory;
+use crate::inventory::collection::STALLED_AFTER;
+use crate::inventory::diagnosis::Diagnosis;
+use crate::inventory::problem::Watch;
+use crate::inventory::status::ServiceStatus;
+use crate::planner::news::{News, Repair};
+use crate::planner::{Goal, Planner};
 use crate::provider::process::{is_seen, this};
-use crate::provider::{Handle, Lifetime, Provider};
-use crate::record::Record;
-use crate::releases;
-use crate::repair::Repair;
-use crate::rights;
-use crate::service::{ServiceDir, ServiceError};
-use crate::settings::{self, Standing};
-use crate::status::ServiceStatus;
+use crate::provider::{Lifetime, Provider};
+use crate::reconciler::administrator::Administrator;
+use crate::reconciler::{Observer, Reconciler};
+use crate::state::error::DeployError;
+use crate::state::options::DeployOptions;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::ServiceDir;
+use monitor::Monitor;
 
-/// The first pause between two restarts of a replica. It doubles each time.
-const BACK_OFF: Duration = Duration::from_secs(1);
-
-const BACK_OFF_MAX: Duration = Duration::from_secs(60);
-
-/// After a replica has voted for this time, its next end counts as a new problem.
-const WELL_AFTER: Duration = Duration::from_secs(60);
-
-const LOOK: Duration = Duration::from_secs(1);
-
-const ASK_PATIENCE: Duration = Duration::from_secs(3);
-
-/// A replica that has lost its directory, and so its keys, is replaced after this time. Until then, an
-/// operator may put the directory back.
-pub const REPLACE_AFTER: Duration = Duration::from_secs(600);
-
-/// A replica that reports another history than the others for this time has not healed by itself.
-const SUSPECT_AFTER: Duration = Duration::from_secs(60);
-
-/// A member that lacks its share, or keeps an earlier one, gets a new share after this time.
-const REFRESH_AFTER: Duration = Duration::from_secs(60);
-
-/// Decides on repairs, and remembers how often each replica was restarted.
-#[derive(Clone, Debug, Default)]
-pub struct Supervisor {
-    attempts: BTreeMap<ReplicaId, Attempt>,
-    /// Replicas that cannot return, and since when that is known.
-    lost: BTreeMap<ReplicaId, Duration>,
-    /// Replicas that report another history than the others, and since when.
-    dissenting: BTreeMap<ReplicaId, Duration>,
-    /// Since when a member needs a new share.
-    needs_shares: Option<Duration>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Attempt {
-    count: u32,
-    /// The earliest time for the next restart.
-    next: Duration,
-    /// Whether the pause was already reported.
-    waits: bool,
-    /// Since when the replica votes again.
-    well_since: Option<Duration>,
-}
-
-impl Supervisor {
-    /// The repairs for a service with this diagnosis. `now` is a monotonic time.
-    pub fn decide(&mut self, diagnosis: &Diagnosis, now: Duration) -> Vec<Repair> {
-        let statuses = || statuses(&diagnosis.replicas);
-        statuses().filter(|status| status.votes).for_each(|status| self.note_vote(status.replica, now));
-        let mut repairs = Vec::new();
-        repairs.extend(self.replace(diagnosis, now).or_else(|| self.suspect(diagnosis, now)));
-        repairs.extend(self.refresh(diagnosis, now));
-        for problem in &diagnosis.problems {
-            match problem {
-                // No restarted replica could get the state back.
-                Problem::StateLost { .. } => return Vec::new(),
-                Problem::Ended { replica, .. } => repairs.extend(self.restart(*replica, now)),
-                Problem::Unadmitted(of) => repairs.push(Repair::Readmit(*of)),
-                Problem::CoresLost => repairs.push(Repair::Revive),
-                // One at a time, and only while no other replica is away.
-                Problem::Endless { replica }
-                    if diagnosis.verdict == Verdict::Healthy
-                        && self.attempts.is_empty()
-                        && !repairs.iter().any(|repair| matches!(repair, Repair::Renew { .. })) =>
-                {
-                    repairs.push(Repair::Renew { replica: *replica });
-                }
-                Problem::Untold(replicas) | Problem::LacksAddresses(replicas) => {
-                    let answers = statuses().map(|status| status.replica);
-                    let untold = answers.filter(|replica| replicas.contains(replica));
-                    repairs.extend(untold.map(|replica| Repair::Admit { replica }));
-                }
-                _ => {}
-            }
-        }
-        // One report is enough here: a replica only receives an order that is signed already, and the members
-        // that know it may be too few to continue.
-        if let Some(newest) = statuses().max_by_key(|status| status.configuration) {
-            let is_behind = |status: &&NodeStatus| {
-                status.configuration < newest.configuration && status.members != newest.members
-            };
-            let behind = statuses().filter(is_behind).map(|status| status.replica);
-            repairs.extend(behind.map(|replica| Repair::Introduce { replica }));
-        }
-        repairs.extend(due(statuses(), diagnosis.n, diagnosis.f).map(|version| Repair::Upgrade { version }));
-        repairs
-    }
-
-    fn note_vote(&mut self, replica: ReplicaId, now: Duration) {
-        let Some(attempt) = self.attempts.get_mut(&replica) else { return };
-        attempt.waits = false;
-        if now.saturating_sub(*attempt.well_since.get_or_insert(now)) >= WELL_AFTER {
-            self.attempts.remove(&replica);
-        }
-    }
-
-    /// Replaces a replica that has lost its keys for long enough, unless the service lacks others as well.
-    fn replace(&mut self, diagnosis: &Diagnosis, now: Duration) -> Option<Repair> {
-        let lost = diagnosis.problems.iter().filter_map(|problem| match problem {
-            Problem::Broken { replica, last } if last.cause == Cause::DirectoryLost => Some(*replica),
-            _ => None,
-        });
-        let lost: Vec<ReplicaId> = lost.collect();
-        self.lost.retain(|replica, _| lost.contains(replica));
-        for replica in &lost {
-            self.lost.entry(*replica).or_insert(now);
-        }
-        let survives = diagnosis.f > 0 && diagnosis.up >= diagnosis.needed;
-        let mut due = self.lost.iter().filter(|(_, since)| now.saturating_sub(**since) >= REPLACE_AFTER);
-        let (replica, _) = due.next().filter(|_| survives)?;
-        Some(Repair::Replace { replica: *replica })
-    }
-
-    /// Replaces a replica whose state is wrong again and again, or which lies, by one with fresh keys.
-    fn suspect(&mut self, diagnosis: &Diagnosis, now: Duration) -> Option<Repair> {
-        let dissenting: BTreeSet<ReplicaId> = diagnosis
-            .problems
-            .iter()
-            .filter_map(|problem| match problem {
-                Problem::Dissent { slot, replicas, is_survived: true } => {
-                    let is_other =
-                        |status: &NodeStatus| status.executed == *slot && !replicas.contains(&status.replica);
-                    Some(replicas).filter(|_| diagnosis.reports().confirm(is_other))
-                }
-                _ => None,
-            })
-            .flatten()
-            .copied()
-            .collect();
-        self.dissenting.retain(|replica, _| dissenting.contains(replica));
-        for replica in dissenting {
-            self.dissenting.entry(replica).or_insert(now);
-        }
-        let lasting =
-            self.dissenting.iter().filter(|(_, since)| now.saturating_sub(**since) >= SUSPECT_AFTER);
-        let often_wrong = diagnosis.problems.iter().filter_map(|problem| match problem {
-            Problem::StateOftenWrong { replica } | Problem::Accused { replica } => Some(replica),
-            _ => None,
-        });
-        let replica = *often_wrong.chain(lasting.map(|(replica, _)| replica)).next()?;
-        // The service has to go on without it.
-        let survives = diagnosis.f > 0 && diagnosis.up > diagnosis.needed;
-        survives.then_some(Repair::ReplaceSuspect { replica })
-    }
-
-    /// Has new shares dealt if a member needs one, while all members can take part.
-    fn refresh(&mut self, diagnosis: &Diagnosis, now: Duration) -> Option<Repair> {
-        let is_need = |problem: &Problem| matches!(problem, Problem::NoShare(_) | Problem::OldShares(_));
-        self.needs_shares = diagnosis.problems.iter().any(is_need).then(|| self.needs_shares.unwrap_or(now));
-        let is_due = now.saturating_sub(self.needs_shares?) >= REFRESH_AFTER;
-        (is_due && diagnosis.verdict == Verdict::Healthy).then_some(Repair::Refresh)
-    }
-
-    /// Restarts a replica, or lets it wait.
-    fn restart(&mut self, replica: ReplicaId, now: Duration) -> Option<Repair> {
-        let fresh = Attempt { count: 0, next: now, waits: false, well_since: None };
-        let attempt = self.attempts.entry(replica).or_insert(fresh);
-        attempt.well_since = None;
-        if now < attempt.next {
-            let pause_ms = u64::try_from((attempt.next - now).as_millis()).unwrap_or(u64::MAX);
-            let is_news = !std::mem::replace(&mut attempt.waits, true);
-            return is_news.then_some(Repair::Wait { replica, pause_ms });
-        }
-        let pause = BACK_OFF.saturating_mul(1 << attempt.count.min(16)).min(BACK_OFF_MAX);
-        *attempt = Attempt { count: attempt.count.saturating_add(1), next: now + pause, ..fresh };
-        Some(Repair::Restart { replica })
-    }
-}
+/// Time limit for each report. A replica that hangs delays each round by this.
+const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
@@ -217,18 +50,14 @@ pub enum Event {
     TakenDown { name: ServiceName },
 }
 
-/// Supervises a running service. An error never ends it, because the replicas may end with this process.
 pub struct Supervision<'a> {
     service: ServiceDir,
     options: &'a DeployOptions,
     provider: &'a dyn Provider,
-    supervisor: Supervisor,
-    began: Instant,
-    /// The service record when it was last readable.
-    record: Option<Record>,
+    /// The facts that the user knows.
     facts: Vec<String>,
-    /// Errors of the last round. Each one is reported only once.
-    errors: Vec<String>,
+    /// The record at the last round.
+    known: Option<Record>,
 }
 
 impl<'a> Supervision<'a> {
@@ -239,125 +68,122 @@ impl<'a> Supervision<'a> {
         provider: &'a dyn Provider,
         facts: Vec<String>,
     ) -> Self {
-        let (supervisor, began) = (Supervisor::default(), Instant::now());
-        let (record, errors) = (None, Vec::new());
-        Supervision { service, options, provider, supervisor, began, record, facts, errors }
+        Supervision { service, options, provider, facts, known: None }
     }
 
     /// Repairs the service and reports events, until another command stops it.
-    pub async fn run(&mut self, mut on_event: impl FnMut(Event)) {
-        let monitor = Monitor::start(&self.service).await;
-        loop {
-            let mut errors = Vec::new();
-            match self.look(&mut on_event).await {
-                Ok(None) => break,
-                Ok(Some(diagnosis)) => {
-                    if let Some(record) = &self.record {
-                        let shown = monitor.show(&self.service, record, &diagnosis);
-                        errors.extend(shown.err().map(|error| error.to_string()));
-                    }
-                    let repairs = self.supervisor.decide(&diagnosis, self.began.elapsed());
-                    for repair in repairs.into_iter().chain(self.due_orders(&diagnosis)) {
-                        match repair.perform(&self.service, self.options, self.provider).await {
-                            Ok(true) => {
-                                on_event(Event::Repaired(repair));
-                                // The replicas that this supervisor started belong to it.
-                                self.record = self.service.record().ok().flatten().or(self.record.take());
-                            }
-                            // Another command may have stopped the service and started it again meanwhile.
-                            // Its replicas do not belong to this supervisor.
-                            Ok(false) => {}
-                            Err(error) => errors.push(error.to_string()),
-                        }
-                    }
-                }
-                Err(error) => errors.push(error.to_string()),
-            }
-            for error in errors.iter().filter(|error| !self.errors.contains(error)) {
-                on_event(Event::NotRepaired { error: error.clone() });
-            }
-            self.errors = errors;
-            sleep(LOOK).await;
-        }
-        on_event(Event::TakenDown { name: self.service.name().clone() });
+    pub async fn run(&mut self, on_event: &mut dyn FnMut(Event)) {
+        let (service, mut planner) = (self.service.clone(), Planner::new(Goal::Supervise));
+        let mut executor = Administrator::new(&service, self.options, self.provider);
+        executor.ask_timeout = ASK_TIMEOUT;
+        let (monitor, events) = (Monitor::start(&service).await, Events::new(on_event));
+        let mut watcher = Watcher { supervision: self, monitor, events, stalls: None };
+        // The loop of a supervisor returns no error.
+        let _ = Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run().await;
+        on_event(Event::TakenDown { name: service.name().clone() });
     }
 
-    /// The repairs by which the log names the builds, settings, clients and members that the administrator
-    /// has chosen.
-    fn due_orders(&self, diagnosis: &Diagnosis) -> impl Iterator<Item = Repair> + use<> {
-        let (service, replicas) = (&self.service, &diagnosis.replicas);
-        let release = self.record.as_ref().and_then(|record| releases::due(service, record, replicas));
-        let standing = self.record.as_ref().map(|record| settings::standing(service, record, replicas));
-        let sets = matches!(standing, Some(Standing::Due(_)));
-        let rights = self.record.as_ref().map(|record| rights::standing(record, replicas));
-        let admits = matches!(rights, Some(rights::Standing::Due(_)));
-        let regroup = self.record.as_ref().and_then(|record| {
-            let due = record.rejuvenation.filter(|plan| plan.at <= clock());
-            match &record.change {
-                Some(_) => Some(Repair::Regroup),
-                None if diagnosis.verdict == Verdict::Healthy => {
-                    due.map(|plan| Repair::Replace { replica: plan.next })
-                }
-                None => None,
-            }
-        });
-        let orders = [release.map(|_| Repair::Release), sets.then_some(Repair::Settings)];
-        orders.into_iter().flatten().chain(admits.then_some(Repair::Rights)).chain(regroup)
-    }
-
-    /// Examines the service and reports its health if that has changed. `None` if another command stopped the
-    /// service.
-    async fn look(&mut self, on_event: &mut impl FnMut(Event)) -> Result<Option<Diagnosis>, DeployError> {
-        follow_addresses(&self.service, self.provider).await?;
-        let Some(record) = self.service.record()? else {
-            let still_runs = match &self.record {
-                Some(known) => !running(self.provider, known).await.is_empty(),
-                None => false,
-            };
-            let missing = || ServiceError::Missing { path: self.service.path() }.into();
-            return if still_runs { Err(missing()) } else { Ok(None) };
-        };
-        if record.stopped || self.is_over(&record) {
-            return Ok(None);
-        }
-        let record = self.record.insert(record);
-        if !record.watcher.as_ref().is_some_and(is_seen) {
-            watch_over(&self.service)?;
-        }
-        let diagnosis = health(&self.service, record, self.provider, ASK_PATIENCE).await?;
-        let status = ServiceStatus::new(diagnosis.clone(), record);
-        let facts = status.facts();
-        let news: Vec<String> = facts.iter().filter(|fact| !self.facts.contains(fact)).cloned().collect();
-        if !news.is_empty() {
-            on_event(Event::Health { status: Box::new(status), news });
-        }
-        self.facts = facts;
-        Ok(Some(diagnosis))
-    }
-
-    /// Whether other commands stopped the service and started it again, so that it is no longer this
-    /// command's to end.
+    /// Whether other commands stopped the service and started it again, so that it is no longer this command's
+    /// to stop.
     pub fn is_replaced(&self) -> bool {
-        self.service.record().is_ok_and(|record| record.is_some_and(|record| self.is_another(&record)))
+        let records = self.known.as_ref().zip(self.service.record().ok().flatten());
+        records.is_some_and(|(known, record)| is_another(known, &record))
+    }
+}
+
+struct Watcher<'a, 'b> {
+    supervision: &'a mut Supervision<'b>,
+    monitor: Monitor,
+    events: Events<'a>,
+    /// The last decided slot while commands wait, and since when that is so.
+    stalls: Option<(Option<Slot>, Instant)>,
+}
+
+impl Observer for Watcher<'_, '_> {
+    fn report(&mut self, news: News) {
+        self.events.report(news);
     }
 
-    /// Whether the service is no longer this supervisor's. One in the background stays with the service when
-    /// all processes are replaced, until another one has taken over.
-    fn is_over(&self, record: &Record) -> bool {
-        let is_other = |watcher: &Handle| *watcher != this() && is_seen(watcher);
-        match self.options.lifetime {
-            Lifetime::Detached => record.watcher.as_ref().is_some_and(is_other),
-            Lifetime::WithParent => self.is_another(record),
+    /// A supervisor in the background stays with the service when all processes are replaced, until another
+    /// one has taken over.
+    fn continues(&mut self, record: &Record) -> bool {
+        let watcher = record.watcher.as_ref().filter(|watcher| is_seen(watcher));
+        let is_over = match self.supervision.options.lifetime {
+            Lifetime::Detached => watcher.is_some_and(|watcher| *watcher != this()),
+            Lifetime::WithParent => {
+                self.supervision.known.as_ref().is_some_and(|known| is_another(known, record))
+            }
+        };
+        if !is_over && watcher.is_none() {
+            self.events.note(watch_over(&self.supervision.service));
+        }
+        !is_over
+    }
+
+    fn observed(&mut self, record: &Record, inventory: &Inventory) {
+        let mut diagnosis = Diagnosis::of(record, Watch::Kept, inventory.replicas.clone());
+        let (decided, stalls) = (diagnosis.decided(), self.stalls.take());
+        let stalls = stalls.filter(|(slot, _)| *slot == decided).unwrap_or((decided, Instant::now()));
+        self.stalls = diagnosis.waits().then_some(stalls);
+        if self.stalls.is_some_and(|(_, since)| since.elapsed() > STALLED_AFTER) {
+            diagnosis = diagnosis.stalled(&record.blueprint);
+        }
+        self.events.note(self.monitor.show(&self.supervision.service, record, &diagnosis));
+        let status = ServiceStatus::new(diagnosis, record);
+        let known = std::mem::replace(&mut self.supervision.facts, status.facts());
+        let news: Vec<String> =
+            self.supervision.facts.iter().filter(|fact| !known.contains(fact)).cloned().collect();
+        if !news.is_empty() {
+            (self.events.on_event)(Event::Health { status: Box::new(status), news });
         }
     }
 
-    /// Whether none of the replicas is left that this supervisor knows.
-    fn is_another(&self, record: &Record) -> bool {
-        self.record.as_ref().is_some_and(|known| {
-            let mut pairs = known.replicas.iter().zip(&record.replicas);
-            pairs.all(|(known, now)| !known.handle.is_same_start(&now.handle))
-        })
+    fn round_ended(&mut self, record: Option<&Record>) {
+        // The replicas that this supervisor has started belong to it.
+        self.supervision.known = record.cloned();
+        self.events.round_ended();
     }
+}
+
+/// Turns news into events. An error that lasts for several rounds is reported once.
+struct Events<'a> {
+    on_event: &'a mut dyn FnMut(Event),
+    errors: Vec<String>,
+    earlier_errors: Vec<String>,
+}
+
+impl<'a> Events<'a> {
+    fn new(on_event: &'a mut dyn FnMut(Event)) -> Events<'a> {
+        Events { on_event, errors: Vec::new(), earlier_errors: Vec::new() }
+    }
+
+    fn report(&mut self, news: News) {
+        match news {
+            News::Progress(_) => {}
+            News::Repaired(repair) => (self.on_event)(Event::Repaired(repair)),
+            News::Failed(error) => {
+                if !self.earlier_errors.contains(&error) {
+                    (self.on_event)(Event::NotRepaired { error: error.clone() });
+                }
+                self.errors.push(error);
+            }
+        }
+    }
+
+    fn note(&mut self, result: Result<(), DeployError>) {
+        if let Err(error) = result {
+            self.report(News::Failed(error.to_string()));
+        }
+    }
+
+    fn round_ended(&mut self) {
+        self.earlier_errors = std::mem::take(&mut self.errors);
+    }
+}
+
+/// Whether none of the replicas in the `last` record is left.
+fn is_another(last: &Record, record: &Record) -> bool {
+    last.replicas.iter().zip(&record.replicas).all(|(last, kept)| !last.handle.is_same_start(&kept.handle))
 }
 
 /// Records this process as the supervisor of a service, unless another one is alive.
@@ -370,201 +196,4 @@ fn watch_over(service: &ServiceDir) -> Result<(), DeployError> {
         service.keep(&record)?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::diagnosis::tests::{four_with, gone as ended, gone_of, up};
-    use crate::problem::{NewIncarnation, Watch};
-    use crate::replica_health::{ReplicaHealth, ReplicaState};
-    use crate::service::tests::blueprint;
-    use smr_crypto::{Digest, PublicKey};
-    use smr_node::Cause;
-    use smr_plan::Blueprint;
-    use smr_wire::ConfigurationNumber;
-
-    fn seen(blueprint: &Blueprint, replicas: Vec<ReplicaHealth>) -> Diagnosis {
-        Diagnosis::of(&Record::new(blueprint.clone()), Watch::Kept, replicas)
-    }
-
-    fn hybrid() -> Blueprint {
-        let mut blueprint = blueprint("kv", 1);
-        (blueprint.protocol, blueprint.replicas) = ("ebawa".to_owned(), 3);
-        blueprint
-    }
-
-    #[test]
-    fn the_pause_before_a_restart_doubles_until_the_replica_has_voted_for_a_minute() {
-        let (blueprint, mut supervisor) = (hybrid(), Supervisor::default());
-        let gone = seen(&blueprint, vec![up(0), ended(1), up(2)]);
-        let at = Duration::from_secs;
-        let restart = [Repair::Restart { replica: ReplicaId(1) }];
-        let (mut starts, mut waits) = (Vec::new(), Vec::new());
-        for now in 0..200 {
-            match supervisor.decide(&gone, at(now))[..] {
-                [Repair::Restart { replica: ReplicaId(1) }] => starts.push(now),
-                [Repair::Wait { replica: ReplicaId(1), pause_ms }] => waits.push((now, pause_ms)),
-                ref other => assert!(other.is_empty(), "{other:?}"),
-            }
-        }
-        assert_eq!(starts, [0, 1, 3, 7, 15, 31, 63, 123, 183]);
-        assert_eq!(waits[..3], [(2, 1000), (4, 3000), (8, 7000)], "reported once for each end");
-        assert_eq!(waits.len(), 8);
-        let well = seen(&blueprint, vec![up(0), up(1), up(2)]);
-        for now in [200, 240] {
-            assert_eq!(supervisor.decide(&well, at(now)), []);
-        }
-        let wait = [Repair::Wait { replica: ReplicaId(1), pause_ms: 2000 }];
-        assert_eq!(supervisor.decide(&gone, at(241)), wait, "it voted for less than a minute");
-        assert_eq!(supervisor.decide(&well, at(242)), []);
-        assert_eq!(supervisor.decide(&well, at(302)), []);
-        assert_eq!(supervisor.decide(&gone, at(303)), restart, "at once, as the first time");
-    }
-
-    #[test]
-    fn a_replica_without_its_keys_is_replaced_after_a_while() {
-        let (blueprint, mut supervisor) = (hybrid(), Supervisor::default());
-        let lost = seen(&blueprint, vec![up(0), gone_of(1, Cause::DirectoryLost), up(2)]);
-        let well = seen(&blueprint, vec![up(0), up(1), up(2)]);
-        let at = |seconds: u64| Duration::from_secs(seconds);
-        let replace = [Repair::Replace { replica: ReplicaId(1) }];
-        assert_eq!(supervisor.decide(&lost, at(0)), []);
-        assert_eq!(supervisor.decide(&lost, at(599)), []);
-        assert_eq!(supervisor.decide(&well, at(600)), [], "its directory was put back");
-        assert_eq!(supervisor.decide(&lost, at(601)), []);
-        assert_eq!(supervisor.decide(&lost, at(1201)), replace);
-        let stopped = seen(&blueprint, vec![up(0), gone_of(1, Cause::DirectoryLost), ended(2)]);
-        assert_eq!(supervisor.decide(&stopped, at(1202)), [], "the others could not go on");
-    }
-
-    #[test]
-    fn a_replica_that_missed_the_list_of_clients_is_told_once_it_answers() {
-        let mut record = Record::new(hybrid());
-        record.untold = [ReplicaId(1)].into();
-        let decided = |replica| {
-            let diagnosis = Diagnosis::of(&record, Watch::Kept, vec![up(0), replica, up(2)]);
-            Supervisor::default().decide(&diagnosis, Duration::ZERO)
-        };
-        assert_eq!(decided(up(1)), [Repair::Admit { replica: ReplicaId(1) }]);
-        assert_eq!(decided(ended(1)), [Repair::Restart { replica: ReplicaId(1) }]);
-    }
-
-    #[test]
-    fn a_replica_is_not_started_again_where_that_cures_nothing() {
-        let starts = |blueprint: &Blueprint, cause| {
-            let others = (0..blueprint.replicas).map(up).skip(1);
-            let gone = seen(blueprint, [gone_of(0, cause)].into_iter().chain(others).collect());
-            !Supervisor::default().decide(&gone, Duration::ZERO).is_empty()
-        };
-        let cured = [Cause::DiskFull, Cause::CoreLost, Cause::Panicked, Cause::Killed { signal: 9 }];
-        let forgot = [Cause::LogDamaged, Cause::LogLost];
-        let not = [Cause::Unfit, Cause::DirectoryLost];
-        assert!(cured.into_iter().chain(forgot).all(|cause| starts(&hybrid(), cause)));
-        assert!(!not.into_iter().any(|cause| starts(&hybrid(), cause)));
-        let mut alone = blueprint("kv", 0);
-        alone.durability = smr_plan::Durability::Disk;
-        assert!(cured.into_iter().all(|cause| starts(&alone, cause)));
-        assert!(!forgot.into_iter().any(|cause| starts(&alone, cause)), "no other replica can readmit it");
-    }
-
-    #[test]
-    fn a_replica_that_is_often_wrong_or_lies_is_replaced() {
-        let with = |change: &dyn Fn(&mut NodeStatus)| {
-            let replicas = four_with(|status| {
-                if status.replica == ReplicaId(2) {
-                    change(status);
-                }
-            });
-            seen(&blueprint("kv", 1), replicas)
-        };
-        let replaced = [Repair::ReplaceSuspect { replica: ReplicaId(2) }];
-        let accused = seen(&blueprint("kv", 1), four_with(|status| status.accused = [ReplicaId(2)].into()));
-        assert_eq!(Supervisor::default().decide(&accused, Duration::ZERO), replaced);
-        let wrong = with(&|status| status.heals = 3);
-        assert_eq!(Supervisor::default().decide(&wrong, Duration::ZERO), replaced);
-        let lies = with(&|status| status.digest = Digest([7; 32]));
-        let mut supervisor = Supervisor::default();
-        assert_eq!(supervisor.decide(&lies, Duration::ZERO), [], "it may heal");
-        assert_eq!(supervisor.decide(&lies, SUSPECT_AFTER), replaced);
-        let fewer = seen(&blueprint("kv", 1), wrong.replicas.into_iter().skip(1).collect());
-        assert!(!Supervisor::default().decide(&fewer, Duration::ZERO).contains(&replaced[0]));
-    }
-
-    #[test]
-    fn a_member_that_lacks_its_share_for_a_minute_gets_a_new_one() {
-        let lacks =
-            seen(&blueprint("kv", 1), four_with(|status| status.share = status.replica != ReplicaId(2)));
-        let mut supervisor = Supervisor::default();
-        let refreshes = |now: &u64| supervisor.decide(&lacks, Duration::from_secs(*now)) == [Repair::Refresh];
-        assert_eq!((0..100).find(refreshes), Some(60));
-    }
-
-    #[test]
-    fn a_replica_with_a_new_incarnation_is_readmitted_in_its_configuration() {
-        let (blueprint, mut supervisor) = (hybrid(), Supervisor::default());
-        let mut anew = up(1);
-        let incarnation = PublicKey([7; 32]);
-        if let ReplicaState::Up { status } = &mut anew.state {
-            status.votes = false;
-            status.configuration = ConfigurationNumber(3);
-            status.incarnation = incarnation;
-        }
-        let alone = supervisor.decide(&seen(&blueprint, vec![up(0), anew.clone(), up(2)]), Duration::ZERO);
-        assert_eq!(alone, [], "a single replica may lie about the configuration");
-        let mut other = up(0);
-        if let ReplicaState::Up { status } = &mut other.state {
-            status.configuration = ConfigurationNumber(3);
-        }
-        let decided = supervisor.decide(&seen(&blueprint, vec![other, anew, up(2)]), Duration::ZERO);
-        let (replica, configuration) = (ReplicaId(1), ConfigurationNumber(3));
-        assert_eq!(decided, [Repair::Readmit(NewIncarnation { replica, configuration, incarnation })]);
-    }
-
-    #[test]
-    fn replicas_with_endless_commands_are_renewed_one_at_a_time_while_all_others_serve() {
-        let busy = |replica| {
-            let mut of = up(replica);
-            if let ReplicaState::Up { status } = &mut of.state {
-                status.endless = 1;
-            }
-            of
-        };
-        let decided = |replicas| Supervisor::default().decide(&seen(&hybrid(), replicas), Duration::ZERO);
-        assert_eq!(decided(vec![busy(0), busy(1), up(2)]), [Repair::Renew { replica: ReplicaId(0) }]);
-        assert_eq!(decided(vec![busy(0), up(1), ended(2)]), [Repair::Restart { replica: ReplicaId(2) }]);
-    }
-
-    #[test]
-    fn trusted_cores_are_replaced_together_where_too_few_are_left_and_the_state_is_on_disk() {
-        let at = |configuration, votes| {
-            let mut of = up(0);
-            if let ReplicaState::Up { status } = &mut of.state {
-                (status.votes, status.configuration) = (votes, ConfigurationNumber(configuration));
-            }
-            of
-        };
-        let mut on_disk = hybrid();
-        on_disk.durability = smr_plan::Durability::Disk;
-        let decided = |blueprint: &Blueprint, replicas| {
-            Supervisor::default().decide(&seen(blueprint, replicas), Duration::ZERO)
-        };
-        assert_eq!(decided(&on_disk, vec![at(0, true), at(0, false), at(0, false)]), [Repair::Revive]);
-        let behind = decided(&on_disk, vec![at(1, false), at(0, true), at(0, true)]);
-        assert_eq!(behind, [Repair::Revive], "the voting replicas are in a configuration that has ended");
-        let one = decided(&on_disk, vec![at(0, true), at(0, true), at(0, false)]);
-        assert!(matches!(one[..], [Repair::Readmit(_)]), "{one:?}");
-        let in_memory = decided(&hybrid(), vec![at(0, true), at(0, false), at(0, false)]);
-        assert!(in_memory.iter().all(|repair| matches!(repair, Repair::Readmit(_))), "{in_memory:?}");
-    }
-
-    #[test]
-    fn a_replica_in_memory_comes_back_as_long_as_enough_others_have_the_state() {
-        let (blueprint, mut supervisor) = (blueprint("kv", 1), Supervisor::default());
-        let gone = seen(&blueprint, vec![up(0), ended(1), up(2), up(3)]);
-        let replica = ReplicaId(1);
-        assert_eq!(supervisor.decide(&gone, Duration::ZERO), [Repair::Restart { replica }]);
-        let too_many = seen(&blueprint, vec![up(0), ended(1), ended(2), up(3)]);
-        assert_eq!(Supervisor::default().decide(&too_many, Duration::ZERO), []);
-    }
 }

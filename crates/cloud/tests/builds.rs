@@ -9,7 +9,7 @@ use std::time::Duration;
 use libtest_mimic::Trial;
 use smr_client::Config;
 use smr_client::connect::Client;
-use smr_cloud::{Deployed, Diagnosis, ReplicaHealth, health};
+use smr_cloud::{Deployed, Diagnosis, RecordStore, ReplicaHealth, health};
 use smr_crypto::{Digest, IdentityKey};
 use smr_node::NodeStatus;
 use smr_node::program::digest;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use libtest_mimic::Trial;
 use smr_cloud::provider::Ending;
 use smr_cloud::{
-    DeployError, DeployOptions, Handle, Home, Lifetime, Losses, Processes, Progress, RemoveError, Verdict,
-    deploy, health, remove,
+    DeployError, DeployOptions, Handle, Home, Lifetime, Losses, Processes, Progress, RecordStore,
+    RemoveError, Verdict, deploy, health, remove,
 };
 use smr_node::serve::GENESIS_FILE;
 use smr_plan::{Blueprint, Description, Facts, FaultModel, ProtocolFact};
@@ -50,7 +50,7 @@ fn place() -> (TempDir, Home, DeployOptions) {
     let home = Home::at(dir.path().join("home"));
     let options = DeployOptions::new(std::env::current_exe().unwrap(), PathBuf::from("/"));
     // Replicas end with this process, even if a test fails.
-    (dir, home, DeployOptions { patience: DEADLINE, lifetime: Lifetime::WithParent, ..options })
+    (dir, home, DeployOptions { timeout: DEADLINE, lifetime: Lifetime::WithParent, ..options })
 }
 
 async fn a_service_comes_up_serves_survives_a_kill_and_goes_down() {

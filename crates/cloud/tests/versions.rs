@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libtest_mimic::Trial;
 use smr_cloud::rescue::{Choices, examine};
-use smr_cloud::{Progress, ReplicaHealth, deploy, health};
+use smr_cloud::{Progress, RecordStore, ReplicaHealth, deploy, health};
 use smr_node::program::digest;
 use smr_node::serve::PublicFile;
 use smr_wire::ReplicaId;

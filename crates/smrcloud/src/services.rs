@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use smr_client::{Client, Config};
-use smr_cloud::{Home, Places, Record, ServiceDir};
+use smr_cloud::{Home, Places, Record, RecordStore, ServiceDir};
 use smr_plan::ServiceName;
 use smr_wire::Descriptor;
 use tokio::signal::unix::{SignalKind, signal};

@@ -46,11 +46,12 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["recovery"],
             &["commands"],
             &["supervisor"],
-            &["steps"],
+            &["reconciler"],
+            &["planner"],
             &["inventory"],
             &["state"],
             &["provider"],
-            &["pack"],
+            &["pack", "words"],
         ],
     ),
     (
@@ -82,9 +83,6 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         ],
     ),
 ];
-
-/// Crates whose modules still form circles.
-const UNTANGLED_LATER: &[&str] = &["cloud"];
 
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
 /// tests.
@@ -157,7 +155,7 @@ fn every_crate_stands_on_a_floor_and_imports_point_down() {
 
 #[test]
 fn the_modules_of_a_crate_form_no_circle() {
-    for (name, _) in FLOORS.iter().filter(|(name, _)| !UNTANGLED_LATER.contains(name)) {
+    for (name, _) in FLOORS {
         let imports = Imports::of(&crates().join(name).join("src"));
         let circles = imports.in_circles();
         assert!(circles.is_empty(), "in {name}, these imports form a circle:\n{}", circles.join("\n"));
@@ -166,7 +164,7 @@ fn the_modules_of_a_crate_form_no_circle() {
 
 #[test]
 fn the_modules_of_the_large_crates_import_only_from_lower_layers() {
-    for (name, layers) in LAYERS.iter().filter(|(name, _)| !UNTANGLED_LATER.contains(name)) {
+    for (name, layers) in LAYERS {
         let imports = Imports::of(&crates().join(name).join("src"));
         let listed = layers.concat().into_iter().map(str::to_owned).collect();
         assert_eq!(imports.modules, listed, "the modules of {name}, and those in its layers");
@@ -193,6 +191,33 @@ fn crypto_store_and_uds_know_nothing_of_replication() {
         imports.retain(|import| import != "mutate");
         assert!(imports.is_empty(), "{name} imports {imports:?} of ours");
     }
+}
+
+#[test]
+fn the_planner_of_the_control_plane_names_no_socket_file_or_clock() {
+    let names = [
+        "async ",
+        "tokio",
+        "std::fs",
+        "std::net",
+        "std::thread",
+        "Instant",
+        "clock()",
+        "Provider,",
+        "dyn ",
+        "ServiceDir",
+        "RecordStore",
+        "collection::",
+    ];
+    let mut files = vec![crates().join("cloud/src/planner.rs")];
+    sources(&crates().join("cloud/src/planner"), &mut files);
+    for file in &files {
+        let text = read(file);
+        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+        let named = names.iter().find(|name| code.contains(*name));
+        assert!(named.is_none() || file.ends_with("tests.rs"), "{} names {named:?}", file.display());
+    }
+    assert!(files.len() > 10, "the check looks in the wrong place");
 }
 
 #[test]

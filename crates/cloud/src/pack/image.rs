@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::PackError;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The parts of an image that determine what its container runs.
 const CONTENTS: [&str; 9] = [
@@ -67,14 +67,14 @@ fn normal(part: &Value) -> Vec<String> {
 pub(super) async fn contents(name: &str) -> Result<Digest, PackError> {
     let mut docker = Command::new("docker");
     docker.args(["image", "inspect", "--", name]).stdin(Stdio::null()).kill_on_drop(true);
-    let why = match timeout(PATIENCE, docker.output()).await {
+    let why = match timeout(TIMEOUT, docker.output()).await {
         Ok(Ok(output)) if output.status.success() => match Image::inspected(&output.stdout).pop() {
             Some(image) => return Ok(image.contents),
             None => "`docker` does not describe it in JSON".to_owned(),
         },
         Ok(Ok(output)) => one_line(&String::from_utf8_lossy(&output.stderr)),
         Ok(Err(error)) => format!("cannot run `docker`: {error}"),
-        Err(_) => format!("the engine does not answer within {PATIENCE:?}"),
+        Err(_) => format!("the engine does not answer within {TIMEOUT:?}"),
     };
     Err(PackError::Image { name: name.to_owned(), why })
 }

@@ -16,10 +16,10 @@ use smr_transport::untrusted::one_line;
 use tokio::time::{Instant, sleep};
 
 use super::ProviderError;
-use super::enrolment::{BEGIN_PATIENCE, POLL};
+use super::enrolment::{BEGIN_TIMEOUT, POLL};
 use super::places::has_metrics;
 use super::site::{AgentState, NewAgent, Remains};
-use crate::agent::{LISTENS, PORT_TAKEN, TOKEN_VARIABLE};
+use crate::provider::agent::{LISTENS, PORT_TAKEN, TOKEN_VARIABLE};
 
 /// The first port of an agent in a container with a network of its own.
 const PORT: u16 = 7000;
@@ -28,7 +28,7 @@ const PORT: u16 = 7000;
 const FIRST_LINES: usize = 16;
 
 /// How long the agent and its replica may take to end. An agent waits for its replica for less.
-const END_PATIENCE: Duration = Duration::from_secs(10);
+const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Containers {
     place: Place,
@@ -90,8 +90,7 @@ impl Containers {
     /// check. Removes the container if not. Any other failure shows when the agent does not answer.
     async fn has_ports(&self, name: &str) -> Result<bool, ProviderError> {
         let began = Instant::now();
-        while began.elapsed() < BEGIN_PATIENCE
-            && !self.engine.logs(name, FIRST_LINES).await?.contains(LISTENS)
+        while began.elapsed() < BEGIN_TIMEOUT && !self.engine.logs(name, FIRST_LINES).await?.contains(LISTENS)
         {
             match self.engine.state(name).await? {
                 State::Restarting(exit) | State::Exited(exit) if exit.code == i64::from(PORT_TAKEN) => {
@@ -121,7 +120,7 @@ impl Containers {
 
     pub(super) async fn remove(&self, agent: &NewAgent, remains: Remains) -> Result<(), ProviderError> {
         let name = agent.name();
-        self.engine.stop(&name, END_PATIENCE).await?;
+        self.engine.stop(&name, END_TIMEOUT).await?;
         self.engine.remove(&name).await?;
         if remains == Remains::Nothing {
             self.engine.remove_volume(&name).await?;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::ProviderError;
 use super::places::Spot;
 use super::site::{NewAgent, Remains, Site};
-use crate::agent::{AgentError, Client, Token};
+use crate::provider::agent::{AgentError, Client, Token};
 
 /// The ports that are tried at a place that names none. Well-known services use lower ones, and systems
 /// assign higher ones to outgoing connections.
@@ -24,7 +24,7 @@ const TRIES: usize = 64;
 const FIRST_ADDRESSES: usize = 16;
 
 /// How long a new agent may take until it answers.
-pub(super) const BEGIN_PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const BEGIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) const POLL: Duration = Duration::from_millis(50);
 
@@ -78,7 +78,7 @@ pub(super) async fn patiently<F: Future<Output = Result<Client, AgentError>>>(
     let began = Instant::now();
     loop {
         match attempt().await {
-            Err(error) if error.may_pass() && began.elapsed() < BEGIN_PATIENCE => sleep(POLL).await,
+            Err(error) if error.may_pass() && began.elapsed() < BEGIN_TIMEOUT => sleep(POLL).await,
             tried => return tried,
         }
     }

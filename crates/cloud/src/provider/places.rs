@@ -21,9 +21,8 @@ use super::process::{Processes, no_process};
 use super::site::{AgentState, NewAgent, Remains, Site};
 use super::ssh::AGENTS;
 use super::{Handle, Launch, Provider, ProviderError, Work};
-use crate::agent::{AgentError, Client, Start};
-use crate::machine::{Location, Reply, Request, Seen};
-use crate::service::Home;
+use crate::provider::agent::{AgentError, Client, Start};
+use crate::provider::machine::{Location, Reply, Request, Seen};
 
 /// The file of this process, even if its name belongs to a later build by now.
 const THIS: &str = "/proc/self/exe";
@@ -93,9 +92,19 @@ impl Spot {
     }
 }
 
+/// The keys with which the administrators of services reach their agents.
+pub trait AdministratorKeys: Send + Sync {
+    /// # Errors
+    /// [`ProviderError::NoKey`].
+    fn current(&self, service: &ServiceName) -> Result<ChannelKey, ProviderError>;
+
+    /// The key that the genesis names. `None` before there is one.
+    fn first(&self, service: &ServiceName) -> Option<PublicKey>;
+}
+
 /// All places of this user's services.
 pub struct Places {
-    home: Home,
+    keys: Box<dyn AdministratorKeys>,
     processes: Processes,
     /// By the keys of the agents.
     links: Mutex<BTreeMap<PublicKey, Arc<tokio::sync::Mutex<Link>>>>,
@@ -148,6 +157,10 @@ impl Provider for Places {
         }
     }
 
+    fn check<'a>(&'a self, spot: &'a Spot) -> Work<'a, ()> {
+        Box::pin(async { Site::of(&spot.place).await?.check().await })
+    }
+
     fn let_go(&self, handle: &Handle) {
         if let Handle::Process { .. } = handle {
             self.processes.let_go(handle);
@@ -173,7 +186,7 @@ impl Provider for Places {
     fn wake<'a>(&'a self, handle: &'a Handle) -> Work<'a, ()> {
         Box::pin(async move {
             let Handle::Agent(away) = handle else { return Ok(()) };
-            self.find(away, &self.administrator(&away.service)?).await.map(drop)
+            self.find(away, &self.keys.current(&away.service)?).await.map(drop)
         })
     }
 
@@ -204,24 +217,19 @@ impl Provider for Places {
 }
 
 impl Places {
-    pub fn new(home: Home) -> Places {
-        Places { home, processes: Processes::default(), links: Mutex::default() }
-    }
-
-    fn administrator(&self, service: &ServiceName) -> Result<ChannelKey, ProviderError> {
-        let key = self.home.service(service).administrator();
-        key.map_err(|error| ProviderError::NoKey { error: error.to_string() })
+    pub fn new(keys: impl AdministratorKeys + 'static) -> Places {
+        Places { keys: Box::new(keys), processes: Processes::default(), links: Mutex::default() }
     }
 
     /// The agent as it was started. Its name has the first key of the administrator.
     fn agent(&self, away: &Away) -> Result<NewAgent, ProviderError> {
-        let first = self.home.service(&away.service).genesis().map(|genesis| genesis.administrator);
-        let present = || Ok::<_, ProviderError>(self.administrator(&away.service)?.public());
+        let first = self.keys.first(&away.service);
+        let present = || Ok::<_, ProviderError>(self.keys.current(&away.service)?.public());
         Ok(away.new_agent(first.map_or_else(present, Ok)?))
     }
 
     async fn start_away(&self, launch: &Launch, spot: &Spot) -> Result<Handle, ProviderError> {
-        let administrator = self.administrator(&spot.service)?;
+        let administrator = self.keys.current(&spot.service)?;
         let at = |error| ProviderError::Agent { place: spot.place.name.clone(), error };
         let (mut client, port) = match &spot.before {
             Some(Handle::Agent(before)) => (self.find_current(before, &administrator).await?, before.port),
@@ -289,7 +297,7 @@ impl Places {
     }
 
     async fn send_program(&self, away: &Away, program: &Path) -> Result<Digest, ProviderError> {
-        let (administrator, name) = (self.administrator(&away.service)?, digest(program)?);
+        let (administrator, name) = (self.keys.current(&away.service)?, digest(program)?);
         let sent = async {
             let mut client = Client::connect(&away.address(), away.agent, &administrator).await?;
             client.send_program(program, name).await
@@ -305,7 +313,7 @@ impl Places {
     }
 
     async fn ask_away(&self, away: &Away, request: Request) -> Result<Reply, ProviderError> {
-        let (link, administrator) = (self.link(away.agent), self.administrator(&away.service)?);
+        let (link, administrator) = (self.link(away.agent), self.keys.current(&away.service)?);
         let mut link = link.lock().await;
         if let Some(silence) = link.silence().filter(|_| request == Request::Look) {
             return Ok(Reply::Seen(silence.seen.clone()));
@@ -367,16 +375,10 @@ async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
     let has_ended = matches!(state, AgentState::Ended | AgentState::Lost);
     Seen {
         location: if has_ended { Location::Ended } else { Location::Elsewhere },
-        public: None,
-        is_current: false,
-        metrics: None,
-        exit_report: None,
-        damages: None,
         // The agent looks for it when it starts.
         has_genesis: state != AgentState::Lost,
-        free_bytes: u64::MAX,
         pid: away.process.pid(),
-        process: None,
         dir: agent.name().into(),
+        ..Seen::out_of_reach()
     }
 }

@@ -23,8 +23,8 @@ use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
 
 use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
-use crate::machine::out_of_memory::Kills;
-use crate::machine::{Reply, Request, perform};
+use crate::provider::machine::out_of_memory::Kills;
+use crate::provider::machine::{Reply, Request, perform};
 
 #[derive(Debug, Default)]
 pub struct Processes {
@@ -262,7 +262,7 @@ pub(crate) mod tests {
     use std::os::unix::fs::PermissionsExt;
     use std::time::{Duration, Instant};
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     /// This process, as the replica in `dir`.
     pub(crate) fn process_in(dir: PathBuf) -> Handle {
@@ -306,7 +306,7 @@ pub(crate) mod tests {
     fn wait(what: &str, mut done: impl FnMut() -> bool) {
         let began = Instant::now();
         while !done() {
-            assert!(began.elapsed() < PATIENCE, "{what}");
+            assert!(began.elapsed() < TIMEOUT, "{what}");
             std::thread::yield_now();
         }
     }
@@ -331,8 +331,8 @@ pub(crate) mod tests {
         assert!(said.ends_with("threads 3\n"), "{said}");
         assert!(processes.is_alive(&handle));
         let handles = [handle];
-        assert_eq!(stop_all(&processes, &handles, PATIENCE).await.unwrap(), [Ending::Asked]);
-        assert_eq!(stop_all(&processes, &handles, PATIENCE).await.unwrap(), [Ending::Gone]);
+        assert_eq!(stop_all(&processes, &handles, TIMEOUT).await.unwrap(), [Ending::Asked]);
+        assert_eq!(stop_all(&processes, &handles, TIMEOUT).await.unwrap(), [Ending::Gone]);
     }
 
     #[tokio::test]

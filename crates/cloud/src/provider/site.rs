@@ -7,7 +7,7 @@ use smr_wire::ReplicaId;
 use super::ProviderError;
 use super::docker::Containers;
 use super::ssh::Machine;
-use crate::agent::Token;
+use crate::provider::agent::Token;
 
 /// Starts agents at one place.
 pub(super) enum Site {
@@ -59,6 +59,15 @@ impl Site {
             PlaceKind::Here => Err(ProviderError::NotAway { place: place.name.clone() }),
             PlaceKind::Ssh(target) => Ok(Site::Machine(Machine::new(place, target.clone()))),
             PlaceKind::Docker(engine) => Ok(Site::Containers(Box::new(Containers::of(place, engine).await?))),
+        }
+    }
+
+    /// Checks that the place answers.
+    pub(super) async fn check(&self) -> Result<(), ProviderError> {
+        match self {
+            Site::Machine(machine) => machine.check().await,
+            // The engine has reported its version already.
+            Site::Containers(_) => Ok(()),
         }
     }
 

@@ -21,16 +21,16 @@ use tokio::time::timeout;
 
 use super::ProviderError;
 use super::site::{AgentState, NewAgent, Remains};
-use crate::agent::{PORT_TAKEN, TOKEN_VARIABLE};
+use crate::provider::agent::{PORT_TAKEN, TOKEN_VARIABLE};
 
 /// How long `ssh` may take to connect.
 const CONNECT_SECONDS: u32 = 5;
 
 /// How long a script may run there.
-const SCRIPT_PATIENCE: Duration = Duration::from_secs(30);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long the copy of this program may take, also over a slow line.
-const COPY_PATIENCE: Duration = Duration::from_secs(600);
+const COPY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long an agent and its replica may take to end.
 const END_SECONDS: u32 = 15;
@@ -59,6 +59,11 @@ pub(super) struct Machine {
 impl Machine {
     pub(super) fn new(place: &Place, target: SshTarget) -> Machine {
         Machine { place: place.name.clone(), target }
+    }
+
+    /// Checks that an agent can be started there.
+    pub(super) async fn check(&self) -> Result<(), ProviderError> {
+        self.program().await.map(drop)
     }
 
     /// Starts an agent. Returns false if one of its ports is in use.
@@ -127,7 +132,7 @@ impl Machine {
             "sh -c '{BASE}; find bin -name \"new.*\" -mmin +{} -exec rm -f {{}} + || true; \
              trap \"rm -f bin/new.$$\" EXIT; cat > bin/new.$$; {} || exit {DAMAGED}; \
              chmod 700 bin/new.$$; mv bin/new.$$ {file}'",
-            COPY_PATIENCE.as_secs() / 60,
+            COPY_TIMEOUT.as_secs() / 60,
             verify("bin/new.$$")
         );
         let mut program = File::open(&path).await.map_err(|error| self.error(&error))?;
@@ -139,7 +144,7 @@ impl Machine {
             drop(input);
             ssh.wait_with_output().await
         };
-        let copied = timeout(COPY_PATIENCE, copied).await.unwrap_or_else(|late| Err(late.into()));
+        let copied = timeout(COPY_TIMEOUT, copied).await.unwrap_or_else(|late| Err(late.into()));
         let copied = copied.map_err(|error| self.error(&error))?;
         match copied.status.code() {
             Some(0) => Ok(name),
@@ -165,7 +170,7 @@ impl Machine {
             drop(input);
             ssh.wait_with_output().await
         };
-        let output = timeout(SCRIPT_PATIENCE, running).await.unwrap_or_else(|late| Err(late.into()));
+        let output = timeout(SCRIPT_TIMEOUT, running).await.unwrap_or_else(|late| Err(late.into()));
         let output = output.map_err(|error| self.error(&error))?;
         if output.status.code() == Some(UNREACHABLE) {
             Err(self.failed("connect", &output))

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use smr_app::state::{State, Table};
 use smr_app::{Application, Context, RestoreError};
-use smr_cloud::{DeployOptions, Deployed, Handle, Home, Lifetime, Losses, Processes, deploy, remove};
+use smr_cloud::{
+    DeployOptions, Deployed, Handle, Home, Lifetime, Losses, Processes, RecordStore, deploy, remove,
+};
 use smr_plan::{Blueprint, Description, Facts, FaultModel, ProtocolFact};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
@@ -93,7 +95,7 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         let blueprint = blueprint(against, application);
         let options = DeployOptions::new(PathBuf::new(), dir.path().to_owned());
-        let options = DeployOptions { patience: DEADLINE, lifetime: Lifetime::WithParent, ..options };
+        let options = DeployOptions { timeout: DEADLINE, lifetime: Lifetime::WithParent, ..options };
         let home = Home::at(dir.path().join("home"));
         Site { dir, home, blueprint, options, provider: Processes::default() }
     }

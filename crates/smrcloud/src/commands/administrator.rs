@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use smr_cloud::DeployOptions;
 use smr_cloud::key_shares::{join, split};
 use smr_cloud::rekey::rekey;
 use smr_crypto::PublicKey;
@@ -61,8 +62,10 @@ impl Administrator {
             Verb::Rekey { service } => {
                 let ((service, _), places) = (services::service(&service)?, services::places()?);
                 output.progress("the replicas get the new key of the administrator")?;
-                let rekeyed =
-                    services::runtime()?.block_on(rekey(&service, &places)).map_err(Trouble::new)?;
+                let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, ".".into());
+                let rekeyed = services::runtime()?
+                    .block_on(rekey(&service, &options, &places))
+                    .map_err(Trouble::new)?;
                 output.result(&rekeyed, |rekeyed| {
                     format!(
                         "{} obeys a new key from now on. The old one is deleted.\n\

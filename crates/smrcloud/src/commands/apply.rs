@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::DeployOptions;
-use smr_cloud::apply::change_plan;
+use smr_cloud::apply::{change_plan, dry_run};
+use smr_cloud::{DeployOptions, Wish};
 
-use super::{atomicity, change_words, up};
+use super::{atomicity, change_words, replace, up};
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -21,19 +21,32 @@ pub(crate) struct Apply {
     /// Allow a change after which the service survives less.
     #[arg(long)]
     yes: bool,
+    /// Give up a change of members that is under way, and keep those that the service has now.
+    #[arg(long, conflicts_with_all = ["dry_run", "yes"])]
+    withdraw: bool,
 }
 
 impl Apply {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (known, blueprint) = up::asked(&self.description)?;
-        let (_, record) = services::service(blueprint.name.as_str())?;
+        let (service, record) = services::service(blueprint.name.as_str())?;
         if record.stopped {
             let name = &blueprint.name;
             return Err(Trouble::new(format!("{name} is stopped"))
                 .help("`smrcloud up` with the description starts it, and then changes it in the same way"));
         }
-        let changes = change_plan(&record, &blueprint).map_err(Trouble::new)?;
+        if self.withdraw {
+            return replace::fulfil(&service, Wish::Withdrawal, output);
+        }
+        let binary = std::env::current_exe().map_err(Trouble::new)?;
+        let parent = self.description.parent().filter(|parent| *parent != Path::new(""));
+        let base = parent.unwrap_or(Path::new(".")).to_owned();
+        let keeps_program = known.is_some();
+        let options = DeployOptions { keeps_program, may_run: true, ..DeployOptions::new(binary, base) };
         if self.dry_run {
+            let places = services::places()?;
+            let changes = services::runtime()?.block_on(dry_run(&service, &blueprint, &options, &places));
+            let changes = changes.map_err(Trouble::new)?;
             let asked = blueprint.for_existing_service(&record.blueprint);
             let warning = match known {
                 Some(_) => services::runtime()?.block_on(atomicity::running_warning(&asked.name)),
@@ -45,12 +58,8 @@ impl Apply {
             output.result(&changes, change_words::of_plan)?;
             return Ok(ExitCode::SUCCESS);
         }
+        let changes = change_plan(&record, &blueprint).map_err(Trouble::new)?;
         output.progress(&format!("{}\n", change_words::of_plan(&changes)))?;
-        let binary = std::env::current_exe().map_err(Trouble::new)?;
-        let parent = self.description.parent().filter(|parent| *parent != Path::new(""));
-        let base = parent.unwrap_or(Path::new(".")).to_owned();
-        let keeps_program = known.is_some();
-        let options = DeployOptions { keeps_program, may_run: true, ..DeployOptions::new(binary, base) };
         services::runtime()?.block_on(up::run(&blueprint, &options, self.yes, output))
     }
 }

@@ -7,6 +7,7 @@ use smr_cloud::{Preparation, Stage};
 use smr_wire::ReplicaId;
 
 use super::deployment_words::listed;
+use crate::output::fitted;
 
 /// What an order changes.
 pub(super) fn of_stage(stage: &Stage) -> String {
@@ -45,9 +46,14 @@ fn before(Preparation { distrusts, restart }: &Preparation) -> Vec<String> {
     distrusts.into_iter().chain(restart).collect()
 }
 
-/// What changes besides the members.
+/// What changes besides the members, and how the change would begin.
 fn others(plan: &ChangePlan) -> String {
-    if plan.others.is_empty() { String::new() } else { format!("\nIt changes {}.", plan.others.join(", ")) }
+    let others = (!plan.others.is_empty()).then(|| format!("\nIt changes {}.", plan.others.join(", ")));
+    let steps = (!plan.steps.is_empty())
+        .then(|| format!("\nIts first steps would be:\n  {}", plan.steps.join("\n  ")));
+    let waits =
+        plan.waits.as_ref().map(|wait| format!("\n{}", fitted(&format!("It would wait until {wait}."))));
+    [others, steps, waits].into_iter().flatten().collect()
 }
 
 /// The whole plan, and what it costs meanwhile.

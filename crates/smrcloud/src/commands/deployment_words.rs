@@ -33,7 +33,7 @@ fn of_repair(repair: Repair) -> String {
     match repair {
         Repair::Restart { replica } => format!("replica {replica} is started again"),
         Repair::Renew { replica } => {
-            format!("replica {replica} ends, to get rid of a command that computes without end")
+            format!("replica {replica} restarts, because a command computes without end in it")
         }
         Repair::Wait { replica, pause_ms } => {
             format!(
@@ -42,21 +42,18 @@ fn of_repair(repair: Repair) -> String {
             )
         }
         Repair::Readmit(of) => format!("replica {} started without a vote log; admitting it", of.replica),
-        Repair::Admit { replica } => {
-            format!("replica {replica} has the present clients, settings and addresses")
+        Repair::Configure { replica } => {
+            format!("replica {replica} has the current clients, settings and addresses")
         }
-        Repair::Release => "the log names the program of the service from now on".to_owned(),
-        Repair::Settings => "the replicas agree on the settings of the description".to_owned(),
         Repair::ReplaceSuspect { replica } => {
             format!("replica {replica} is often wrong or lies, and a new one is to take its place")
         }
-        Repair::Rights => "the log says what the clients of the description may do".to_owned(),
         Repair::Replace { replica } => format!("a new replica is to take the place of replica {replica}"),
-        Repair::Introduce { replica } => format!("replica {replica} hears of the members of now"),
         Repair::Refresh => "the replicas are to deal new shares of the service key".to_owned(),
         Repair::Regroup => "the replicas have an order for other members or new shares".to_owned(),
-        Repair::Upgrade { version } => format!("the service is upgraded to {version}"),
-        Repair::Revive => "too few trusted cores were left; the service continues with new ones".to_owned(),
+        Repair::RestartCores => {
+            "too few trusted cores were left; the service continues with new ones".to_owned()
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use smr_cloud::provider::{Ending, Left};
-use smr_cloud::{Home, Losses, Provider, Removed, remove, running};
+use smr_cloud::{Home, Losses, Provider, RecordStore, Removed, remove, running};
 use smr_plan::{Durability, ServiceName};
 
 use super::deployment_words::listed;

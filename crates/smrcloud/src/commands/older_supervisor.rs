@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use smr_cloud::problem::Watch;
-use smr_cloud::{Home, ServiceDir, watch_of};
+use smr_cloud::{Home, RecordStore, ServiceDir, watch_of};
 use smr_node::trusted::tpm::Device;
 
 use super::supervise;

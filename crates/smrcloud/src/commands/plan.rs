@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use smr_cloud::RecordStore;
 use smr_plan::description::DESCRIPTION_BYTES_MAX;
 use smr_plan::{Application, Blueprint, Description, Facts, ProtocolFact};
 use smr_wire::client::FaultModel as Model;

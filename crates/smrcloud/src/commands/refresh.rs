@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::apply::Renewal;
+use smr_cloud::Wish;
 
-use super::replace::renew;
+use super::replace::fulfil;
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -18,6 +18,6 @@ pub(crate) struct Refresh {
 impl Refresh {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (service, _) = services::service(&self.service)?;
-        renew(&service, Renewal::Shares, output)
+        fulfil(&service, Wish::Shares, output)
     }
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use smr_cloud::apply::{Renewal, rejuvenate_every};
+use smr_cloud::Wish;
+use smr_cloud::apply::rejuvenate_every;
 use smr_plan::units::{DAY_MS, Kind, MINUTE_MS, Quantity};
 use smr_wire::ReplicaId;
 
-use super::replace::renew;
+use super::replace::fulfil;
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -40,7 +41,7 @@ impl Rejuvenate {
         let (service, record) = services::service(&self.service)?;
         let Some(every) = self.every else {
             let all = (0..record.blueprint.replicas).map(ReplicaId).collect();
-            return renew(&service, Renewal::Replicas(all), output);
+            return fulfil(&service, Wish::Replicas(all), output);
         };
         let every = match every {
             Interval::Never => None,

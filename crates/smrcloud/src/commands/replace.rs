@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::apply::{self, Renewal};
-use smr_cloud::{DeployOptions, ServiceDir};
+use smr_cloud::{DeployOptions, ServiceDir, Wish, apply};
 use smr_wire::ReplicaId;
 
 use super::deployment_words;
@@ -24,20 +23,21 @@ pub(crate) struct Replace {
 impl Replace {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (service, _) = services::service(&self.service)?;
-        renew(&service, Renewal::Replicas(self.replicas.into_iter().map(ReplicaId).collect()), output)
+        fulfil(&service, Wish::Replicas(self.replicas.into_iter().map(ReplicaId).collect()), output)
     }
 }
 
-pub(super) fn renew(service: &ServiceDir, renewal: Renewal, output: Output) -> Result<ExitCode, Trouble> {
+pub(super) fn fulfil(service: &ServiceDir, wish: Wish, output: Output) -> Result<ExitCode, Trouble> {
     let (provider, mut log) = (services::places()?, Log::new(output));
     let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, PathBuf::from("."));
-    let (has, done) = match renewal {
-        Renewal::Replicas(_) => ("new replicas, and the service key of before", "the replicas are replaced"),
-        Renewal::Shares => ("new shares of the same service key", "the replicas have new shares"),
+    let (has, done) = match wish {
+        Wish::Replicas(_) => ("new replicas, and the same service key", "the replicas are replaced"),
+        Wish::Group(_) | Wish::Withdrawal => ("no change under way", "the change is withdrawn"),
+        Wish::Shares => ("new shares of the same service key", "the replicas have new shares"),
     };
-    let erases = renewal == Renewal::Shares;
+    let erases = wish == Wish::Shares;
     let tell = |progress| log.news(&deployment_words::of_progress(&progress));
-    let renewing = apply::renew(service, renewal, &options, &provider, tell, services::stopped());
+    let renewing = apply::fulfil(service, wish, &options, &provider, tell, services::stopped());
     let renewed = services::runtime()?.block_on(renewing).map_err(Trouble::new)?;
     let written = output.result(&renewed, |renewed| format!("{} has {has}", renewed.name));
     if erases && !renewed.unerased.is_empty() {

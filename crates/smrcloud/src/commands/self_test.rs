@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use smr_client::Config;
-use smr_cloud::ServiceDir;
+use smr_cloud::{RecordStore, ServiceDir};
 use smr_wire::Descriptor;
 use smr_wire::client::ProofKind;
 use tokio::time::{sleep, timeout};

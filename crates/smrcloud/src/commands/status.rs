@@ -8,7 +8,7 @@ use clap::Args;
 use serde::Serialize;
 use smr_cloud::status::{DOWN, ReplicaStatus, ServiceStatus};
 use smr_cloud::words::span;
-use smr_cloud::{Diagnosis, Home, Places, ServiceDir, Verdict, health, scheduler};
+use smr_cloud::{Diagnosis, Home, Places, RecordStore, ServiceDir, Verdict, health, scheduler};
 use smr_crypto::Digest;
 use smr_node::clock;
 use smr_node::trusted::CoreStatus;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use smr_cloud::problem::Watch;
 use smr_cloud::{
-    Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Places, Record, ServiceDir,
-    Supervision, deploy, leave, remove, watch_of,
+    Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Places, Record, RecordStore,
+    ServiceDir, Supervision, deploy, leave, remove, watch_of,
 };
 use smr_node::files::append;
 use smr_node::log;
@@ -68,11 +68,6 @@ impl Supervise {
     }
 }
 
-/// Runs `supervision`. All callers share one copy of its generic code.
-pub(super) async fn watch(supervision: &mut Supervision<'_>, on_event: &mut dyn FnMut(Event)) {
-    supervision.run(on_event).await;
-}
-
 /// On SIGTERM, leaves a service to its replicas under agents. `None` if the whole service has to stop: after
 /// Ctrl-C, or because all its replicas are processes of this machine.
 pub(super) async fn depart(
@@ -126,7 +121,7 @@ impl Keeper {
     async fn supervise(&self) {
         let told = Vec::new();
         let mut supervision = Supervision::new(self.service.clone(), &self.options, &self.provider, told);
-        watch(&mut supervision, &mut |event| self.event(&event)).await;
+        supervision.run(&mut |event| self.event(&event)).await;
     }
 
     fn event(&self, event: &Event) {

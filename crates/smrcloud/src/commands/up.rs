@@ -166,7 +166,7 @@ pub(super) async fn run(
         biased;
         // Ctrl-C may have come while the program was changed.
         () = stop.asked() => {}
-        () = supervise::watch(&mut supervision, &mut tell) => {
+        () = supervision.run(&mut tell) => {
             return finish(log, &deployed);
         }
     }

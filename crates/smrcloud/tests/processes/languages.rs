@@ -8,7 +8,7 @@ mod trial;
 
 use rustix::process::Signal;
 use smr_client::{Client, Failure};
-use smr_cloud::{Home, Processes, health};
+use smr_cloud::{Home, Processes, RecordStore, health};
 use tokio::task::JoinSet;
 
 use crate::processes::deployed::{MINBFT, PAXOS, PBFT, signal};

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use smr_cloud::machine::{Reply, Request};
 use smr_cloud::provider::{Launch, ProviderError, Work};
-use smr_cloud::{DeployOptions, Handle, Home, Lifetime, Processes, Provider, deploy, health};
+use smr_cloud::{DeployOptions, Handle, Home, Lifetime, Processes, Provider, RecordStore, deploy, health};
 use smr_node::misbehave::Misbehaviour;
 use smr_plan::{Blueprint, ServiceName};
 use smr_wire::Descriptor;
@@ -50,7 +50,7 @@ impl Deployed {
         };
         let options = DeployOptions {
             lifetime: Lifetime::WithParent,
-            patience: DEADLINE,
+            timeout: DEADLINE,
             ..DeployOptions::new(PathBuf::from(PROGRAM), PathBuf::new())
         };
         let deployed =

@@ -1,0 +1,37 @@
+//! The administrator's commands.
+
+pub mod apply;
+pub mod deploy;
+pub mod key_shares;
+pub(crate) mod leave;
+pub mod rekey;
+pub(crate) mod remove;
+pub mod scheduler;
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::reconciler::LOCK_TIMEOUT;
+use crate::state::error::DeployError;
+use crate::state::record::Record;
+use crate::state::record_store::{Lock, RecordStore};
+use crate::state::service::{ServiceDir, ServiceError};
+
+fn running_record(service: &ServiceDir) -> Result<Record, DeployError> {
+    let name = || service.name().clone();
+    let record = service.record()?.ok_or_else(|| ServiceError::NotBegun { name: name() })?;
+    if record.stopped { Err(DeployError::Stopped { name: name() }) } else { Ok(record) }
+}
+
+/// Locks a service whose change may be under way. Its planner holds the lock for one round at a time.
+async fn locked(service: &ServiceDir) -> Result<Lock, ServiceError> {
+    let began = Instant::now();
+    while began.elapsed() < LOCK_TIMEOUT {
+        if let Some(lock) = service.try_lock()? {
+            return Ok(lock);
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    service.lock()
+}

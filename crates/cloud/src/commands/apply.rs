@@ -1,0 +1,186 @@
+//! Changes a service while it runs. The record gets the wish first, so the supervisor, or the next command,
+//! completes a change that was interrupted.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::FusedFuture;
+use smr_node::clock;
+use smr_plan::Blueprint;
+use smr_replica::Version;
+use smr_wire::ReplicaId;
+use tokio::time::Instant;
+
+use super::deploy::{Deployed, Pending, deploy};
+use super::{locked, running_record};
+use crate::inventory::Detail;
+use crate::inventory::collection::{ASK_TIMEOUT, look, places};
+use crate::inventory::reports::Reports;
+use crate::planner::news::Progress;
+pub use crate::planner::wish::{ChangePlan, change_plan};
+use crate::planner::wish::{Wish, replaceable, with_present_places};
+use crate::planner::{Goal, Planner};
+use crate::provider::Provider;
+use crate::reconciler::administrator::Administrator;
+use crate::reconciler::described::is_another;
+use crate::reconciler::{Executor, Reconciler};
+use crate::state::blueprint::differences;
+use crate::state::change::Rejuvenation;
+use crate::state::error::DeployError;
+use crate::state::local;
+use crate::state::options::DeployOptions;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::{Home, ServiceDir};
+
+/// Deploys `asked` as [`deploy`] does. A service that runs, or can resume, also gets the members that the
+/// blueprint describes, and serves meanwhile. `allows_less`: even if it survives less afterwards.
+///
+/// # Errors
+/// Why the service does not run, or does not have these members yet, with advice.
+pub async fn apply(
+    home: &Home,
+    asked: &Blueprint,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+    allows_less: bool,
+    mut on_progress: impl FnMut(Progress),
+    interrupted: impl Future<Output = ()>,
+) -> Result<Deployed, DeployError> {
+    let (service, began) = (home.service(&asked.name), Instant::now());
+    let record = if service.exists() { service.record()? } else { None };
+    let asked =
+        record.as_ref().map_or_else(|| asked.clone(), |record| with_present_places(asked, &record.blueprint));
+    let Some((plan, record)) = due(record.as_ref(), &asked)?.zip(record) else {
+        return match deploy(home, &asked, options, provider, on_progress, interrupted).await {
+            Err(DeployError::Running { .. }) if options.may_run => Deployed::of(&service, began),
+            deployed => deployed,
+        };
+    };
+    let is_allowed = allows_less || record.change.is_some_and(|change| change.blueprint == asked);
+    if let Some(why) = plan.weaker.filter(|_| !is_allowed) {
+        return Err(DeployError::Weaker { name: plan.name, why });
+    }
+    let (rest, mut interrupted) = (asked.with_group_of(&record.blueprint), pin!(interrupted.fuse()));
+    let mut deployed = match deploy(home, &rest, options, provider, &mut on_progress, &mut interrupted).await
+    {
+        Err(DeployError::Running { .. }) => Deployed::of(&service, began)?,
+        deployed => deployed?,
+    };
+    if interrupted.is_terminated() {
+        deployed.pending.push(Pending::Members);
+        return Ok(deployed);
+    }
+    let Deployed { descriptor, unerased, .. } =
+        fulfil(&service, Wish::Group(Box::new(asked)), options, provider, on_progress, interrupted).await?;
+    Ok(Deployed { descriptor, unerased, took_ms: Deployed::of(&service, began)?.took_ms, ..deployed })
+}
+
+/// The plan for a service that exists. `None` if [`deploy`] can do all.
+fn due(record: Option<&Record>, asked: &Blueprint) -> Result<Option<ChangePlan>, DeployError> {
+    let Some(record) = record.filter(|record| record.descriptor.is_some()) else { return Ok(None) };
+    // Then it is another service, which is refused there.
+    if !differences(&record.blueprint, &asked.with_group_of(&record.blueprint)).is_empty() {
+        return Ok(None);
+    }
+    let plan = change_plan(record, asked)?;
+    let has_steps = !plan.stages.is_empty() || !plan.preparation.restart.is_empty();
+    Ok(Some(plan).filter(|_| has_steps || record.change.is_some()))
+}
+
+/// What [`apply`] would do to a service that runs, with the first steps of the planner. Changes nothing.
+///
+/// # Errors
+/// The service cannot be changed so.
+pub async fn dry_run(
+    service: &ServiceDir,
+    asked: &Blueprint,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+) -> Result<ChangePlan, DeployError> {
+    let before = running_record(service)?;
+    let (mut plan, mut record) = (change_plan(&before, asked)?, before.clone());
+    let asked = with_present_places(asked, &before.blueprint);
+    // Packing needs the lock.
+    if let Some(_lock) = service.try_lock()? {
+        plan.others.extend(is_another(service, &asked, options).await.then_some("the program"));
+    }
+    local::change(&mut record, &asked.with_group_of(&before.blueprint));
+    if due(Some(&before), &asked)?.is_some() {
+        Wish::Group(Box::new(asked)).note(&mut record)?;
+    }
+    let executor = Administrator::new(service, options, provider);
+    let inventory = executor.observe(&record, Detail::All).await?;
+    let first = Planner::new(Goal::Change(Box::new(before))).plan(
+        &executor.wanted(record)?,
+        &inventory,
+        executor.now(),
+    );
+    plan.steps = first.steps.iter().map(ToString::to_string).collect();
+    Ok(ChangePlan { waits: first.outlook?, ..plan })
+}
+
+/// Stores a wish, and runs the loop until the service has the wanted members.
+///
+/// # Errors
+/// There is no such replica, the service survives no failure, or the change did not complete in time.
+pub async fn fulfil(
+    service: &ServiceDir,
+    wish: Wish,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+    mut on_progress: impl FnMut(Progress),
+    interrupted: impl Future<Output = ()>,
+) -> Result<Deployed, DeployError> {
+    let (name, mut executor) = (service.name().clone(), Administrator::new(service, options, provider));
+    let lock = locked(service).await?;
+    let mut record = running_record(service)?;
+    // Otherwise the supervisor would fulfil the wish once the key is back, although this command has failed.
+    service.signer(&record)?;
+    if wish == Wish::Shares {
+        let replicas = look(service, &record, provider, ASK_TIMEOUT).await?;
+        if Reports::of(&replicas, record.blueprint.faults).confirm(|status| status.version < Version::V0_2_0)
+        {
+            return Err(DeployError::NoErasure { name });
+        }
+    }
+    let machines =
+        if record.change.is_some() { places(service, &record, provider).await? } else { Vec::new() };
+    let erased =
+        record.replica_ids().zip(machines).filter(|(_, seen)| !seen.has_genesis).map(|(replica, _)| replica);
+    wish.clone().note_after(&mut record, &erased.collect())?;
+    service.keep(&record)?;
+    drop(lock);
+    let (mut planner, mut unerased) = (Planner::new(Goal::Change(Box::new(record.clone()))), Vec::new());
+    let mut observer = |progress: Progress| {
+        if let Progress::Unerased { replicas, .. } = &progress {
+            unerased.clone_from(replicas);
+        }
+        on_progress(progress);
+    };
+    tokio::select! {
+        changed = Reconciler::new(&mut planner, service, &mut executor, &mut observer).run() => changed?,
+        () = interrupted => return Err(DeployError::ChangeInterrupted { name }),
+    }
+    if !wish.is_fulfilled(&record, &running_record(service)?) {
+        return Err(DeployError::Withdrawn { name });
+    }
+    Ok(Deployed { unerased, ..Deployed::of(service, executor.began)? })
+}
+
+/// Has the supervisor replace a replica each time that `every` has passed, in turn. `None` ends that.
+///
+/// # Errors
+/// The service cannot be changed.
+pub async fn rejuvenate_every(service: &ServiceDir, every: Option<Duration>) -> Result<(), DeployError> {
+    let _lock = locked(service).await?;
+    let mut record = running_record(service)?;
+    replaceable(&record, &BTreeSet::new())?;
+    record.rejuvenation = every.map(|every| {
+        let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
+        Rejuvenation { every_ms, next: ReplicaId(0), at: clock().plus_ms(every_ms) }
+    });
+    Ok(service.keep(&record)?)
+}

@@ -1,0 +1,340 @@
+//! `up`: creates a service or resumes it, and undoes what it has started if that fails.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::Serialize;
+use smr_node::files::{self, Secrecy};
+use smr_node::log::LOG_FILE;
+use smr_node::trusted::tpm::Device;
+use smr_plan::{Blueprint, ServiceName};
+use smr_wire::{Descriptor, ReplicaId};
+use tokio::fs::OpenOptions;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+
+use super::leave::stop_local;
+use super::running_record;
+use crate::inventory::collection::{ASK_TIMEOUT, health, look, places, running, watch_of};
+use crate::inventory::problem::Watch;
+use crate::inventory::targets;
+use crate::planner::news::Progress;
+use crate::planner::stages::protocol_of;
+pub use crate::planner::startup::Pending;
+use crate::planner::startup::{Shortfalls, Startup};
+use crate::planner::{Goal, Planner, are_orders_due};
+use crate::provider::machine::Position;
+use crate::provider::{Handle, Lifetime, Provider, Remains, stop_all};
+use crate::reconciler::administrator::Administrator;
+use crate::reconciler::described::{Answer, Described, is_another};
+use crate::reconciler::start::spot;
+use crate::reconciler::{Executor, Reconciler};
+use crate::state::blueprint::{counts_on_tpms, differences, is_on_disk, needed};
+use crate::state::builds::Runs;
+use crate::state::error::{DeployError, NotConfigured};
+use crate::state::local::is_news;
+use crate::state::options::DeployOptions;
+use crate::state::programs::Programs;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::{Home, ServiceDir, ServiceError};
+
+/// Lines that remain of the log of a failed replica.
+const LOG_LINES_MAX: usize = 10_000;
+
+const UNDO_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Deployed {
+    pub name: ServiceName,
+    pub dir: PathBuf,
+    pub descriptor_file: PathBuf,
+    pub descriptor: Descriptor,
+    /// Replicas that a rescue left out. Commands that only they knew are lost.
+    pub left_out: BTreeSet<ReplicaId>,
+    /// Why the service still runs its previous program, if the description names another one.
+    pub unchanged: Option<String>,
+    /// Replicas that may still let in clients that the description does not list.
+    #[serde(rename = "not_told")]
+    pub not_configured: Vec<NotConfigured>,
+    /// Members that may keep earlier shares of the service key after a change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unerased: Vec<ReplicaId>,
+    /// Other parts of the description that are not in force.
+    pub pending: Vec<Pending>,
+    /// The number of replicas that were started. If it is 0, the service ran before, and does not end with
+    /// this command.
+    pub started: usize,
+    pub took_ms: u64,
+}
+
+impl Deployed {
+    /// A service that runs as its record says.
+    pub(super) fn of(service: &ServiceDir, began: Instant) -> Result<Deployed, DeployError> {
+        let descriptor = running_record(service)?.descriptor;
+        Ok(Deployed {
+            name: service.name().clone(),
+            dir: service.path(),
+            descriptor_file: service.descriptor(),
+            descriptor: descriptor.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?,
+            left_out: BTreeSet::new(),
+            unchanged: None,
+            not_configured: Vec::new(),
+            pending: Vec::new(),
+            unerased: Vec::new(),
+            started: 0,
+            took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+        })
+    }
+
+    /// A sentence for each part of the description that is not in force.
+    pub fn shortfalls(&self) -> Vec<String> {
+        let program =
+            self.unchanged.iter().map(|why| format!("{} still runs the old program: {why}", self.name));
+        let not_configured = self.not_configured.iter().map(ToString::to_string);
+        program.chain(not_configured).chain(self.pending.iter().map(ToString::to_string)).collect()
+    }
+}
+
+/// Deploys `blueprint`, or resumes a service of this name whose state is on disk. On an error, and if
+/// `interrupted` comes first, all replicas that were started here are stopped. The directory of a new service
+/// is then moved aside; an existing service keeps its data. A release cannot be interrupted once replicas
+/// have stopped for it. An interruption spares replicas under agents, unless the service was stopped.
+///
+/// # Errors
+/// Why the service does not run, with advice.
+pub async fn deploy(
+    home: &Home,
+    blueprint: &Blueprint,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+    mut on_progress: impl FnMut(Progress),
+    interrupted: impl Future<Output = ()>,
+) -> Result<Deployed, DeployError> {
+    let (service, name) = (home.service(&blueprint.name), blueprint.name.clone());
+    let _lock = service.lock_between_repairs().await?;
+    if let Some(aside) = service.interrupted_rescue().filter(|_| options.initial.is_none()) {
+        return Err(DeployError::HalfRescued { name, aside });
+    }
+    let known = resumable(&service, blueprint, options, provider).await?;
+    let mut executor = Administrator::new(&service, options, provider);
+    let is_releasing = executor.is_releasing.clone();
+    let deploying = async {
+        let startup = match &known {
+            Some(record) => resume(&service, record, blueprint, options, &mut on_progress).await,
+            None => create(&service, blueprint, options, &mut on_progress).await?,
+        };
+        let mut planner = Planner::new(Goal::Up(Box::new(startup)));
+        Reconciler::new(&mut planner, &service, &mut executor, &mut on_progress).run().await?;
+        Ok(planner.into_shortfalls())
+    };
+    let interrupted = async {
+        interrupted.await;
+        if is_releasing.get() {
+            pending::<()>().await;
+        }
+    };
+    let deployed = tokio::select! {
+        deployed = deploying => deployed,
+        () = interrupted => Err(DeployError::Interrupted),
+    };
+    let Administrator { began, started, .. } = executor;
+    let error = match deployed {
+        Ok(Shortfalls { left_out, unchanged, not_configured, pending }) => {
+            // A full disk does not prevent a service from coming up.
+            if options.lifetime == Lifetime::Detached {
+                let _ = list_targets(&service, provider).await;
+            }
+            let started = started.len();
+            return Ok(Deployed {
+                left_out,
+                unchanged,
+                not_configured,
+                pending,
+                started,
+                ..Deployed::of(&service, began)?
+            });
+        }
+        // This machine may be shutting down, and the service may depend on these replicas by now.
+        Err(DeployError::Interrupted)
+            if known.as_ref().is_some_and(|known| !known.stopped) && started.iter().any(Handle::is_agent) =>
+        {
+            stop_local(provider, started, UNDO_TIMEOUT).await?;
+            return Err(DeployError::Interrupted);
+        }
+        Err(error) => Box::new(error),
+    };
+    let has_given_up = matches!(*error, DeployError::Halted { .. } | DeployError::ReplicaEnded { .. });
+    let resumes = known.is_some() && !(options.is_restored && has_given_up);
+    Err(match clean(&service, provider, &started, resumes, &error).await {
+        Ok(None) => *error,
+        Ok(Some(dir)) if resumes => DeployError::NotResumed { error, dir },
+        Ok(Some(kept)) => DeployError::Failed { error, kept },
+        Err(cleaning) => DeployError::NotUndone { error, cleaning: Box::new(cleaning), name },
+    })
+}
+
+/// Stores the record, the administrator's key and the program of a new service.
+async fn create(
+    service: &ServiceDir,
+    asked: &Blueprint,
+    options: &DeployOptions,
+    on_progress: &mut dyn FnMut(Progress),
+) -> Result<Startup, DeployError> {
+    protocol_of(&asked.protocol)?;
+    let described = Described::of(service, asked, options).await?;
+    let Answer { name: application, atomicity } = described.ask().await?;
+    // A service that is restored or rescued keeps its scheduler.
+    let blueprint = if options.initial.is_none() { asked.for_new_service(atomicity) } else { asked.clone() };
+    if blueprint.scheduler != asked.scheduler {
+        on_progress(Progress::Chosen(blueprint.scheduler_choice()));
+    }
+    if counts_on_tpms(&blueprint) {
+        reach(&options.tpm).await?;
+    }
+    service.create()?;
+    service.administrator()?;
+    service.keep(&Record::new(blueprint.clone()))?;
+    on_progress(Progress::Prepared { dir: service.path() });
+    let programs = Programs::of(service);
+    let builds = described.keep(&programs, &application).await?;
+    Progress::in_place(&builds).for_each(on_progress);
+    programs.run(&Runs::only(builds))?;
+    Ok(Startup::creating(&blueprint, options, application))
+}
+
+async fn resume(
+    service: &ServiceDir,
+    record: &Record,
+    asked: &Blueprint,
+    options: &DeployOptions,
+    on_progress: &mut dyn FnMut(Progress),
+) -> Startup {
+    let mut startup = Startup::resuming(asked, options);
+    if is_on_disk(&record.blueprint) {
+        on_progress(Progress::Found { dir: service.path() });
+    } else if is_another(service, asked, options).await {
+        let why = "its state is in memory only, and would be lost with the replicas that run";
+        startup.shortfalls.unchanged = Some(why.to_owned());
+    }
+    startup
+}
+
+/// The record of an existing service that `up` has to resume or change. `None` if the name is free.
+async fn resumable(
+    service: &ServiceDir,
+    asked: &Blueprint,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+) -> Result<Option<Record>, DeployError> {
+    if !service.exists() {
+        return Ok(None);
+    }
+    let name = service.name().clone();
+    let Some(record) = service.record()? else { return Err(DeployError::NeverReady { name }) };
+    let alive = places(service, &record, provider).await?.iter().filter(|seen| seen.location.runs()).count();
+    let (of, differences) = (record.replicas.len(), differences(&record.blueprint, asked));
+    let (is_same, is_on_disk) =
+        (record.descriptor.is_some() && differences.is_empty(), is_on_disk(&record.blueprint));
+    // A service in memory takes new clients, settings and supervisors, but no other change.
+    let lacks_supervisor =
+        options.is_supervised && alive >= needed(&record.blueprint) && watch_of(&record) == Watch::Left;
+    let has_news = alive > 0 && (is_news(&record, asked) || lacks_supervisor);
+    let has_orders = async || -> Result<bool, DeployError> {
+        let diagnosis = health(service, &record, provider, ASK_TIMEOUT).await?;
+        Ok(are_orders_due(
+            &Administrator::new(service, options, provider).wanted(record.clone())?,
+            &diagnosis,
+        ))
+    };
+    if is_same
+        && (has_news
+            || is_on_disk
+                && (alive < of || is_another(service, asked, options).await || has_orders().await?))
+    {
+        return Ok(Some(record));
+    }
+    Err(match record.descriptor {
+        _ if alive > 0 => DeployError::Running { name, alive, of },
+        None => DeployError::NeverReady { name },
+        Some(_) if is_on_disk => DeployError::Another { name, differences },
+        Some(_) => DeployError::Stale { name },
+    })
+}
+
+/// Writes the file in which Prometheus finds the metrics.
+async fn list_targets(service: &ServiceDir, provider: &dyn Provider) -> Result<(), DeployError> {
+    let record = running_record(service)?;
+    let supervisor = targets::supervisor(service).filter(|_| watch_of(&record) == Watch::Kept);
+    Ok(targets::follow(service, &look(service, &record, provider, ASK_TIMEOUT).await?, supervisor)?)
+}
+
+/// Stops the replicas that were `started`. An existing service keeps its data, and a new one is moved aside.
+/// Returns where its logs are; `None` if there are none of this deployment, or its directory has vanished.
+async fn clean(
+    service: &ServiceDir,
+    provider: &dyn Provider,
+    started: &[Handle],
+    resumes: bool,
+    error: &DeployError,
+) -> Result<Option<PathBuf>, DeployError> {
+    stop_all(provider, started, UNDO_TIMEOUT).await?;
+    if !service.exists() {
+        return Ok(None);
+    }
+    let record = service.record();
+    if !resumes {
+        if let Some(spot) = record.ok().flatten().and_then(|record| spot(&record, started.len(), None)) {
+            // The deployment may have failed because this place is out of reach.
+            let _ = provider.clear(&spot.unfinished(), Remains::Nothing).await;
+        }
+        for (replica, handle) in started.iter().enumerate() {
+            keep_log(service, replica, provider, handle).await;
+            provider.clear(handle, Remains::Nothing).await?;
+        }
+        return Ok(match error {
+            DeployError::Interrupted => service.erase().map(|()| None)?,
+            _ => Some(service.put_aside()?),
+        });
+    }
+    if let Some(mut record) = record?
+        && running(provider, &record).await.is_empty()
+    {
+        record.stopped = true;
+        record.refused = match error {
+            DeployError::Refused { refusal, .. } => Some(refusal.clone()),
+            _ => None,
+        };
+        service.keep(&record)?;
+    }
+    Ok((!started.is_empty()).then(|| service.path()))
+}
+
+/// Keeps the log of a replica whose data are about to be deleted on another machine.
+async fn keep_log(service: &ServiceDir, replica: usize, provider: &dyn Provider, handle: &Handle) {
+    let dir = service.replica(replica);
+    if dir.exists() {
+        return;
+    }
+    if let Ok((entries, _)) = provider.log(handle, Position::default(), LOG_LINES_MAX).await {
+        let lines: String = entries.iter().flat_map(|entry| [entry.text.as_str(), "\n"]).collect();
+        // Without the log, the error still says what failed.
+        let _ = files::private_dir(&dir);
+        let _ = files::write_atomically(&dir.join(LOG_FILE), lines.as_bytes(), Secrecy::Secret);
+    }
+}
+
+/// Checks that a TPM is reachable, before replicas are started that would end without one. Whether it works
+/// shows only when replicas use it.
+async fn reach(device: &Device) -> Result<(), DeployError> {
+    let reached = match device {
+        Device::File(path) => OpenOptions::new().read(true).write(true).open(path).await.map(drop),
+        Device::Address(address) => {
+            let connected = timeout(ASK_TIMEOUT, TcpStream::connect(address)).await;
+            connected.unwrap_or_else(|late| Err(late.into())).map(drop)
+        }
+    };
+    reached.map_err(|error| DeployError::NoTpm { device: device.clone(), error })
+}

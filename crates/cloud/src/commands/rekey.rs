@@ -1,0 +1,50 @@
+//! Gives the administrator of a running service another key, for example after a theft.
+//!
+//! ```text
+//!   admin.key.next is made --> agents at other places obey both keys
+//!     --> the present key signs the order, and the next configuration names the new one
+//!     --> more than f replicas obey it: it takes the place of admin.key, and agents obey it alone
+//! ```
+//!
+//! The same command goes on after an interruption, with the same new key. If the replicas obey that already,
+//! `up` completes the change, too.
+
+use serde::Serialize;
+use smr_crypto::PublicKey;
+use smr_plan::ServiceName;
+
+use super::{locked, running_record};
+use crate::planner::news::Progress;
+use crate::planner::{Goal, Planner};
+use crate::provider::Provider;
+use crate::reconciler::Reconciler;
+use crate::reconciler::administrator::Administrator;
+use crate::state::error::DeployError;
+use crate::state::options::DeployOptions;
+use crate::state::service::ServiceDir;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Rekeyed {
+    pub name: ServiceName,
+    /// The administrator's public key of now.
+    pub administrator: PublicKey,
+}
+
+/// Has the replicas, and the agents at other places, accept a new key of the administrator. The old one is
+/// deleted.
+///
+/// # Errors
+/// The service does not run, an agent is out of reach, or the replicas have not followed in time.
+pub async fn rekey(
+    service: &ServiceDir,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+) -> Result<Rekeyed, DeployError> {
+    let _lock = locked(service).await?;
+    service.signer(&running_record(service)?)?;
+    service.next_administrator()?;
+    let (mut planner, mut executor) =
+        (Planner::new(Goal::Rekey), Administrator::new(service, options, provider));
+    Reconciler::new(&mut planner, service, &mut executor, &mut |_: Progress| {}).run().await?;
+    Ok(Rekeyed { name: service.name().clone(), administrator: service.administrator()?.public() })
+}

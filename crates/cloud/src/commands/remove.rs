@@ -1,0 +1,228 @@
+//! Stops a service. Its state stays on disk, unless the service is in memory or the user erases it. Erasing
+//! also deletes the keys.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::Serialize;
+use smr_crypto::PublicKey;
+use smr_node::operator::Client;
+use smr_plan::ServiceName;
+use smr_wire::ReplicaId;
+
+use crate::inventory::collection::{places, reach};
+use crate::inventory::replica_health::out_of_reach;
+use crate::provider::machine::{Location, Seen};
+use crate::provider::process::{is_seen, this};
+use crate::provider::{Ending, Handle, Left, Provider, ProviderError, Remains, stop_all};
+use crate::reconciler::finish::{self, finish};
+use crate::reconciler::start::spot;
+use crate::state::blueprint::is_on_disk;
+use crate::state::options::Losses;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::{Home, ServiceDir, ServiceError};
+use crate::words::names;
+
+/// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory of
+/// the service if `erase` is set, or if it contains no state.
+///
+/// # Errors
+/// There is no such service, or it cannot be stopped.
+pub async fn remove(
+    home: &Home,
+    name: &ServiceName,
+    provider: &dyn Provider,
+    time_limit: Duration,
+    erase: bool,
+    losses: Losses,
+) -> Result<Removed, RemoveError> {
+    let service = home.service(name);
+    let _lock = service.lock_between_repairs().await?;
+    if !service.exists() {
+        return Err(RemoveError::Unknown { name: name.clone(), known: home.services()? });
+    }
+    // The record is written before the first replica starts. Without a record, nothing runs.
+    let Some(mut record) = service.record()? else {
+        service.erase()?;
+        return Ok(Removed { name: name.clone(), endings: Vec::new(), kept: None, left: Vec::new() });
+    };
+    let mut places = places(&service, &record, provider).await?;
+    let lost = out_of_reach(&record, &places, losses);
+    lost.iter().for_each(|replica| places[replica.index()].location = Location::Ended);
+    let is_away = |seen: &Seen| seen.location.is_away();
+    if erase && places.iter().any(is_away) {
+        let replicas =
+            (0..places.len()).filter(|index| is_away(&places[*index])).map(ReplicaId::at).collect();
+        return Err(RemoveError::RunsElsewhere { name: name.clone(), replicas });
+    }
+    // Fails before anything has changed.
+    let clients = reach_away(&service, &record, &places).await?;
+    let kept =
+        (is_on_disk(&record.blueprint) && record.descriptor.is_some() && !erase).then(|| service.path());
+    if kept.is_some() {
+        finish(&service, &record, provider, finish::TIMEOUT).await;
+    }
+    // The supervisor would restart the replicas if the record did not say that the service is stopped.
+    // Without a supervisor, a full disk must not prevent the stop.
+    let is_watched = record.watcher.as_ref().is_some_and(|it| *it != this() && is_seen(it));
+    record.stopped = true;
+    let noted = service.keep(&record);
+    if kept.is_some() && (is_watched || !clients.is_empty()) {
+        noted?;
+    }
+    for mut client in clients {
+        // A replica that has ended meanwhile does not answer.
+        let _ = client.stop().await;
+    }
+    let handles = record.handles_without(&lost);
+    let mut ended = stop_all(provider, &handles, time_limit).await?.into_iter();
+    let ending = |index| if lost.contains(&ReplicaId::at(index)) { None } else { ended.next() };
+    let mut endings: Vec<Ending> =
+        (0..record.replicas.len()).map(ending).map(|ending| ending.unwrap_or(Ending::OutOfReach)).collect();
+    // A replica that got the administrator's order may have ended before it was checked again.
+    let told = endings.iter_mut().zip(&places).filter(|(_, seen)| is_away(seen));
+    told.filter(|(ending, _)| **ending == Ending::Gone).for_each(|(ending, _)| *ending = Ending::Asked);
+    let remains = if kept.is_some() { Remains::Data } else { Remains::Nothing };
+    let left =
+        if lost.is_empty() { Vec::new() } else { left(&record, &lost, service.administrator()?.public()) };
+    for handle in &handles {
+        provider.clear(handle, remains).await?;
+    }
+    if record.descriptor.is_none()
+        && let Some(spot) = spot(&record, record.replicas.len(), None)
+    {
+        // The first `up` may have been killed while it was starting this one.
+        let _ = provider.clear(&spot.unfinished(), remains).await;
+    }
+    if kept.is_none() {
+        service.erase()?;
+    }
+    Ok(Removed { name: name.clone(), endings, kept, left })
+}
+
+/// What stays at places that are out of reach.
+fn left(record: &Record, lost: &BTreeSet<ReplicaId>, administrator: PublicKey) -> Vec<Left> {
+    let left = |replica: &ReplicaId| match &record.replicas[replica.index()].handle {
+        Handle::Agent(away) => Some(away.left(administrator)),
+        Handle::Process { .. } => None,
+    };
+    lost.iter().filter_map(left).collect()
+}
+
+/// The administrator's connections to all replicas whose processes are not visible from here.
+async fn reach_away(
+    service: &ServiceDir,
+    record: &Record,
+    places: &[Seen],
+) -> Result<Vec<Client>, RemoveError> {
+    let mut clients = Vec::new();
+    for (index, seen) in places.iter().enumerate().filter(|(_, seen)| seen.location.is_away()) {
+        let (name, replica) = (service.name().clone(), ReplicaId::at(index));
+        let client = match seen.location {
+            // Without a lock, nothing would show when the replica has ended.
+            Location::Unlocked => None,
+            _ => reach(service, record, replica).await?,
+        };
+        clients.push(client.ok_or(RemoveError::OutOfReach { name, replica })?);
+    }
+    Ok(clients)
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Removed {
+    pub name: ServiceName,
+    pub endings: Vec<Ending>,
+    /// Where the state is kept; `None` if it was deleted.
+    pub kept: Option<PathBuf>,
+    /// What stays at places that are out of reach.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left: Vec<Left>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum RemoveError {
+    #[error("there is no service `{name}` here; {}", listed(known))]
+    Unknown { name: ServiceName, known: Vec<ServiceName> },
+    /// The service cannot be erased, because some replicas run where no signal reaches them.
+    #[error(
+        "nothing was erased: `{name}` may still run in another container, or on another machine ({})",
+        names(replicas).unwrap_or_default().to_lowercase()
+    )]
+    RunsElsewhere { name: ServiceName, replicas: Vec<ReplicaId> },
+    /// Neither a signal nor the administrator's order reaches a running replica.
+    #[error(
+        "nothing was changed: replica {replica} of `{name}` may run in another container, or on another machine, and \
+         cannot be ended from here"
+    )]
+    OutOfReach { name: ServiceName, replica: ReplicaId },
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    #[error(transparent)]
+    Provider(#[from] ProviderError),
+}
+
+impl RemoveError {
+    pub fn help(&self) -> Option<String> {
+        match self {
+            RemoveError::RunsElsewhere { name, .. } => Some(format!(
+                "`smrcloud down {name}` asks them to end; then `smrcloud down {name} --erase` removes everything. For machines that \
+                 are lost for good, add `--abandon`"
+            )),
+            RemoveError::OutOfReach { name, .. } => Some(format!(
+                "run `smrcloud down {name}` where it runs. If its machine is down or cut off, run it again when the \
+                     machine is back"
+            )),
+            _ => None,
+        }
+    }
+}
+
+fn listed(services: &[ServiceName]) -> String {
+    let names: Vec<&str> = services.iter().map(ServiceName::as_str).collect();
+    if names.is_empty() {
+        "there are no services".to_owned()
+    } else {
+        format!("there are: {}", names.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::provider::Handle;
+    use crate::provider::process::Processes;
+    use crate::state::record::ReplicaRecord;
+    use crate::state::service::tests::blueprint;
+    use smr_node::running::runs;
+
+    #[tokio::test]
+    async fn nothing_is_erased_or_stopped_while_a_replica_runs_out_of_reach() {
+        let dir = tempfile::tempdir().unwrap();
+        let (home, blueprint) = (Home::at(dir.path().join("home")), blueprint("kv", 1));
+        let service = home.service(&blueprint.name);
+        service.create().unwrap();
+        std::fs::create_dir(service.replica(0)).unwrap();
+        let handle = Handle::Process { pid: 1, began: 0, boot: "another".to_owned(), dir: None };
+        let mut record = Record::new(blueprint.clone());
+        record.replicas.push(ReplicaRecord::new(handle));
+        service.keep(&record).unwrap();
+        let lock = std::fs::File::create(service.replica(0).join("lock")).unwrap();
+        lock.lock().unwrap();
+        let (provider, name) = (Processes::default(), &blueprint.name);
+        let erased = remove(&home, name, &provider, Duration::ZERO, true, Losses::Refused).await.unwrap_err();
+        assert!(erased.help().unwrap().contains("smrcloud down kv`"), "{erased}");
+        let stopped =
+            remove(&home, name, &provider, Duration::ZERO, false, Losses::Refused).await.unwrap_err();
+        assert!(matches!(stopped, RemoveError::OutOfReach { replica: ReplicaId(0), .. }), "{stopped}");
+        assert!(!service.record().unwrap().unwrap().stopped);
+        drop(lock);
+        // A process that another test is starting holds the lock as well until it runs its own program.
+        while runs(&service.replica(0)) == Some(true) {
+            tokio::task::yield_now().await;
+        }
+        remove(&home, name, &provider, Duration::ZERO, true, Losses::Refused).await.unwrap();
+        assert!(!service.exists());
+    }
+}

@@ -1,0 +1,51 @@
+//! The facts about a service that runs. [`collection`] asks its machines and replicas, and [`diagnosis`]
+//! concludes from their answers.
+
+pub(crate) mod collection;
+pub(crate) mod diagnosis;
+pub(crate) mod given_up;
+pub mod logs;
+pub mod losses;
+pub(crate) mod memory;
+mod outliers;
+pub(crate) mod present;
+pub mod problem;
+pub(crate) mod replays;
+pub(crate) mod replica_health;
+pub(crate) mod reports;
+mod shares;
+pub mod status;
+pub(crate) mod targets;
+
+use std::collections::BTreeMap;
+
+use smr_node::statement::SignedServiceStatement;
+use smr_wire::ReplicaId;
+
+use crate::provider::machine::{Seen, Store};
+
+/// The facts of one round. Both lists have an entry for each replica of the record, by number.
+#[derive(Default)]
+pub(crate) struct Inventory {
+    pub(crate) replicas: Vec<replica_health::ReplicaHealth>,
+    pub(crate) machines: Vec<Seen>,
+    /// The stores of replicas that have exited, if their machines answer.
+    pub(crate) stores: BTreeMap<ReplicaId, Store>,
+    pub(crate) watch: problem::Watch,
+    /// The service key according to each replica, while the record has none.
+    pub(crate) statements: Vec<(ReplicaId, SignedServiceStatement)>,
+    /// The number of replicas that accept the administrator's next key.
+    pub(crate) accept_next_key: usize,
+    /// Why facts are missing.
+    pub(crate) errors: Vec<String>,
+}
+
+/// The facts that a round needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Detail {
+    /// Machines and the reports of replicas.
+    Reports,
+    /// Machines and stores. A replica that hangs does not delay this.
+    Stores,
+    All,
+}

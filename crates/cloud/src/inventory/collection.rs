@@ -1,0 +1,347 @@
+//! Collects the facts about the replicas of a service: whether they run, their own reports, their exit
+//! reports and damages.
+//!
+//! A running replica holds a lock in its directory. A replica of an earlier release with its state in memory
+//! holds none. If its process is not visible either, it is asked at its address.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use smr_node::operator::{Client, OperatorError};
+use smr_node::{Cause, ExitReport, clock};
+use smr_transport::tls::ChannelKey;
+use smr_wire::{ReplicaId, Timestamp};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::{Detail, Inventory};
+use crate::inventory::diagnosis::Diagnosis;
+use crate::inventory::problem::Watch;
+use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
+use crate::inventory::targets::metrics_of;
+use crate::provider::Provider;
+use crate::provider::machine::{Location, Seen};
+use crate::provider::process::is_seen;
+use crate::state::blueprint::{is_on_disk, needed};
+use crate::state::record::Record;
+use crate::state::service::{ServiceDir, ServiceError};
+
+/// Time limit for each answer of a replica.
+pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A service counts as stalled if commands wait and nothing is decided for this time. It is longer than a
+/// view change takes.
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(3);
+
+const LOOK_AGAIN: Duration = Duration::from_millis(250);
+
+/// Damage counts for 90 days. Afterwards the disk may have been replaced.
+const DAMAGE_COUNTS_MS: u64 = 90 * 24 * 3_600_000;
+
+/// Asks every replica of a service for its status. Each has `time_limit` to answer.
+///
+/// # Errors
+/// The files of the service cannot be used.
+pub async fn health(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    time_limit: Duration,
+) -> Result<Diagnosis, ServiceError> {
+    let watch = watch_of(record);
+    let look = async || look(service, record, provider, time_limit).await;
+    let mut health = Diagnosis::of(record, watch, look().await?);
+    let (began, decided) = (Instant::now(), health.decided());
+    while health.waits() && health.decided() == decided {
+        if began.elapsed() > STALLED_AFTER {
+            return Ok(health.stalled(&record.blueprint));
+        }
+        sleep(LOOK_AGAIN).await;
+        health = Diagnosis::of(record, watch, look().await?);
+    }
+    Ok(health)
+}
+
+/// The diagnosis of a service that cannot answer until an operator acts, because too few replicas run and no
+/// supervisor restarts them. `None` if the service may answer.
+///
+/// # Errors
+/// The files of the service cannot be used.
+pub async fn needs_help(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    time_limit: Duration,
+) -> Result<Option<Diagnosis>, ServiceError> {
+    // A service in memory loses its state when more replicas end than it survives.
+    if watch_of(record) == Watch::Kept && is_on_disk(&record.blueprint) {
+        return Ok(None);
+    }
+    let run = places(service, record, provider).await?.iter().filter(|seen| seen.location.runs()).count();
+    if run >= needed(&record.blueprint) {
+        return Ok(None);
+    }
+    health(service, record, provider, time_limit).await.map(Some)
+}
+
+/// Whether a supervisor runs. It does not restart replicas of a stopped service.
+pub fn watch_of(record: &Record) -> Watch {
+    let is_watched = record.watcher.as_ref().is_some_and(is_seen);
+    if is_watched && !record.stopped { Watch::Kept } else { Watch::Left }
+}
+
+/// The facts for a round of the planner. Each replica has `timeout` to answer.
+pub(crate) async fn collect(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    detail: Detail,
+    timeout: Duration,
+) -> Result<Inventory, ServiceError> {
+    let machines = places(service, record, provider).await?;
+    // A replica that has moved answers at its new address only.
+    let mut record = record.clone();
+    record.follow(&machines);
+    let mut inventory = Inventory { watch: watch_of(&record), ..Inventory::default() };
+    let listens = |replica: ReplicaId| detail != Detail::Stores && machines[replica.index()].listens();
+    let status = |mut client: Client| async move { client.status().await };
+    let mut asked = ask_all(service, &record, timeout, listens, status).await;
+    if let Some(next) = service.begun_administrator()? {
+        let next =
+            ask_all_as(Arc::new(ChannelKey::from_seed(&next)), &record, timeout, listens, status).await;
+        inventory.accept_next_key = next.iter().filter(|(_, answer)| answer.is_ok()).count();
+        if !asked.as_ref().is_ok_and(|answers| answers.iter().any(|(_, answer)| answer.is_ok())) {
+            asked = Ok(next);
+        }
+    }
+    let (mut statuses, is_keyless): (BTreeMap<ReplicaId, _>, _) = match asked {
+        // Several administrators have it. Replicas that exit can be restarted without it.
+        Err(ServiceError::KeyLost { .. }) => (BTreeMap::new(), true),
+        asked => (asked?.into_iter().collect(), false),
+    };
+    for ((replica, kept), seen) in record.replica_ids().zip(&record.replicas).zip(&machines) {
+        let is_away = is_keyless || seen.location.is_away();
+        let down = |reason| ReplicaState::Down { reason, is_away };
+        let state = match statuses.remove(&replica) {
+            // A replica writes its exit report before it exits.
+            _ if !seen.location.runs() => ReplicaState::Ended { last: exit_report(&record, replica, seen) },
+            None if is_keyless => down("the administrator's key is not here".to_owned()),
+            None => down("it has not published its keys".to_owned()),
+            Some(Ok(status)) => ReplicaState::answered(replica, status),
+            Some(Err(error)) => down(error.to_string()),
+        };
+        let mut health = ReplicaHealth {
+            address: kept.public.as_ref().map(|public| public.address.clone()),
+            metrics: metrics_of(service, replica, seen),
+            damages: seen.damages.clone().filter(|damages| clock().since(damages.last) < DAMAGE_COUNTS_MS),
+            ..ReplicaHealth::new(replica, state)
+        };
+        let its_clock = health.status().and_then(|status| status.clock);
+        health.clock_ahead_ms = its_clock.map(|its| ms(its).saturating_sub(ms(clock())));
+        if health.has_ended() && detail != Detail::Reports {
+            match provider.examine(&kept.handle).await {
+                Ok(store) => inventory.stores.extend([(replica, store)]),
+                Err(error) => inventory
+                    .errors
+                    .push(format!("the store of replica {replica} cannot be examined: {error}")),
+            }
+        }
+        inventory.replicas.push(health);
+    }
+    if record.descriptor.is_none() && inventory.replicas.iter().all(ReplicaHealth::serves) {
+        let state = |mut client: Client| async move { client.service().await };
+        let answers = ask_all(service, &record, timeout, |_| true, state).await?.into_iter();
+        inventory.statements.extend(answers.filter_map(|(replica, answer)| Some((replica, answer.ok()??))));
+    }
+    Ok(Inventory { machines, ..inventory })
+}
+
+/// The facts about each replica, by replica number.
+pub(crate) async fn look(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    timeout: Duration,
+) -> Result<Vec<ReplicaHealth>, ServiceError> {
+    Ok(collect(service, record, provider, Detail::Reports, timeout).await?.replicas)
+}
+
+fn ms(time: Timestamp) -> i64 {
+    i64::try_from(time.0).unwrap_or(i64::MAX)
+}
+
+/// What the machine of each replica tells of it, by replica number.
+pub(crate) async fn places(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+) -> Result<Vec<Seen>, ServiceError> {
+    let looks = join_all(record.replicas.iter().map(|kept| provider.look(&kept.handle))).await;
+    let mut places = Vec::new();
+    for (index, seen) in looks.into_iter().enumerate() {
+        let mut seen = seen?;
+        // Only the replica itself can show that it runs.
+        if seen.location == Location::Unlocked
+            && reach(service, record, ReplicaId::at(index)).await?.is_none()
+        {
+            seen.location = Location::Ended;
+        }
+        places.push(seen);
+    }
+    Ok(places)
+}
+
+/// The replicas that run.
+pub async fn running(provider: &dyn Provider, record: &Record) -> BTreeSet<ReplicaId> {
+    let looks = join_all(record.replicas.iter().map(|kept| provider.runs(&kept.handle))).await;
+    let running = looks.into_iter().enumerate().filter(|(_, runs)| *runs);
+    running.map(|(index, _)| ReplicaId::at(index)).collect()
+}
+
+/// Why the current process of a replica has ended. `None` if there is no report.
+pub(crate) fn exit_report(record: &Record, replica: ReplicaId, seen: &Seen) -> Option<ExitReport> {
+    // A new replica gets its genesis only after it has published its keys.
+    if record.service.is_some() && record.identity(replica).is_some() && !seen.has_genesis {
+        let words = format!(
+            "{} has to be put back: the keys of this replica are in it. An old copy will do without its `store`",
+            seen.dir.display()
+        );
+        return Some(ExitReport::new(seen.pid, Cause::DirectoryLost, &words));
+    }
+    // An agent that was stopped with its replica cannot send the report, nor name the process.
+    let is_told = || record.stopped && seen.process.is_none() && !seen.location.runs();
+    seen.exit_report.clone().or_else(|| is_told().then(|| ExitReport::new(seen.pid, Cause::Told, "")))
+}
+
+/// Connects to a replica as the administrator. `None` if it does not answer.
+pub(crate) async fn reach(
+    service: &ServiceDir,
+    record: &Record,
+    replica: ReplicaId,
+) -> Result<Option<Client>, ServiceError> {
+    let itself = |client| async { Ok(client) };
+    let mut clients = ask_all(service, record, ASK_TIMEOUT, |of| of == replica, itself).await?;
+    Ok(clients.pop().and_then(|(_, client)| client.ok()))
+}
+
+/// Asks all of these replicas that have published an address. They are asked in parallel, because each may be
+/// silent for the whole `time_limit`.
+pub(crate) async fn ask_all<T: Send + 'static, F>(
+    service: &ServiceDir,
+    record: &Record,
+    time_limit: Duration,
+    which: impl Fn(ReplicaId) -> bool,
+    question: impl FnOnce(Client) -> F + Clone + Send + 'static,
+) -> Result<Vec<(ReplicaId, Result<T, OperatorError>)>, ServiceError>
+where
+    F: Future<Output = Result<T, OperatorError>> + Send + 'static,
+{
+    Ok(ask_all_as(Arc::new(service.administrator()?), record, time_limit, which, question).await)
+}
+
+/// As [`ask_all`], with this key of the administrator.
+pub(crate) async fn ask_all_as<T: Send + 'static, F>(
+    administrator: Arc<ChannelKey>,
+    record: &Record,
+    time_limit: Duration,
+    which: impl Fn(ReplicaId) -> bool,
+    question: impl FnOnce(Client) -> F + Clone + Send + 'static,
+) -> Vec<(ReplicaId, Result<T, OperatorError>)>
+where
+    F: Future<Output = Result<T, OperatorError>> + Send + 'static,
+{
+    let mut asking = JoinSet::new();
+    for (index, kept) in record.replicas.iter().enumerate() {
+        let (replica, question) = (ReplicaId::at(index), question.clone());
+        let administrator = administrator.clone();
+        if let Some(public) = kept.public.clone().filter(|_| which(replica)) {
+            asking.spawn(async move {
+                let client = Client::connect(&public.address, public.channel, &administrator, time_limit);
+                (replica, async { question(client.await?).await }.await)
+            });
+        }
+    }
+    let mut answers = asking.join_all().await;
+    answers.sort_by_key(|(replica, _)| *replica);
+    answers
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::inventory::diagnosis::tests::up;
+    use crate::provider::process::Processes;
+    use crate::provider::process::tests::process_in;
+    use crate::state::record::ReplicaRecord;
+    use crate::state::service::Home;
+    use crate::state::service::tests::blueprint;
+    use smr_node::operator::{Answer, Ask};
+    use smr_node::serve::{PUBLIC_FILE, PublicFile};
+    use smr_node::{Identity, NodeStatus};
+    use smr_replica::Version;
+    use smr_transport::frame::{read_frame, write_frame};
+    use smr_transport::tls::{ALPN_OPERATOR, accept, server_config};
+    use std::fs;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+    use tokio::sync::Barrier;
+
+    /// A replica that accepts one connection. It answers each question for its status once `all` replicas
+    /// were asked. `status` gets the number of earlier questions.
+    pub(crate) async fn replica(
+        service: &ServiceDir,
+        all: &Arc<Barrier>,
+        status: impl Fn(usize) -> NodeStatus + Send + 'static,
+    ) -> ReplicaRecord {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let dir = service.replica(status(0).replica.index());
+        let (identity, all) = (Identity::create_or_open(&dir).unwrap(), all.clone());
+        let address = listener.local_addr().unwrap().to_string();
+        let public = identity.public(status(0).incarnation, None, address);
+        tokio::spawn(async move {
+            let config = server_config(identity.channel(), &[ALPN_OPERATOR]);
+            let (mut stream, _) = accept(&config, listener.accept().await.unwrap().0).await.unwrap();
+            let mut answered = 0;
+            while let Ok(Some(question)) = read_frame(&mut stream, 1 << 20).await {
+                let answer = if serde_json::from_slice::<Ask>(&question).unwrap() == Ask::Status {
+                    all.wait().await;
+                    answered += 1;
+                    Answer::Status(Box::new(status(answered - 1)))
+                } else {
+                    Answer::Ordered
+                };
+                write_frame(&mut stream, &serde_json::to_vec(&answer).unwrap()).await.unwrap();
+                stream.flush().await.unwrap();
+            }
+        });
+        ReplicaRecord { public: Some(public), ..ReplicaRecord::new(process_in(dir)) }
+    }
+
+    #[tokio::test]
+    async fn running_replicas_are_asked_in_parallel_unless_their_public_file_is_of_another_process() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = Home::at(dir.path().join("home")).service(&blueprint("kv", 1).name);
+        service.create().unwrap();
+        let (mut record, all) = (Record::new(blueprint("kv", 1)), Arc::new(Barrier::new(3)));
+        for id in 0..4 {
+            let status = move |_| up(id).status().unwrap().clone();
+            record.replicas.push(replica(&service, &all, status).await);
+        }
+        fs::write(service.replica(1).join(PUBLIC_FILE), "damaged").unwrap();
+        for (index, pid) in [(2, std::process::id()), (3, 1)] {
+            let file = PublicFile {
+                replica: record.replicas[index].public.clone().unwrap(),
+                incarnations: None,
+                pid,
+                metrics: None,
+                begins: Version::LATEST,
+            };
+            fs::write(service.replica(index).join(PUBLIC_FILE), serde_json::to_vec(&file).unwrap()).unwrap();
+        }
+        let replicas = look(&service, &record, &Processes::default(), Duration::from_secs(20)).await.unwrap();
+        let answers: Vec<bool> = replicas.iter().map(|of| of.status().is_some()).collect();
+        assert_eq!(answers, [true, true, true, false], "{replicas:?}");
+    }
+}

@@ -1,0 +1,374 @@
+//! How well a service serves, and which problems it has. This follows purely from the record and the facts
+//! about the replicas. `status` shows it, and `up` and the supervisor act on the problems.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use smr_crypto::threshold::ServiceKey;
+use smr_node::{Cause, NodeStatus, ProgramFault};
+use smr_plan::{Blueprint, FaultModel, ServiceName};
+use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
+
+use crate::inventory::memory;
+use crate::inventory::outliers::{dissent, wrong_clocks};
+use crate::inventory::problem::{NewIncarnation, Problem, Verdict, Watch};
+use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::inventory::reports::Reports;
+use crate::inventory::shares;
+use crate::state::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
+use crate::state::record::Record;
+use crate::state::refusal::{DifferingReplay, Refusal, Rescue};
+use crate::words::counted;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Diagnosis {
+    pub name: ServiceName,
+    pub n: usize,
+    pub f: u16,
+    pub protocol: String,
+    /// Replicas that answer and vote, or will vote once they have caught up.
+    pub up: usize,
+    /// Replicas that the service needs to continue (n-f).
+    pub needed: usize,
+    /// Replicas that may fail before the service stops.
+    #[serde(skip)]
+    pub spare: usize,
+    pub verdict: Verdict,
+    /// The state in a sentence.
+    pub summary: String,
+    /// Advice in whole sentences.
+    pub advice: Vec<String>,
+    pub service_key: Option<ServiceKey>,
+    /// The last mistakes of the program, each of which cost a command its reply.
+    pub program_faults: Vec<ProgramFault>,
+    #[serde(skip)]
+    pub watch: Watch,
+    #[serde(skip)]
+    pub problems: Vec<Problem>,
+    #[serde(skip)]
+    pub replicas: Vec<ReplicaHealth>,
+}
+
+/// A state that was wrong this often is no coincidence.
+const HEALS_OFTEN: u64 = 3;
+
+impl Diagnosis {
+    /// `replicas` may contain some that are about to join, or have left. They do not count.
+    pub fn of(record: &Record, watch: Watch, mut replicas: Vec<ReplicaHealth>) -> Diagnosis {
+        let blueprint = &record.blueprint;
+        replicas.truncate(blueprint.replicas.into());
+        let (n, needed) = (usize::from(blueprint.replicas), needed(blueprint));
+        let clocks = wrong_clocks(&replicas);
+        let is_right = |of: &&ReplicaHealth| clocks.iter().all(|(wrong, _)| *wrong != of.replica);
+        let take = |part| replicas.iter().filter(is_right).filter(|of| of.part() == part).count();
+        let (full, late) = (take(Part::Full), take(Part::Late));
+        let up = full + late;
+        // A returning replica reads the key from its disk or fetches it from the others. That is no key
+        // generation.
+        let is_forming = record.descriptor.is_none()
+            && statuses(&replicas).any(|status| status.votes && status.epoch.0 == 0);
+        let dissent = dissent(blueprint, &replicas);
+        let verdict = match up {
+            _ if matches!(dissent, Some(Problem::Dissent { is_survived: false, .. })) => Verdict::Split,
+            up if up < needed && up + replicas.iter().filter(is_unseen).count() >= needed => Verdict::Unknown,
+            up if up < needed => Verdict::Stopped,
+            _ if is_forming => Verdict::Forming,
+            _ if full < n || dissent.is_some() => Verdict::Degraded,
+            _ => Verdict::Healthy,
+        };
+        let mut problems = problems(record, watch, verdict, &replicas, &clocks);
+        problems.splice(..0, dissent);
+        let mut diagnosis = Diagnosis {
+            name: blueprint.name.clone(),
+            n,
+            f: blueprint.faults,
+            protocol: blueprint.protocol.clone(),
+            up,
+            needed,
+            spare: full.saturating_sub(needed),
+            verdict,
+            summary: String::new(),
+            advice: problems.iter().filter_map(|of| of.advice(blueprint, watch, verdict)).collect(),
+            service_key: record.descriptor.as_ref().map(|descriptor| descriptor.service_key),
+            program_faults: program_faults(blueprint, &replicas),
+            watch,
+            problems,
+            replicas,
+        };
+        diagnosis.summary = diagnosis.summary(blueprint, late);
+        diagnosis
+    }
+
+    fn summary(&self, blueprint: &Blueprint, late: usize) -> String {
+        let &Diagnosis { n, up, needed, spare, .. } = self;
+        let head = match late {
+            0 => format!("{up} of {n} up"),
+            _ => format!("{up} of {n} up, {late} still catching up"),
+        };
+        let kind = match blueprint.against {
+            FaultModel::Crash => "crashed",
+            FaultModel::Hybrid | FaultModel::Byzantine => "lying or crashed",
+        };
+        let state_lost = self.problems.iter().find_map(|problem| match problem {
+            Problem::StateLost { others, .. } if others.is_empty() => Some("its state is lost"),
+            Problem::StateLost { .. } => Some("too few replicas have its state"),
+            _ => None,
+        });
+        let differs =
+            |of: &Problem| matches!(of, Problem::ReplayDiffers(_) | Problem::Refused(Refusal::Replay(_)));
+        match (self.verdict, state_lost) {
+            (Verdict::Split, _) => format!("{head}, and they do not agree on what happened"),
+            (Verdict::Forming, _) => format!("{head}, making the service's key"),
+            (Verdict::Unknown, _) if self.replicas.iter().any(|of| is_away(blueprint, of.replica)) => {
+                format!("{head}; too many others are out of reach from here")
+            }
+            (Verdict::Unknown, _) => "its replicas run, but out of reach from here".to_owned(),
+            (Verdict::Stopped, Some(state)) => format!("{head}: stopped for good; {state}"),
+            (Verdict::Stopped, _) if self.problems.iter().any(differs) => {
+                format!("{head}: stopped; a replay differs from what was answered")
+            }
+            (Verdict::Stopped, _)
+                if is_on_disk(blueprint) && self.replicas.iter().all(ReplicaHealth::has_ended) =>
+            {
+                let is_refused = self.problems.iter().any(|problem| matches!(problem, Problem::Refused(_)));
+                let state = if is_refused { "it lacks disks that it needs" } else { "its state is on disk" };
+                format!("{head}: stopped; {state}")
+            }
+            (Verdict::Stopped, _) if needed == 1 => format!("{head}: stopped"),
+            (Verdict::Stopped, _) => {
+                format!("{head}: stopped; needs {} to go on", counted(needed - up, "more replica"))
+            }
+            _ if blueprint.faults == 0 => format!("{head}; made to survive no failure"),
+            _ if spare == 0 => format!("{head}: serving, but tolerates no further failure"),
+            _ => format!("{head}, tolerates {}", counted(spare, &format!("more {kind} replica"))),
+        }
+    }
+
+    pub(crate) fn reports(&self) -> Reports<'_> {
+        Reports::of(&self.replicas, self.f)
+    }
+
+    pub(crate) fn decided(&self) -> Option<Slot> {
+        self.reports().reached(|status| status.decided)
+    }
+
+    /// Whether commands wait though enough replicas vote. More than f replicas must report this, since a
+    /// correct replica shows a waiting command to all others.
+    pub(crate) fn waits(&self) -> bool {
+        matches!(self.verdict, Verdict::Healthy | Verdict::Degraded)
+            && self.reports().confirm(|status| status.waiting > 0)
+    }
+
+    /// The same diagnosis, after no command was decided for too long.
+    pub(crate) fn stalled(mut self, blueprint: &Blueprint) -> Diagnosis {
+        self.verdict = Verdict::Stalled;
+        self.summary = format!("{} of {} up: stalled; commands wait, and none is decided", self.up, self.n);
+        self.advice.extend(Problem::Stalled.advice(blueprint, self.watch, self.verdict));
+        self.problems.push(Problem::Stalled);
+        self
+    }
+}
+
+/// The claims of each replica about itself. Facts about the service come from [`Reports`].
+pub(crate) fn statuses(replicas: &[ReplicaHealth]) -> impl Iterator<Item = &NodeStatus> {
+    replicas.iter().filter_map(ReplicaHealth::status)
+}
+
+fn is_unseen(of: &&ReplicaHealth) -> bool {
+    matches!(of.state, ReplicaState::Down { is_away: true, .. })
+}
+
+/// The highest configuration that f+1 replicas have reached.
+fn newest(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Option<ConfigurationNumber> {
+    Reports::of(replicas, blueprint.faults).reached(|status| status.configuration)
+}
+
+/// Whether fewer than n-f replicas vote in this configuration or a later one.
+fn lacks_voters(
+    blueprint: &Blueprint,
+    replicas: &[ReplicaHealth],
+    since: Option<ConfigurationNumber>,
+) -> bool {
+    let voters = statuses(replicas).filter(|status| status.votes && Some(status.configuration) >= since);
+    voters.count() < needed(blueprint)
+}
+
+/// Whether n-f replicas vote, whichever configuration a single one claims.
+pub(crate) fn has_voters(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> bool {
+    !lacks_voters(blueprint, replicas, newest(blueprint, replicas))
+}
+
+fn problems(
+    record: &Record,
+    watch: Watch,
+    verdict: Verdict,
+    replicas: &[ReplicaHealth],
+    clocks: &[(ReplicaId, i64)],
+) -> Vec<Problem> {
+    let blueprint = &record.blueprint;
+    let those = |which: &dyn Fn(&ReplicaHealth) -> bool| -> Vec<ReplicaId> {
+        replicas.iter().filter(|of| which(of)).map(|of| of.replica).collect()
+    };
+    let some = |problem: fn(Vec<ReplicaId>) -> Problem, which: &dyn Fn(&ReplicaHealth) -> bool| {
+        Some(those(which)).filter(|replicas| !replicas.is_empty()).map(problem)
+    };
+    let mut problems = Vec::new();
+    let lost = those(&ReplicaHealth::lost_memory);
+    let is_lost = lost.len() > usize::from(blueprint.faults) && !is_on_disk(blueprint);
+    let refusal = refusal(record, verdict, replicas);
+    if is_lost {
+        let all_ended = replicas.iter().filter(|of| of.lost_memory()).all(ReplicaHealth::has_ended);
+        let others = those(&|of| of.status().is_some() && !of.lost_memory());
+        problems.push(Problem::StateLost { lost, all_ended, others });
+    } else if refusal.is_none() || !replicas.iter().all(ReplicaHealth::has_ended) {
+        // If all replicas have ended and `up` refuses to continue, starting them would not help.
+        problems.extend(ended(blueprint, watch, replicas));
+    }
+    problems.extend(refusal.map(Problem::Refused));
+    problems.extend(DifferingReplay::of(replicas).map(Problem::ReplayDiffers));
+    let newest = newest(blueprint, replicas);
+    let may_revive = can_revive(blueprint) && statuses(replicas).count() >= needed(blueprint);
+    let lacks_cores = may_revive && lacks_voters(blueprint, replicas, newest);
+    // A restart certificate may have reached a single replica. A false claim leads to no further one, because
+    // that needs equal reports of all replicas.
+    let claimed = statuses(replicas).map(|status| status.configuration).max();
+    problems.extend((may_revive && lacks_voters(blueprint, replicas, claimed)).then_some(Problem::CoresLost));
+    for status in statuses(replicas) {
+        let replica = status.replica;
+        problems.extend(status.halted.clone().map(|why| Problem::Halted { replica, why }));
+        problems.extend((status.heals >= HEALS_OFTEN).then_some(Problem::StateOftenWrong { replica }));
+        // An earlier configuration accepts no readmission certificates. A replica in it first follows the
+        // others.
+        // The supervisor of a zone sees too few replicas to confirm the configuration.
+        let is_newest = newest.is_none_or(|newest| status.configuration == newest);
+        if !status.votes && is_newest && !lacks_cores {
+            let (configuration, incarnation) = (status.configuration, status.incarnation);
+            problems.push(Problem::Unadmitted(NewIncarnation { replica, configuration, incarnation }));
+        }
+    }
+    problems.extend(some(Problem::OutOfReach, &|of| is_unseen(&of)));
+    // If the state is lost, waking these replicas would not help.
+    if !is_lost {
+        problems.extend(some(Problem::Silent, &|of| {
+            matches!(of.state, ReplicaState::Down { is_away: false, .. })
+        }));
+        problems.extend(statuses(replicas).filter_map(|status| {
+            let pid = status.core.as_ref().and_then(|core| core.pid);
+            Some(Problem::CoreStalled { replica: status.replica, pid, stall: status.core_stall? })
+        }));
+    }
+    problems.extend(shares::problems(record, replicas));
+    problems.extend(memory::shortages(blueprint, replicas).map(Problem::Memory));
+    let faults = program_faults(blueprint, replicas);
+    problems.extend((!faults.is_empty()).then_some(Problem::ProgramFaults(faults)));
+    let endless = statuses(replicas).filter(|status| status.endless > 0);
+    problems.extend(endless.map(|status| Problem::Endless { replica: status.replica }));
+    problems.extend(some(Problem::DiskDamaged, &|of| of.damages.is_some()));
+    problems.extend(some(Problem::Unconfigured, &|of| {
+        record.unconfigured.contains(&of.replica) && !of.has_ended()
+    }));
+    problems.extend(some(Problem::LacksAddresses, &|of| {
+        record.lacks_addresses.contains(&of.replica) && !of.has_ended()
+    }));
+    problems.extend(record.change.as_ref().map(|change| {
+        if change.only_refreshes(blueprint) {
+            return Problem::Refreshing;
+        }
+        Problem::Changing {
+            replicas: change.blueprint.replicas,
+            replaced: change.replaced.iter().copied().collect(),
+        }
+    }));
+    problems.extend(clocks.iter().map(|&(replica, ahead_ms)| Problem::WrongClock { replica, ahead_ms }));
+    problems.extend(some(Problem::LeftOut, &|of| {
+        record.left_out.contains(&of.replica) && of.status().is_none_or(|status| !status.votes)
+    }));
+    problems
+}
+
+/// The mistakes of the program that f+1 replicas report, so at least one correct one.
+fn program_faults(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Vec<ProgramFault> {
+    let faults = Reports::of(replicas, blueprint.faults).listed(|status| &status.program_faults);
+    faults.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+}
+
+/// Replicas that ended. Those that a restart does not help come first.
+fn ended(blueprint: &Blueprint, watch: Watch, replicas: &[ReplicaHealth]) -> Vec<Problem> {
+    let (mut problems, mut curable, mut unattended) = (Vec::new(), Vec::new(), Vec::new());
+    for of in replicas {
+        let (replica, ReplicaState::Ended { last }) = (of.replica, &of.state) else { continue };
+        match last.clone() {
+            Some(last) if !is_cured_by_restart(blueprint, last.cause) => {
+                problems.push(Problem::Broken { replica, last });
+            }
+            last => {
+                curable.push(Problem::Ended { replica, last });
+                unattended.push(replica);
+            }
+        }
+    }
+    problems.append(&mut curable);
+    if watch == Watch::Left && !unattended.is_empty() {
+        problems.push(Problem::Unattended(unattended));
+    }
+    problems
+}
+
+fn is_cured_by_restart(blueprint: &Blueprint, cause: Cause) -> bool {
+    match cause {
+        Cause::Told
+        | Cause::Orphaned
+        | Cause::DiskFull
+        | Cause::DiskFailed
+        | Cause::StateFlawed
+        | Cause::CoreLost
+        | Cause::NoApplication
+        | Cause::System
+        | Cause::Panicked
+        // The next start uses the copy that the replica needs.
+        | Cause::OtherProgram { .. }
+        | Cause::Killed { .. }
+        | Cause::Failed { .. } => true,
+        // The replica starts with an empty store, and the others readmit it.
+        Cause::LogDamaged | Cause::LogLost => blueprint.faults > 0,
+        Cause::Unfit | Cause::DirectoryLost => false,
+    }
+}
+
+/// Why the service cannot continue after losses. If no replica runs, this is the refusal of the last `up`.
+fn refusal(record: &Record, verdict: Verdict, replicas: &[ReplicaHealth]) -> Option<Refusal> {
+    if replicas.iter().all(ReplicaHealth::has_ended) {
+        return record.refused.clone();
+    }
+    // A replica that does not answer may still have its trusted core.
+    let sleeps = replicas.iter().any(|replica| matches!(replica.state, ReplicaState::Down { .. }));
+    let lacks_cores = can_revive(&record.blueprint) && verdict == Verdict::Stopped && !sleeps;
+    let unheard = lacks_cores.then(|| lost_disks(replicas)).filter(|replicas| !replicas.is_empty());
+    forgotten(&record.blueprint, replicas).or_else(|| Some(self::unheard(&record.blueprint, unheard?)))
+}
+
+/// Replicas that cannot report the last slot of the service.
+pub(crate) fn lost_disks(replicas: &[ReplicaHealth]) -> BTreeSet<ReplicaId> {
+    replicas.iter().filter(|of| of.lost_disk()).map(|of| of.replica).collect()
+}
+
+pub(crate) fn unheard(blueprint: &Blueprint, replicas: BTreeSet<ReplicaId>) -> Refusal {
+    let is_rescuable = replicas.len() <= usize::from(blueprint.faults);
+    Refusal::Unheard { rescue: if is_rescuable { Rescue::Possible } else { Rescue::Impossible }, replicas }
+}
+
+/// A refusal if more than f replicas lost their votes. Votes that were in trusted cores do not count, because
+/// the disks may contain enough to continue with new ones.
+pub(crate) fn forgotten(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Option<Refusal> {
+    let is_newest = |status: &NodeStatus| Some(status.configuration) >= newest(blueprint, replicas);
+    let lost_votes = |of: &&ReplicaHealth| {
+        let waits = of.waits() && of.status().is_some_and(is_newest);
+        of.lost_store() || of.lost_directory() || waits && !counts_on_cores(blueprint)
+    };
+    let replicas: BTreeSet<ReplicaId> = replicas.iter().filter(lost_votes).map(|of| of.replica).collect();
+    let are_too_many = replicas.len() > usize::from(blueprint.faults) && is_on_disk(blueprint);
+    are_too_many.then_some(Refusal::Forgotten { replicas })
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

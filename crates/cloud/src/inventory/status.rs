@@ -1,0 +1,186 @@
+//! The state of a service as data, for `smrcloud status --json` and the events of the supervisor.
+
+use serde::Serialize;
+use smr_crypto::Digest;
+use smr_node::clock;
+use smr_node::command_times::CommandTimes;
+use smr_node::local::Checkpoints;
+use smr_node::memory::Memory;
+use smr_node::trusted::CoreStatus;
+use smr_node::tuned::Tuned;
+use smr_node::{Damages, ExitReport, Stall};
+use smr_plan::PlaceName;
+use smr_replica::programs::Released;
+use smr_replica::witness::Difference;
+use smr_replica::{OldShares, Rights, Settings};
+use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
+
+use crate::inventory::diagnosis::Diagnosis;
+use crate::inventory::memory::StateUse;
+use crate::inventory::problem::Watch;
+use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
+use crate::inventory::reports::Reports;
+use crate::state::record::{Record, ReplicaRecord};
+
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct ServiceStatus {
+    pub group: Diagnosis,
+    pub replicas: Vec<ReplicaStatus>,
+    /// The programs that execute the log, in the order of their slots. The last one executes now.
+    pub programs: Vec<Released>,
+    /// What clients may do, according to the log. `None` if the service has an earlier version, or too few
+    /// replicas answer.
+    pub rights: Option<Rights>,
+    /// `None` if too few replicas tell it.
+    pub state: Option<StateUse>,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct ReplicaStatus {
+    pub id: ReplicaId,
+    pub pid: u32,
+    pub address: Option<String>,
+    /// `None` if the description names no places.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<PlaceName>,
+    /// Where the metrics of the replica are, over HTTP.
+    pub metrics: Option<String>,
+    /// The phase of a running replica, otherwise [`DOWN`] or another reason for its silence.
+    pub state: String,
+    pub primary: bool,
+    pub view: Option<View>,
+    pub slot: Option<Slot>,
+    pub digest: Option<Digest>,
+    /// Protection of the trusted core. `None` if the protocol uses no trusted cores.
+    pub core: Option<CoreStatus>,
+    pub core_stall: Option<Stall>,
+    #[serde(rename = "generation")]
+    pub configuration: Option<ConfigurationNumber>,
+    /// Version of the service's behaviour at `slot`.
+    pub version: Option<u16>,
+    /// SHA-256 of the program that the replica runs.
+    pub program: Option<Digest>,
+    /// The last exit report, of this process or the previous one.
+    pub ended: Option<ExitReport>,
+    /// Pause before the supervisor starts the replica again.
+    pub again_in_ms: Option<u64>,
+    pub restarts: u32,
+    /// How often the replica replaced a wrong state since its process started.
+    pub heals: u64,
+    /// The command whose replay differs, while the replica is silent because of it.
+    pub replay_differs: Option<Difference>,
+    /// Local settings that differ from the service's own.
+    pub settings: Settings,
+    /// Settings that the replica has derived from its measurements.
+    pub tuned: Vec<Tuned>,
+    /// The preset of the application's scheduler. `None` for earlier releases.
+    pub scheduler: Option<String>,
+    pub checkpoints: Option<Checkpoints>,
+    /// Number of the present shares of the service key, from 1.
+    pub epoch: Option<Epoch>,
+    pub old_shares: Option<OldShares>,
+    pub memory: Option<Memory>,
+    /// The commands that it has executed since its process started.
+    pub commands: Option<CommandTimes>,
+    pub disk_damages: Option<Damages>,
+    pub trouble: Option<String>,
+}
+
+/// The trouble of a replica after an interrupted change of program.
+const UNRELEASED: &str =
+    "it executes no commands, because the log names another program: `smrcloud up` completes the change";
+
+/// The state of a replica that does not answer.
+pub const DOWN: &str = "down";
+
+impl ServiceStatus {
+    pub fn new(diagnosis: Diagnosis, record: &Record) -> ServiceStatus {
+        let seen = diagnosis.replicas.iter().zip(&record.replicas);
+        let place =
+            |of: &ReplicaHealth| record.blueprint.place_of(of.replica.index()).map(|it| it.name.clone());
+        let replicas = seen.map(|(seen, kept)| replica(seen, kept, place(seen), diagnosis.watch)).collect();
+        let reports = Reports::of(&diagnosis.replicas, diagnosis.f);
+        let (programs, state) = (reports.released().map(<[_]>::to_vec), StateUse::of(&reports));
+        let rights = reports.rights().cloned();
+        ServiceStatus { group: diagnosis, replicas, programs: programs.unwrap_or_default(), rights, state }
+    }
+
+    /// A line for each fact, so that a supervisor reports only new ones.
+    pub(crate) fn facts(&self) -> Vec<String> {
+        let troubled = self
+            .replicas
+            .iter()
+            .filter_map(|of| Some(format!("replica {}: {}", of.id, of.trouble.as_ref()?)));
+        let group = format!("{}: {}", self.group.name, self.group.summary);
+        troubled.chain([group]).chain(self.group.advice.iter().cloned()).collect()
+    }
+}
+
+fn replica(
+    seen: &ReplicaHealth,
+    kept: &ReplicaRecord,
+    place: Option<PlaceName>,
+    watch: Watch,
+) -> ReplicaStatus {
+    let (status, waits) = (seen.status(), kept.again_at.filter(|_| watch == Watch::Kept));
+    let (state, trouble, ended, again_at) = match &seen.state {
+        ReplicaState::Up { status } => {
+            let state = match status.core_stall {
+                None => status.phase.to_string(),
+                Some(Stall::Stopped) => "core stopped".to_owned(),
+                Some(Stall::Silent { .. }) => "core silent".to_owned(),
+            };
+            let waits = || status.unreleased.then(|| UNRELEASED.to_owned());
+            let differs = || status.replay_differs.as_ref().map(|difference| format!("replay: {difference}"));
+            (
+                state,
+                status.halted.clone().or_else(differs).or_else(|| status.healing.clone()).or_else(waits),
+                &kept.ended,
+                None,
+            )
+        }
+        ReplicaState::Down { reason, is_away } => {
+            let state = if *is_away { "out of reach" } else { DOWN };
+            (state.to_owned(), Some(reason.clone()), &kept.ended, None)
+        }
+        ReplicaState::Ended { last } => {
+            let silent = "it could not say why: killed, perhaps for lack of memory, or its machine went down"
+                .to_owned();
+            let why = last.as_ref().map_or(silent, ExitReport::reason);
+            (DOWN.to_owned(), Some(format!("its process has ended ({why})")), last, waits)
+        }
+    };
+    ReplicaStatus {
+        id: seen.replica,
+        // The supervisor of a zone may have had it started again.
+        pid: status.map_or(kept.handle.pid(), |status| status.pid),
+        address: seen.address.clone(),
+        place,
+        metrics: seen.metrics.clone(),
+        state,
+        primary: status.is_some_and(|status| status.primary == seen.replica),
+        view: status.map(|status| status.view),
+        slot: status.map(|status| status.executed),
+        digest: status.map(|status| status.digest),
+        core: status.and_then(|status| status.core.clone()),
+        core_stall: status.and_then(|status| status.core_stall),
+        configuration: status.map(|status| status.configuration),
+        version: status.map(|status| status.version.0),
+        program: status.and_then(|status| status.program),
+        ended: ended.clone(),
+        again_in_ms: again_at.map(|at| at.since(clock())).filter(|ms| *ms > 0),
+        restarts: kept.restarts,
+        heals: status.map_or(0, |status| status.heals),
+        replay_differs: status.and_then(|status| status.replay_differs.clone()),
+        settings: status.map(|status| status.settings.clone()).unwrap_or_default(),
+        tuned: status.map(|status| status.tuned.clone()).unwrap_or_default(),
+        scheduler: status.and_then(|status| Some(status.scheduling.as_ref()?.preset.clone())),
+        checkpoints: status.and_then(|status| status.checkpoints),
+        epoch: status.map(|status| status.epoch),
+        old_shares: status.map(|status| status.old_shares),
+        memory: status.and_then(|status| status.memory),
+        commands: status.map(|status| status.commands.clone()),
+        disk_damages: seen.damages.clone(),
+        trouble,
+    }
+}

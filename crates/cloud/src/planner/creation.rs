@@ -1,0 +1,137 @@
+//! The first start of a service.
+//!
+//! ```text
+//!   create the replicas -> each makes its keys, and publishes the public ones -> the genesis goes to each
+//!     -> they generate the service key -> f+1 equal statements of the key, each signed -> descriptor
+//! ```
+//!
+//! The secret keys of a replica never leave it.
+
+use smr_node::Public;
+use smr_node::statement::agreed;
+use smr_plan::Blueprint;
+use smr_plan::description::Scheduler;
+use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling, Version};
+use smr_wire::{Descriptor, ReplicaId};
+
+use super::news::Progress;
+use super::round::{Planned, Round};
+use super::stages::protocol_of;
+use super::startup::Startup;
+use super::step::{Action, Step};
+use super::wait::Wait;
+use crate::inventory::diagnosis::statuses;
+use crate::inventory::given_up;
+use crate::inventory::replica_health::ReplicaHealth;
+use crate::state::blueprint::{is_on_disk, proofs};
+use crate::state::error::DeployError;
+use crate::state::local::checkpoints;
+
+impl Round<'_> {
+    pub(super) fn create(&mut self, application: &str, up: &mut Startup) -> Planned {
+        let of = usize::from(self.record.blueprint.replicas);
+        if self.replicas.len() < of {
+            (self.replicas.len()..of).for_each(|index| self.act(ReplicaId::at(index), Action::Create));
+            return Err(Wait::Performed.into());
+        }
+        if let Some(exited) = self.those(ReplicaHealth::has_ended).first() {
+            return Err(self.report_exit(*exited));
+        }
+        let Some(genesis) = self.wanted.genesis.as_ref().filter(|_| self.record.service.is_some()) else {
+            return self.begin(application, up);
+        };
+        let ready = self.those(ReplicaHealth::serves).len();
+        let ceremony = statuses(self.replicas).last().map(|status| status.ceremony.clone());
+        self.report(Progress::Forming { ready, of, ceremony: ceremony.unwrap_or_default() });
+        if ready < of {
+            given_up::at_most(0, self.replicas)?;
+            return self.wait_in_time(Wait::Ready, up);
+        }
+        if self.configure_all(up) {
+            return Err(Wait::Performed.into());
+        }
+        up.shortfalls
+            .not_configured
+            .pop()
+            .map_or(Ok(()), |not_configured| Err(DeployError::from(not_configured)))?;
+        self.record.descriptor = Some(self.descriptor(genesis)?);
+        self.await_orders(up)
+    }
+
+    /// Writes the genesis once all replicas have published their keys.
+    fn begin(&mut self, application: &str, up: &Startup) -> Planned {
+        let (mut members, mut versions) = (Vec::new(), Vec::new());
+        for (replica, seen) in self.record.replica_ids().zip(&self.inventory.machines) {
+            let Some(file) = seen.current() else {
+                return self.wait_in_time(Wait::Published { replica }, up);
+            };
+            if self.record.identity(replica).is_none() {
+                self.report(Progress::Listening {
+                    replica: replica.index(),
+                    address: file.replica.address.clone(),
+                });
+            }
+            self.note_keys(replica, &file.replica)?;
+            members.push(Public::member(file.replica.clone()));
+            versions.push(file.begins);
+        }
+        let (blueprint, version) = (&self.record.blueprint, Version::common(versions));
+        if blueprint.scheduler.is_auto() && version < Scheduling::auto().since() {
+            return Err(DeployError::LacksAuto.into());
+        }
+        let Scheduler { preset, primaries, steps } = blueprint.scheduler.clone();
+        let first = FirstConfiguration {
+            name: blueprint.name.as_str().to_owned(),
+            application: application.to_owned(),
+            protocol: protocol_of(&blueprint.protocol)?,
+            faults: blueprint.faults,
+            members,
+            administrator: self.wanted.signer.as_ref().expect("a new service gets a key").public(),
+            durable: is_on_disk(blueprint),
+            scheduling: Scheduling { preset, primaries, steps },
+            config: config(blueprint),
+        };
+        let genesis = match &up.options.initial {
+            Some(state) => Genesis::with_state(first, version, state.digest()),
+            None => Genesis::new(first, version),
+        };
+        genesis.validate().map_err(DeployError::from)?;
+        self.push(Step::Begin(Box::new(genesis)));
+        Err(Wait::Performed.into())
+    }
+
+    /// The descriptor with the key that f+1 replicas state, so at least one correct one.
+    fn descriptor(&mut self, genesis: &Genesis) -> Planned<Descriptor> {
+        let stated = self.inventory.statements.iter();
+        let stated = stated.filter_map(|(replica, signed)| Some((self.record.identity(*replica)?, signed)));
+        let stated: Vec<_> = stated.filter(|(identity, signed)| signed.verify(identity)).collect();
+        let same = |key| stated.iter().filter(|(_, signed)| signed.statement.service_key == key).count();
+        let needed = genesis.group().one_correct();
+        let Some(statement) =
+            agreed(genesis.service(), needed, stated.iter().map(|(key, signed)| (key, *signed)))
+        else {
+            let agreed = stated.iter().map(|(_, signed)| same(signed.statement.service_key)).max();
+            return Err(DeployError::NoAgreement { agreed: agreed.unwrap_or_default(), needed }.into());
+        };
+        self.report(Progress::Agreed { replicas: same(statement.service_key), needed });
+        Ok(Descriptor {
+            name: genesis.name.clone(),
+            service: statement.service,
+            service_key: statement.service_key,
+            endpoints: self.record.addresses().expect("all replicas have published theirs"),
+            proofs: proofs(genesis.protocol),
+        })
+    }
+}
+
+fn config(blueprint: &Blueprint) -> Config {
+    Config {
+        checkpoints: checkpoints(blueprint).into(),
+        checkpoint_slots: blueprint.checkpoint_slots,
+        command_bytes_max: blueprint.limits.command_bytes_max,
+        request_bytes_max: blueprint.limits.request_bytes_max,
+        reply_bytes_max: blueprint.limits.reply_bytes_max,
+        sessions_max: blueprint.limits.sessions_max,
+        ..Config::default()
+    }
+}

@@ -1,0 +1,385 @@
+//! Brings a running service to the members that the record asks for, one order after the other.
+//!
+//! ```text
+//!   which replicas join and leave next? (stages)
+//!     erase the one that is replaced --> create the new ones --> they publish their keys
+//!     sign the order, and send it to all --> the next configuration begins, and reshares the service key
+//!     all members have the state and have erased earlier shares --> retire the ones that left --> next order
+//! ```
+//!
+//! A replaced replica stops before its successor starts. Both use the same directory and address, and the
+//! service lacks one replica anyway until the new one has the state.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use smr_node::Public;
+use smr_replica::{Member, Membership, OldShares, Reconfiguration, Version};
+use smr_wire::client::{FaultModel, ProofKind};
+use smr_wire::{ConfigurationNumber, ReplicaId, Timestamp};
+
+use super::certificates::is_certified;
+use super::news::Progress;
+use super::round::{Condition, Halt, Planned, Round};
+use super::rules::Absence;
+use super::stages::{Shape, Stage, protocol_of, stages};
+use super::step::{Action, Step};
+use super::wait::Wait;
+use crate::inventory::given_up;
+use crate::inventory::present::Present;
+use crate::inventory::problem::Watch;
+use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::state::blueprint::proofs;
+use crate::state::change::{Change, Refresh};
+use crate::state::error::DeployError;
+use crate::state::record::{CoreKind, Record};
+
+/// A command fails if it waits for the same reason for this time.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Longest wait in each configuration for an erasure or an answer, and in a refresh also for a member that
+/// catches up. A faulty member could claim that for ever. Other changes wait, since a transfer may take long.
+const STRAGGLER_TIMEOUT_MS: u64 = 30_000;
+
+impl Round<'_> {
+    /// Plans for [`Goal::Change`](super::Goal::Change).
+    pub(super) fn change(&mut self, before: &Record) -> Planned {
+        let diagnosis = self.observe();
+        given_up::check_change(before, &self.record, self.replicas).map_err(DeployError::ChangeBlocked)?;
+        if diagnosis.watch == Watch::Left {
+            self.repair(&diagnosis);
+        }
+        self.memory.repairs.clone_from(&self.steps);
+        let wait = match self.send_orders().and_then(|()| self.change_members()) {
+            Err(Halt::Wait(wait)) => wait,
+            planned => return planned,
+        };
+        match (self.lasts(Condition::Waits(wait.clone())), &wait) {
+            (None, Wait::Performed) => {}
+            (None, Wait::Reconfigured { stage }) => self.report(Progress::Regrouping(stage.clone())),
+            (None, &Wait::Returned { replica }) => self.report(Progress::GotCore { replica }),
+            (None, _) => self.report(Progress::Waiting { until: wait.clone() }),
+            (Some(after), _) if after > CHANGE_TIMEOUT => {
+                let refused = self.reports().listed(|status| &status.not_reconfigured).next();
+                let why = refused.map(|why| format!(" ({why})")).unwrap_or_default();
+                return Err(DeployError::Unchanged { after, waiting: format!("{wait}{why}") }.into());
+            }
+            (Some(_), _) => self.watch_links(),
+        }
+        Err(wait.into())
+    }
+
+    /// Takes the members that f+1 replicas report into the record.
+    pub(super) fn adopt_members(&mut self) {
+        self.present = Present::of(self.replicas, &self.record.blueprint);
+        let (Some(present), Some(service)) = (self.present.clone(), self.record.service) else { return };
+        let protocol = present.voters.protocol.to_string();
+        if self.record.blueprint.protocol != protocol {
+            self.adopt_incarnations(&present);
+            let wanted = self.record.change.as_ref().map(|change| &change.blueprint);
+            if let Some(wanted) = wanted.filter(|wanted| wanted.protocol == protocol) {
+                self.record.blueprint.against = wanted.against;
+                self.record.blueprint.trusted_hardware = wanted.trusted_hardware;
+            }
+        }
+        let (blueprint, voters) = (&mut self.record.blueprint, &present.voters);
+        blueprint.protocol = protocol;
+        (blueprint.faults, blueprint.threshold) = (voters.faults, voters.faults + 1);
+        blueprint.replicas = u16::try_from(voters.keys.len()).unwrap_or(u16::MAX);
+        blueprint.quorum =
+            u16::try_from(voters.group(service, present.configuration).quorum()).unwrap_or(u16::MAX);
+    }
+
+    /// Notes the incarnations that the last order named. Another protocol may count on other ones.
+    fn adopt_incarnations(&mut self, present: &Present) {
+        let order = self.wanted.last_order.as_ref().filter(|order| order.next.voters() == present.voters);
+        let members = order.iter().flat_map(|order| &order.next.members);
+        for ((kept, seen), member) in
+            self.record.replicas.iter_mut().zip(&self.inventory.machines).zip(members)
+        {
+            let Some(public) = kept.public.as_mut().filter(|public| public.identity == member.identity)
+            else {
+                continue;
+            };
+            public.incarnation = member.incarnation;
+            let named = seen.current().filter(|file| {
+                file.incarnations.is_some_and(|own| [own.core, own.store].contains(&member.incarnation))
+            });
+            // Its current process has had its new incarnation. A replica that was away may still get one.
+            kept.readmitted = named.map(|_| member.incarnation);
+            if let Some(file) = named {
+                public.boot.clone_from(&file.replica.boot);
+            }
+        }
+    }
+
+    /// Takes the next steps of the change in the record.
+    pub(super) fn change_members(&mut self) -> Planned {
+        let Some(change) = self.record.change.clone() else {
+            self.report(Progress::Regrouped { replicas: self.record.blueprint.replicas });
+            return Ok(());
+        };
+        if self.present.is_none() {
+            self.adopt_members();
+        }
+        let present = self.present.clone().ok_or(Wait::Reported)?;
+        if present.reshares {
+            return Err(Wait::Reshared.into());
+        }
+        self.wait_for_stragglers(&change, &present)?;
+        self.prepare_protocol(&change)?;
+        let Some(stage) = self.next_stage(&change, &present)? else { return self.complete(change, &present) };
+        self.check_stage(&change, &present, &stage)?;
+        self.start_joining(&change, &stage)?;
+        self.order_members(&present, &stage)?;
+        Err(Wait::Reconfigured { stage }.into())
+    }
+
+    /// Waits for members that will soon have caught up, or have erased their earlier shares.
+    fn wait_for_stragglers(&mut self, change: &Change, present: &Present) -> Planned {
+        // A replica that is about to leave may be unable to follow.
+        let stays = |health: &&ReplicaHealth| {
+            let replica = health.replica;
+            self.is_member(replica)
+                && !change.replaced.contains(&replica)
+                && replica.0 < change.blueprint.replicas
+        };
+        let staying = self.replicas.iter().filter(stays);
+        let coming = staying.clone().find(|health| comes(health));
+        let is_fetching = coming.is_some_and(|health| health.status().is_some())
+            && !change.only_refreshes(&self.record.blueprint);
+        let coming = coming.map(|health| Wait::CaughtUp { replica: health.replica });
+        if let Some(wait) = coming.clone().filter(|_| is_fetching) {
+            return Err(wait.into());
+        }
+        let erasing = staying.clone().find(|health| erases(health, present));
+        let wait = coming.or(erasing.map(|health| Wait::Erased { replica: health.replica }));
+        let Some((wait, change)) = wait.zip(self.record.change.as_mut()) else { return Ok(()) };
+        if change.still_waits(present.configuration, self.now.clock) { Err(wait.into()) } else { Ok(()) }
+    }
+
+    /// The change that the next order makes. `None` if the group is the wanted one.
+    fn next_stage(&mut self, change: &Change, present: &Present) -> Planned<Option<Stage>> {
+        let (here, wanted) = (Shape::of_voters(&present.voters), Shape::of(&change.blueprint)?);
+        let vacant: BTreeSet<ReplicaId> =
+            (0..here.replicas).map(ReplicaId::at).filter(|replica| !self.is_member(*replica)).collect();
+        let failing = &change.replaced & &self.those(|health| health.part() == Part::None);
+        // The service lacks these replicas already, and cannot spare another one before they are replaced.
+        let first = [&vacant, &failing].into_iter().find(|replicas| !replicas.is_empty());
+        let stages = stages(here, wanted, first.unwrap_or(&change.replaced));
+        let stages =
+            stages.ok_or_else(|| DeployError::Unchangeable { name: change.blueprint.name.clone() })?;
+        let stage = stages.into_iter().next().or_else(|| self.refresh(present).then(|| Stage::refresh(here)));
+        // Earlier releases accept no order for members.
+        let is_open = |order: &&Reconfiguration| {
+            (order.configuration, &order.before) == (present.configuration, &present.voters)
+                && self.reports().confirm(|status| status.version >= Version::V0_2_0)
+        };
+        match self.wanted.last_order.as_deref().filter(is_open).map(Stage::of) {
+            // The wish for that order was withdrawn. It is void once another order has ended the configuration.
+            Some(open) if vacant.is_empty() && stage.as_ref() != Some(&open) => {
+                Ok(Some(Stage::refresh(here)))
+            }
+            None if self.record.replicas.len() > here.replicas.max(wanted.replicas) => {
+                self.push(Step::Retire(here.replicas.max(wanted.replicas)));
+                Err(Wait::Performed.into())
+            }
+            _ => Ok(stage),
+        }
+    }
+
+    /// Whether new shares are wanted, and not dealt yet.
+    fn refresh(&mut self, present: &Present) -> bool {
+        let refresh = self.record.change.as_mut().and_then(|change| change.refresh.as_mut());
+        refresh.is_some_and(|refresh| match *refresh {
+            Refresh::After(epoch) => epoch >= present.epoch,
+            Refresh::Wanted => {
+                *refresh = Refresh::After(present.epoch);
+                true
+            }
+        })
+    }
+
+    /// Waits while the service might stop, or lose its key, if the stage began now.
+    fn check_stage(&mut self, change: &Change, present: &Present, stage: &Stage) -> Planned {
+        let (members, faults) = (present.voters.keys.len(), usize::from(present.voters.faults));
+        let needed = (members - faults).max(stage.replicas - usize::from(stage.faults));
+        // More members may join than stay idle meanwhile. Then all that stay have to work.
+        let working = self.working_without(&stage.leave, needed.min(members - stage.leave.len()))?;
+        // Only members that stay can give the next ones shares of the service key.
+        let status = |replica: &ReplicaId| self.replicas[replica.index()].status();
+        if working.iter().filter_map(status).filter(|status| status.share).count() <= faults {
+            return Err(Wait::OthersHaveShares.into());
+        }
+        let staying: Vec<ReplicaId> =
+            self.record.replica_ids().filter(|replica| self.is_member(*replica)).collect();
+        // A lagging replica reports its share of an earlier epoch.
+        let shares: Vec<bool> =
+            (staying.iter().filter(|replica| !stage.leave.contains(replica)).filter_map(status))
+                .filter(|status| status.configuration == present.configuration && !status.reshares)
+                .map(|status| status.share)
+                .collect();
+        // If a member is erased already, the stage has passed this check before.
+        if staying.len() == members
+            && shares.iter().filter(|has| **has).count() < present.voters.holders_needed()
+        {
+            if shares.contains(&false) {
+                self.order_members(present, &Stage::refresh(Shape::of_voters(&present.voters)))?;
+            }
+            return Err(Wait::OthersHaveShares.into());
+        }
+        // Clients have trusted the key of a replaced replica, so it has to be deleted with the replica.
+        let mut replaced = stage.join.intersection(&change.replaced).filter(|_| change.distrusts);
+        let hidden = replaced.find(|replica| self.inventory.machines[replica.index()].location.is_away());
+        hidden.map_or(Ok(()), |&replica| Err(Wait::Reachable { replica }.into()))
+    }
+
+    /// Starts the replicas that join, and notes their keys.
+    fn start_joining(&mut self, change: &Change, stage: &Stage) -> Planned {
+        let mut silent = None;
+        for &replica in &stage.join {
+            let seen = self.inventory.machines.get(replica.index());
+            match seen {
+                Some(_) if change.replaced.contains(&replica) => {
+                    self.take_away(replica, Absence::Replacement)?
+                }
+                Some(seen) if seen.location.runs() => {
+                    if let Some(file) = seen.current() {
+                        self.note_keys(replica, &file.replica)?;
+                        continue;
+                    }
+                }
+                // It has begun to join, so the others may know its keys.
+                Some(seen) if seen.has_genesis => self.act(replica, Action::Start),
+                // The record lists replicas without gaps.
+                None if replica.index() > self.replicas.len() => {}
+                _ => self.act(replica, Action::Create),
+            }
+            silent = silent.or(Some(replica));
+        }
+        silent.map_or(Ok(()), |replica| Err(Wait::Published { replica }.into()))
+    }
+
+    /// Notes the keys that a new replica has published.
+    pub(super) fn note_keys(&mut self, replica: ReplicaId, public: &Public) -> Planned {
+        if self.record.needed_core() == CoreKind::Tpm && !is_certified(public) {
+            return Err(DeployError::unclear(replica, "no TPM has certified its trusted core").into());
+        }
+        self.record.replicas[replica.index()].public = Some(public.clone());
+        Ok(())
+    }
+
+    fn order_members(&mut self, present: &Present, stage: &Stage) -> Planned {
+        let protocol = protocol_of(&stage.protocol)?;
+        let other =
+            Some(protocol.profile().model).filter(|model| *model != present.voters.protocol.profile().model);
+        let members = (0..stage.replicas).map(|index| self.member(ReplicaId::at(index), other));
+        let next = Membership { protocol, faults: stage.faults, members: members.collect::<Result<_, _>>()? };
+        let (signer, service) = self.signer()?;
+        let order =
+            Reconfiguration::sign(signer, service, present.configuration, present.voters.clone(), next);
+        let joining =
+            stage.join.iter().filter(|replica| !self.inventory.machines[replica.index()].has_genesis);
+        self.push(Step::Reconfigure {
+            order: Box::new(order),
+            joining: joining.copied().collect(),
+            to: self.answering(),
+        });
+        Ok(())
+    }
+
+    /// A member as the order names it: with its current incarnation, or with the one on which a protocol for
+    /// `other` kinds of faults counts.
+    fn member(&self, replica: ReplicaId, other: Option<FaultModel>) -> Result<Member, DeployError> {
+        let known = || self.record.replicas.get(replica.index())?.public.clone();
+        let public = self.admissible(replica).ok().flatten().or_else(known);
+        let public = public.ok_or_else(|| DeployError::unclear(replica, "it has not published its keys"))?;
+        let seen = &self.inventory.machines[replica.index()];
+        // A replica that is away is readmitted when it returns.
+        let Some((model, file)) = other.zip(seen.current()) else { return Ok(public.member()) };
+        let incarnation = match file.incarnations {
+            Some(incarnations) => incarnations.under(model),
+            // A replica that waits for its genesis has only one.
+            None if !seen.has_genesis => file.replica.incarnation,
+            None => {
+                let why = "its program or its agent is of an earlier release; `smrcloud up` replaces them";
+                return Err(DeployError::unclear(replica, why));
+            }
+        };
+        Ok(Public { incarnation, ..public }.member())
+    }
+
+    /// Makes the wanted blueprint the current one.
+    fn complete(&mut self, change: Change, present: &Present) -> Planned {
+        let blueprint = &mut self.record.blueprint;
+        *blueprint = blueprint.with_group_of(&change.blueprint);
+        blueprint.number += 1;
+        (blueprint.choices, blueprint.warnings) = (change.blueprint.choices, change.blueprint.warnings);
+        self.record.change = None;
+        self.record.follow(&[]);
+        // Clients that have asked for the signature of the service continue to get it.
+        if let Some(descriptor) =
+            self.record.descriptor.as_mut().filter(|it| it.proofs.contains(&ProofKind::Channel))
+        {
+            descriptor.proofs = proofs(present.voters.protocol);
+        }
+        // Their shares of the service key are void now.
+        self.push(Step::DeleteReplaced);
+        self.report(Progress::Regrouped { replicas: self.record.blueprint.replicas });
+        let replicas: Vec<ReplicaId> =
+            self.those(|health| !has_erased(health, present)).into_iter().collect();
+        if !replicas.is_empty() {
+            self.report(Progress::Unerased { name: change.blueprint.name, replicas });
+        }
+        Ok(())
+    }
+}
+
+impl Change {
+    /// Whether the wait for stragglers in this configuration continues. The first call begins it.
+    fn still_waits(&mut self, configuration: ConfigurationNumber, now: Timestamp) -> bool {
+        self.waits.take_if(|(begun_in, _)| *begun_in != configuration);
+        let (_, since) = self.waits.get_or_insert((configuration, now));
+        now.0.abs_diff(since.0) < STRAGGLER_TIMEOUT_MS
+    }
+}
+
+/// Whether a member runs, and will soon take part fully.
+fn comes(replica: &ReplicaHealth) -> bool {
+    match &replica.state {
+        // Without its certificate, it serves no clients.
+        ReplicaState::Up { status } => {
+            status.halted.is_none() && (replica.part() != Part::Full || !status.certified)
+        }
+        ReplicaState::Down { is_away, .. } => !is_away,
+        ReplicaState::Ended { .. } => false,
+    }
+}
+
+/// Whether a member runs, and will soon erase its previous share.
+fn erases(replica: &ReplicaHealth, present: &Present) -> bool {
+    let status = replica.status().filter(|status| status.halted.is_none());
+    status.is_some_and(|status| status.old_shares == OldShares::Erasing || status.epoch < present.epoch)
+}
+
+/// Whether a member reports that it has only the current share.
+fn has_erased(replica: &ReplicaHealth, present: &Present) -> bool {
+    replica
+        .status()
+        .is_some_and(|status| status.old_shares == OldShares::Erased && status.epoch >= present.epoch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn a_change_waits_for_a_limited_time_in_each_configuration() {
+        let (mut change, timeout) = (Change::to(blueprint("kv", 1)), STRAGGLER_TIMEOUT_MS);
+        let looks = [(3, 500), (3, 499 + timeout), (3, 500 + timeout), (4, 501 + timeout)];
+        let waits =
+            looks.map(|(number, now)| change.still_waits(ConfigurationNumber(number), Timestamp(now)));
+        assert_eq!(waits, [true, true, false, true]);
+    }
+}

@@ -1,0 +1,143 @@
+//! What a planner reports, as data. The command line describes it in words.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::Serialize;
+use smr_plan::{Choice, ServiceName};
+use smr_replica::Settings;
+use smr_replica::witness::Difference;
+use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
+
+use super::stages::Stage;
+use super::wait::Wait;
+use crate::inventory::problem::NewIncarnation;
+use crate::state::builds::Builds;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum News {
+    /// For the user of a command.
+    Progress(Progress),
+    /// For the log of a supervisor.
+    Repaired(Repair),
+    /// A failure that a later round may overcome.
+    Failed(String),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Progress {
+    /// The planner has changed a choice, now that it knows the program.
+    Chosen(Choice),
+    /// The directory of a new service exists.
+    Prepared { dir: PathBuf },
+    /// A stopped service continues.
+    Found { dir: PathBuf },
+    /// The description does not list clients, so the earlier list stays.
+    KeepsClients { listed: usize },
+    /// The description has no settings, so the earlier ones stay.
+    KeepsSettings { settings: Settings },
+    /// The others continue without this replica.
+    NotStarted { replica: usize, why: String },
+    /// These replicas continue from copies of their stores.
+    Copies { replicas: Vec<ReplicaId> },
+    /// Replicas read their disks.
+    Returning { ready: usize, of: usize },
+    /// Some links between replicas, or to them, stay down.
+    LinksDown { report: String },
+    /// Too few trusted cores are left, so all replicas are asked for their last slot.
+    Asking { of: usize },
+    /// A rescue continues without these replicas.
+    Without { replicas: BTreeSet<ReplicaId> },
+    /// All replicas have reported their last slot: this configuration ended, and one with new trusted cores
+    /// begins.
+    Restarting { configuration: ConfigurationNumber, slot: Slot },
+    /// An earlier release kept no copy of the program. The described one is copied now.
+    FirstKept,
+    /// The service runs this file, because a copy of it behaves differently.
+    InPlace { program: PathBuf },
+    /// The described program tries a copy of the state.
+    Rehearsing,
+    /// The service accepts no more commands before another program takes over.
+    Finishing,
+    /// The described program takes over.
+    Changing,
+    /// The described program takes over although the previous one has not finished.
+    Replacing,
+    /// The new program failed, so the previous one continues.
+    GoingBack,
+    /// A replica is silent, because its replay differs from what it executed before.
+    ReplayDiffers { difference: Difference },
+    /// The process of a replica runs.
+    Started { replica: usize, of: usize },
+    /// A replica has made its keys.
+    Listening { replica: usize, address: String },
+    /// All replicas have the genesis.
+    Begun { service: ServiceId },
+    /// The replicas generate the service key. One of them describes the progress of that.
+    Forming { ready: usize, of: usize, ceremony: String },
+    /// The replicas have an order for other members.
+    Regrouping(Stage),
+    /// A replica has restarted with a trusted core, which the next protocol needs.
+    GotCore { replica: ReplicaId },
+    /// The next order has to wait.
+    Waiting { until: Wait },
+    /// These members may still have earlier shares of the service key.
+    Unerased { name: ServiceName, replicas: Vec<ReplicaId> },
+    /// The service has the wanted members.
+    Regrouped { replicas: u16 },
+    /// Enough replicas state the same service key.
+    Agreed { replicas: usize, needed: usize },
+}
+
+/// The names in JSON are released.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(tag = "mend", rename_all = "snake_case")]
+pub enum Repair {
+    Restart {
+        replica: ReplicaId,
+    },
+    /// The replica restarts, because a command computes without end in it.
+    Renew {
+        replica: ReplicaId,
+    },
+    /// The next restart follows after a pause, because the replica exited soon after the last one.
+    Wait {
+        replica: ReplicaId,
+        pause_ms: u64,
+    },
+    #[serde(rename = "vouch")]
+    Readmit(NewIncarnation),
+    /// A restart certificate is signed, because too few trusted cores are left.
+    #[serde(rename = "revive")]
+    RestartCores,
+    /// The replica has received the current clients, settings and addresses.
+    #[serde(rename = "admit")]
+    Configure {
+        replica: ReplicaId,
+    },
+    /// A new replica is to take the place of this one.
+    Replace {
+        replica: ReplicaId,
+    },
+    /// The same for one that lies or is often wrong, at most once a day.
+    ReplaceSuspect {
+        replica: ReplicaId,
+    },
+    /// The members are to deal new shares of the service key, at most once an hour.
+    Refresh,
+    /// The replicas have an order for other members or new shares.
+    Regroup,
+}
+
+impl Progress {
+    /// Names the builds that run from their original files.
+    pub(crate) fn in_place(builds: &Builds) -> impl Iterator<Item = Progress> {
+        builds.all().filter_map(|build| Some(Progress::InPlace { program: build.original.clone()? }))
+    }
+}
+
+impl From<Progress> for News {
+    fn from(progress: Progress) -> News {
+        News::Progress(progress)
+    }
+}

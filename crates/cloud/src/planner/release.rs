@@ -1,0 +1,291 @@
+//! Changes the program of a service. A replica executes the commands above its last checkpoint again, and
+//! another program might answer them differently. So another program begins only where no command lies above
+//! a checkpoint.
+//!
+//! ```text
+//!   the described program is the current one --> start
+//!   another program --> rehearse --> serve with the current one --> finish --> stop all replicas
+//!       n-f replicas have finished after the same slot --> start the new one, and go back if it fails
+//!       otherwise --> start the current one
+//! ```
+
+use std::collections::BTreeSet;
+
+use smr_wire::{ReplicaId, Slot};
+
+use super::news::Progress;
+use super::release_orders::both;
+use super::round::{Planned, Round};
+use super::startup::{Phase, Startup};
+use super::step::{Action, Step};
+use super::wait::Wait;
+use crate::inventory::replica_health::out_of_reach;
+use crate::provider::rehearsal::Rehearsal;
+use crate::state::blueprint::finished_needed;
+use crate::state::builds::{Before, Builds, Runs};
+use crate::state::error::DeployError;
+use crate::state::options::Losses;
+
+pub(super) struct Candidate {
+    pub(super) builds: Builds,
+    pub(super) rehearsal: Option<Rehearsal>,
+}
+
+/// What `up` does after a failure.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Fallback {
+    Fail,
+    /// It continues with the current program.
+    Stay,
+    /// It returns to the previous program, if the current one has answered no command.
+    GoBack,
+}
+
+impl Startup {
+    /// # Errors
+    /// There is no program to fall back to.
+    pub(super) fn fall_back(&mut self, error: DeployError) -> Result<(), DeployError> {
+        self.selection = None;
+        self.phase = match self.fallback {
+            Fallback::Fail if self.candidate.is_some() => return Err(error.under_the_old_program()),
+            Fallback::Fail => return Err(error),
+            Fallback::GoBack => Phase::Abort(error),
+            Fallback::Stay => {
+                (self.shortfalls.unchanged, self.candidate) = (Some(error.to_string()), None);
+                Phase::Start
+            }
+        };
+        Ok(())
+    }
+}
+
+impl Round<'_> {
+    pub(super) fn fallback_to_current(&self) -> Fallback {
+        if self.wanted.runs.is_some() { Fallback::Stay } else { Fallback::Fail }
+    }
+
+    pub(super) fn fallback_to_previous(&self) -> Fallback {
+        if self.wanted.runs.as_ref().is_some_and(|runs| runs.before.is_some()) {
+            Fallback::GoBack
+        } else {
+            Fallback::Fail
+        }
+    }
+
+    /// Plans the phases in which the program changes.
+    pub(super) fn release(&mut self, up: &mut Startup) -> Planned {
+        let phase = match std::mem::replace(&mut up.phase, Phase::Start) {
+            Phase::Abort(error) => {
+                self.stop_all();
+                return up.enter(Phase::GoBack(error));
+            }
+            Phase::GoBack(error) => return self.go_back(error, up),
+            phase => phase,
+        };
+        up.fallback = self.fallback_to_current();
+        let Candidate { builds, rehearsal } = up.candidate.as_ref().expect("the program was copied");
+        let (builds, has_no_state) = (builds.clone(), *rehearsal == Some(Rehearsal::NoState));
+        let Some(kept) = &self.wanted.runs else {
+            return self.replace_program(builds, Progress::FirstKept, up);
+        };
+        let files = up.asked.builds().to_vec();
+        let rehearse = Step::Rehearse { builds: builds.clone(), current: kept.program.clone(), files };
+        match phase {
+            Phase::Compare if kept.program.is_same(&builds) => {
+                // The same program may have another path now.
+                if kept.program != builds {
+                    self.push(Step::Select(Runs { program: builds, ..kept.clone() }));
+                }
+                self.name_program(up);
+                self.start_all(up)
+            }
+            Phase::Compare if up.options.replaces_program => {
+                self.replace_program(builds, Progress::Replacing, up)
+            }
+            Phase::Compare => {
+                self.report(Progress::Rehearsing);
+                self.push(rehearse);
+                up.enter(Phase::Rehearsed)
+            }
+            Phase::Rehearsed => {
+                // Builds that stay would execute commands before the log names the others, so the old program
+                // has to order that. A replica that lags may still catch up, and then keeps its store.
+                let keeps_some = (1..builds.all().count()).contains(&builds.new_since(&kept.program).count());
+                if keeps_some || self.rest().is_none_or(|rest| !rest.behind.is_empty()) {
+                    return self.start_all(up);
+                }
+                self.stop_all();
+                up.enter(Phase::Select)
+            }
+            Phase::Finish => {
+                if let Some(due) = both(self.record.blueprint.faults, self.replicas, &builds.digests())? {
+                    up.phase = Phase::Finish;
+                    self.order_release(due)?;
+                    return self.wait_in_time(Wait::Ordered, up);
+                }
+                self.report(Progress::Finishing);
+                self.push(Step::Finish);
+                // A service that is younger than its first checkpoint has one only now.
+                if has_no_state {
+                    self.push(rehearse);
+                }
+                self.stop_all();
+                up.enter(Phase::Select)
+            }
+            _ => self.select(builds, kept, up),
+        }
+    }
+
+    /// Continues once the replicas serve with the selected program.
+    pub(super) fn served(&mut self, up: &mut Startup) -> Planned {
+        let Some(runs) = &self.wanted.runs else { return self.await_orders(up) };
+        if let Some(before) = &runs.before {
+            up.fallback = Fallback::Fail;
+            self.push(Step::Select(Runs {
+                earlier: Some(before.program.clone()),
+                ..Runs::only(runs.program.clone())
+            }));
+        }
+        match &up.candidate {
+            Some(candidate) if !candidate.builds.is_same(&runs.program) => {
+                self.order_program()?;
+                return up.enter(Phase::Finish);
+            }
+            // The service has gone back to the described program.
+            Some(_) => self.name_program(up),
+            None => {}
+        }
+        if runs.before.is_some() {
+            self.push(Step::DeletePrograms);
+        }
+        self.await_orders(up)
+    }
+
+    /// Selects the described program for replicas that have finished and stopped.
+    fn select(&mut self, builds: Builds, kept: &Runs, up: &mut Startup) -> Planned {
+        let Rest { slot, behind } = self.rest().ok_or(DeployError::Unfinished)?;
+        let has_store = |replica: &ReplicaId| {
+            self.inventory.stores.get(replica).is_some_and(|store| store.is_copy.is_some())
+        };
+        for replica in behind.into_iter().filter(has_store).collect::<Vec<_>>() {
+            self.act(replica, Action::DiscardStore);
+        }
+        let before = Some(before(kept, slot)).filter(|before| !before.program.is_same(&builds));
+        self.push(Step::Select(Runs { before, ..Runs::only(builds) }));
+        self.name_program(up);
+        up.selection = Some(Progress::Changing);
+        up.enter(Phase::Start)
+    }
+
+    /// Selects the described program without waiting for the current one to finish.
+    fn replace_program(&mut self, builds: Builds, how: Progress, up: &mut Startup) -> Planned {
+        // Replicas with different programs would answer the same command differently.
+        self.stop_all();
+        self.push(Step::Select(Runs { replaces: true, ..Runs::only(builds) }));
+        self.name_program(up);
+        up.selection = Some(how);
+        up.enter(Phase::Start)
+    }
+
+    /// Notes that the described program is the one of the service.
+    fn name_program(&mut self, up: &mut Startup) {
+        (up.candidate, up.shortfalls.unchanged) = (None, None);
+        self.record.blueprint.application = up.asked.application.clone();
+        self.record.blueprint.programs.clone_from(&up.asked.programs);
+    }
+
+    /// Selects the previous program, unless the new one may have answered a command: only that one can give
+    /// the same answer again.
+    fn go_back(&mut self, error: DeployError, up: &mut Startup) -> Planned {
+        let Some(before) = self.wanted.runs.as_ref().and_then(|runs| runs.before.as_ref()) else {
+            return Err(error.into());
+        };
+        // The log still names the previous program if f+1 replicas exited for it. Fewer may only have lagged.
+        let builds = before.program.digests();
+        let need_it =
+            self.those(|health| health.needed_program().is_some_and(|needs| builds.contains(&needs)));
+        if self.rest().is_none_or(|rest| rest.slot != before.slot)
+            && need_it.len() <= self.record.blueprint.faults.into()
+        {
+            return Err(error.into());
+        }
+        self.push(Step::Select(Runs::only(before.program.clone())));
+        (up.shortfalls.unchanged, up.selection) = (Some(error.to_string()), Some(Progress::GoingBack));
+        up.enter(Phase::Start)
+    }
+
+    /// A replica that is out of reach continues, and learns from the log that it needs another program.
+    fn stop_all(&mut self) {
+        self.push(Step::StopAllBut(out_of_reach(&self.record, &self.inventory.machines, Losses::Refused)));
+    }
+
+    /// Where another program may begin now. A replica that still runs has not finished.
+    fn rest(&self) -> Option<Rest> {
+        let finished = self.record.replica_ids().map(|replica| self.inventory.stores.get(&replica)?.finished);
+        rest(&finished.collect::<Vec<_>>(), finished_needed(&self.record.blueprint))
+    }
+}
+
+/// Where another program may begin.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Rest {
+    /// The last slot with a command.
+    slot: Slot,
+    /// Replicas that have not finished after this slot. They discard their store and fetch the state of the
+    /// others.
+    behind: BTreeSet<ReplicaId>,
+}
+
+/// Finds that place from the slots after which replicas have finished. At least `needed` replicas must have
+/// finished after the same slot. Every decision needs one of their votes, so there is none above it.
+fn rest(finished: &[Option<Slot>], needed: usize) -> Option<Rest> {
+    let rest = |slot: Slot| {
+        let others = finished.iter().enumerate().filter(|(_, other)| **other != Some(slot));
+        Rest { slot, behind: others.map(|(replica, _)| ReplicaId::at(replica)).collect() }
+    };
+    let fewest = finished.iter().flatten().copied().map(rest).min_by_key(|rest| rest.behind.len());
+    fewest.filter(|rest| finished.len() - rest.behind.len() >= needed)
+}
+
+/// The program to go back to if a new one begins after `slot` and fails: the last program that has answered a
+/// command.
+fn before(kept: &Runs, slot: Slot) -> Before {
+    match &kept.before {
+        Some(before) if before.slot == slot => before.clone(),
+        _ => Before { program: kept.program.clone(), slot },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_crypto::Digest;
+
+    use super::*;
+    use crate::state::builds::Program;
+
+    const AT_8: Option<Slot> = Some(Slot(8));
+    const AT_16: Option<Slot> = Some(Slot(16));
+
+    #[test]
+    fn another_program_begins_only_where_no_command_is_executed_again() {
+        let at = |slot, behind: &[u16]| {
+            Some(Rest { slot: Slot(slot), behind: behind.iter().copied().map(ReplicaId).collect() })
+        };
+        assert_eq!(rest(&[AT_8; 4], 3), at(8, &[]));
+        assert_eq!(rest(&[AT_8, None, AT_8, AT_8], 3), at(8, &[1]));
+        assert_eq!(rest(&[AT_16, AT_16, AT_8, AT_16], 3), at(16, &[2]));
+        assert_eq!(rest(&[AT_8, AT_8, AT_16, AT_16], 3), None, "commands up to slot 16 may be answered");
+        assert_eq!(rest(&[AT_8, AT_8, None, None], 3), None);
+    }
+
+    #[test]
+    fn only_a_program_that_has_answered_is_one_to_go_back_to() {
+        let build = |seed| Program { digest: Digest([seed; 32]), original: None };
+        let program = |seed| Builds::new(build(seed), Vec::new());
+        let at = |seed, slot| Before { program: program(seed), slot: Slot(slot) };
+        let tried = Runs { before: Some(at(1, 8)), ..Runs::only(program(2)) };
+        assert_eq!(before(&tried, Slot(8)), at(1, 8));
+        assert_eq!(before(&tried, Slot(16)), at(2, 16));
+        assert_eq!(before(&Runs::only(program(1)), Slot(8)), at(1, 8));
+    }
+}

@@ -1,0 +1,274 @@
+//! Repairs of a running service: restarts replicas that have exited, readmits those that lost their votes,
+//! and asks for the replacement of those that cannot return.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use smr_node::operator::Order;
+use smr_node::{Cause, NodeStatus};
+use smr_wire::{ReplicaId, Timestamp};
+
+use super::certificates::Restart;
+use super::news::{News, Repair};
+use super::round::{Condition, Planned, Round};
+use super::rules::Absence;
+use super::step::{Action, Step};
+use super::wait::Wait;
+use super::wish::Wish;
+use crate::inventory::diagnosis::{Diagnosis, statuses};
+use crate::inventory::problem::{Problem, REPLACE_AFTER, Verdict};
+use crate::inventory::replica_health::ReplicaHealth;
+use crate::state::blueprint::needed;
+use crate::state::error::DeployError;
+
+/// The first pause between two restarts of a replica. It doubles each time.
+const BACK_OFF: Duration = Duration::from_secs(1);
+const BACK_OFF_MAX: Duration = Duration::from_secs(60);
+
+/// After a replica has voted for this time, its next exit counts as a new problem.
+const WELL_AFTER: Duration = Duration::from_secs(60);
+
+/// A replica that reports another history than the others for this time has not healed by itself.
+const SUSPECT_AFTER: Duration = Duration::from_secs(60);
+
+/// A replica that is suspected again within this time is not replaced again: the fault is in its machine.
+const SUSPECT_AGAIN_MS: u64 = 24 * 3_600_000;
+
+/// A member that lacks its share, or keeps an earlier one, gets a new share after this time.
+const REFRESH_AFTER: Duration = Duration::from_secs(60);
+
+/// Pause between two refreshes. A faulty member could ask for them without end.
+const REFRESH_AGAIN_MS: u64 = 3_600_000;
+
+/// The recent restarts of replicas.
+#[derive(Default)]
+pub(super) struct Restarts {
+    /// Their number, and the earliest time for the next one.
+    attempts: BTreeMap<ReplicaId, (u32, Duration)>,
+    /// The time of the last plan.
+    now: Duration,
+}
+
+impl Restarts {
+    pub(super) fn attempted(&mut self, replica: ReplicaId) {
+        let (count, next) = self.attempts.entry(replica).or_default();
+        *next = self.now + BACK_OFF.saturating_mul(1 << (*count).min(16)).min(BACK_OFF_MAX);
+        *count = count.saturating_add(1);
+    }
+}
+
+impl Round<'_> {
+    /// Plans for a supervisor. A failure of one part does not hold up the others.
+    pub(super) fn supervise(&mut self) -> Planned {
+        let diagnosis = self.observe();
+        self.repair(&diagnosis);
+        if !self.is_zone {
+            let planned = self.send_orders().and_then(|()| self.change_members());
+            self.tolerate(planned);
+        }
+        Err(Wait::Performed.into())
+    }
+
+    pub(super) fn repair(&mut self, diagnosis: &Diagnosis) {
+        self.memory.restarts.now = self.now.elapsed;
+        for status in statuses(self.replicas).filter(|status| status.votes) {
+            if self.outlasts(Condition::Votes(status.replica), WELL_AFTER) {
+                self.memory.restarts.attempts.remove(&status.replica);
+            }
+        }
+        // No restarted replica could get the state back.
+        if diagnosis.problems.iter().any(|problem| matches!(problem, Problem::StateLost { .. })) {
+            return;
+        }
+        if !self.is_zone {
+            let wished = self.ask_for_renewals(diagnosis);
+            self.tolerate(wished);
+        }
+        for problem in &diagnosis.problems {
+            let planned = match *problem {
+                Problem::Ended { replica, .. } => self.restart(replica),
+                Problem::Endless { replica } => self.end_computation(replica, diagnosis),
+                Problem::CoresLost if self.is_zone => Err(DeployError::CoresLost.into()),
+                _ => Ok(()),
+            };
+            self.tolerate(planned);
+        }
+        match self.restart_cores(&[].into()) {
+            Ok(Restart::Needless | Restart::Waits(_)) => self.readmit_all(diagnosis),
+            planned => self.tolerate(planned.map(drop)),
+        }
+        let uninformed = &self.record.uninformed() & &self.answering();
+        if !uninformed.is_empty() {
+            self.push(Step::Configure(uninformed));
+        }
+        self.introduce_members();
+    }
+
+    /// Restarts a replica that has exited, or lets it wait.
+    fn restart(&mut self, replica: ReplicaId) -> Planned {
+        let (now, kept) = (self.now, &mut self.record.replicas[replica.index()]);
+        // The change that created it starts it again.
+        if kept.public.is_none() {
+            return Ok(());
+        }
+        let next = self.memory.restarts.attempts.get(&replica).map(|(_, next)| *next);
+        if let Some(next) = next.filter(|next| now.elapsed < *next) {
+            if kept.again_at.is_none_or(|at| at < now.clock) {
+                let pause_ms = u64::try_from((next - now.elapsed).as_millis()).unwrap_or(u64::MAX);
+                kept.again_at = Some(now.clock.plus_ms(pause_ms));
+                self.report(News::Repaired(Repair::Wait { replica, pause_ms }));
+            }
+            return Ok(());
+        }
+        self.act(replica, Action::Wake);
+        // A replica whose store lacks votes begins a new incarnation, and fetches the state. That takes enough
+        // others. Without them, only the user can tell whether the service has run since the copy.
+        if !self.is_zone && self.those(|health| !health.has_ended()).len() < needed(&self.record.blueprint) {
+            let Some(store) = self.inventory.stores.get(&replica) else {
+                self.inventory.errors.iter().for_each(|error| self.report(News::Failed(error.clone())));
+                return Ok(());
+            };
+            if store.is_copy == Some(true) {
+                self.accept_copies(false)?;
+            }
+        }
+        self.act(replica, Action::Start);
+        Ok(())
+    }
+
+    /// Accepts stores that are copies, for example from a backup, and returns their replicas. A copy lacks the
+    /// later promises of its replica, which could then break them. So the user has to vouch for copies, unless
+    /// all stores are copies, as after a move to another machine.
+    pub(super) fn accept_copies(&mut self, are_trusted: bool) -> Planned<Vec<ReplicaId>> {
+        let is_copy = |health: &ReplicaHealth| {
+            if health.has_ended() { self.inventory.stores.get(&health.replica)?.is_copy } else { Some(false) }
+        };
+        let copies = self.those(|health| is_copy(health) == Some(true));
+        let has_originals = self.replicas.iter().any(|health| is_copy(health) == Some(false));
+        if let Some(&replica) = copies.first().filter(|_| has_originals && !are_trusted) {
+            return Err(DeployError::Copies {
+                replica,
+                dir: self.inventory.machines[replica.index()].dir.clone(),
+            }
+            .into());
+        }
+        // All at once. Otherwise, if some replicas did not start, the next round would refuse the other copies.
+        copies.iter().for_each(|replica| self.act(*replica, Action::AcceptCopy));
+        Ok(copies.into_iter().collect())
+    }
+
+    /// Restarts a replica in which a command computes without end: one at a time, while no other is away.
+    fn end_computation(&mut self, replica: ReplicaId, diagnosis: &Diagnosis) -> Planned {
+        let is_calm = self.memory.restarts.attempts.is_empty() && self.record.change.is_none();
+        if is_calm && !self.is_zone && diagnosis.verdict == Verdict::Healthy && self.taken_away().is_empty() {
+            self.take_away(replica, Absence::Restart)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the last order for members to replicas that were away when it came into force. One report is
+    /// enough here: the order is signed already, and the members that know it may be too few to continue.
+    fn introduce_members(&mut self) {
+        let newest = statuses(self.replicas).max_by_key(|status| status.configuration);
+        let Some((newest, order)) = newest.zip(self.wanted.last_order.as_ref()) else { return };
+        let is_behind = |status: &NodeStatus| {
+            status.configuration < newest.configuration && status.members != newest.members
+        };
+        let to = self.those(|health| health.status().is_some_and(is_behind));
+        if !to.is_empty() && order.next.voters().keys == newest.members {
+            self.push(Step::Send {
+                what: "the current members",
+                order: Order::Reconfigure(order.clone()),
+                to,
+            });
+        }
+    }
+
+    /// Stores the wishes of the supervisor itself: for new replicas, and for new shares.
+    fn ask_for_renewals(&mut self, diagnosis: &Diagnosis) -> Planned {
+        let (now, is_healthy) = (self.now.clock, diagnosis.verdict == Verdict::Healthy);
+        let is_older = |last: Option<&Timestamp>, age_ms| last.is_none_or(|last| now.since(*last) >= age_ms);
+        for problem in &diagnosis.problems {
+            if let Problem::Broken { replica, last } = problem
+                && last.cause == Cause::DirectoryLost
+                && self.outlasts(Condition::DirectoryLost(*replica), REPLACE_AFTER)
+                && diagnosis.f > 0
+                && diagnosis.up >= diagnosis.needed
+                && !self.is_replaced(*replica)
+            {
+                self.ask_for(Wish::Replicas([*replica].into()), Repair::Replace { replica: *replica })?;
+            }
+        }
+        // The service has to continue without a suspect.
+        if let Some(replica) =
+            self.suspect(diagnosis).filter(|_| diagnosis.f > 0 && diagnosis.up > diagnosis.needed)
+            && is_older(self.record.suspected.get(&replica), SUSPECT_AGAIN_MS)
+        {
+            self.record.suspected.insert(replica, now);
+            self.ask_for(Wish::Replicas([replica].into()), Repair::ReplaceSuspect { replica })?;
+        }
+        if diagnosis
+            .problems
+            .iter()
+            .any(|problem| matches!(problem, Problem::NoShare(_) | Problem::OldShares(_)))
+            && self.outlasts(Condition::LacksShares, REFRESH_AFTER)
+            && is_healthy
+            && is_older(self.record.refreshed.as_ref(), REFRESH_AGAIN_MS)
+        {
+            self.record.refreshed = Some(now);
+            self.ask_for(Wish::Shares, Repair::Refresh)?;
+        }
+        let is_idle = is_healthy && self.record.change.is_none();
+        if let Some(plan) = self.record.rejuvenation.as_mut().filter(|plan| is_idle && plan.at <= now) {
+            // The group may have shrunk since the last turn.
+            let replica = ReplicaId::at(plan.next.index() % diagnosis.n);
+            (plan.next, plan.at) =
+                (ReplicaId::at((replica.index() + 1) % diagnosis.n), now.plus_ms(plan.every_ms));
+            self.ask_for(Wish::Replicas([replica].into()), Repair::Replace { replica })?;
+        }
+        Ok(())
+    }
+
+    /// Whether the change in the record replaces or removes this replica, or is about to let it join.
+    fn is_replaced(&self, replica: ReplicaId) -> bool {
+        self.record.change.as_ref().is_some_and(|change| {
+            change.replaced.contains(&replica)
+                || replica.0 >= change.blueprint.replicas
+                || !self.is_member(replica)
+        })
+    }
+
+    fn ask_for(&mut self, wish: Wish, repair: Repair) -> Planned {
+        wish.note(&mut self.record)?;
+        self.report(News::Repaired(repair));
+        Ok(())
+    }
+
+    /// A replica whose state is wrong again and again, or which lies.
+    fn suspect(&mut self, diagnosis: &Diagnosis) -> Option<ReplicaId> {
+        let mut suspects = Vec::new();
+        for problem in &diagnosis.problems {
+            match problem {
+                Problem::StateOftenWrong { replica } | Problem::Accused { replica } => {
+                    suspects.push(*replica);
+                }
+                Problem::Dissent { slot, replicas, is_survived: true }
+                    if diagnosis.reports().confirm(|status| {
+                        status.executed == *slot && !replicas.contains(&status.replica)
+                    }) =>
+                {
+                    suspects.extend(
+                        replicas
+                            .iter()
+                            .filter(|replica| self.outlasts(Condition::Dissents(**replica), SUSPECT_AFTER)),
+                    );
+                }
+                _ => {}
+            }
+        }
+        suspects.first().copied()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,85 @@
+//! The rules that every plan keeps. The simulator checks them after each step.
+//!
+//! 1. **No more replicas are away than the service survives.** Only [`Round::take_away`] stops a member that
+//!    works. A release is the one exception: it stops all replicas, after they have finished their commands.
+//! 2. **A step is checked before its harmful half.** A replica is stopped or erased only after the program and
+//!    the place for its next start were checked. A new program rehearses before the old one stops.
+//! 3. **Nothing is concluded from fewer than f+1 reports.** Facts about the service come from
+//!    [`Reports`](crate::inventory::reports::Reports). A single report counts only against its own replica, or
+//!    as a reason to send nothing. An explicit `rescue`, `restore` or `down --erase` needs no quorum.
+//! 4. **Every wish can be withdrawn**; see [`Wish`](super::wish::Wish). The log may still accept an order that
+//!    was signed before, so another order ends its configuration before a replica is retired.
+//! 5. **Every order is sent again until the log has it.** An order is due as long as the reports differ from
+//!    the record. The planner does not remember that it has sent one.
+
+use std::collections::BTreeSet;
+
+use smr_wire::ReplicaId;
+
+use super::round::{Planned, Round};
+use super::step::{Action, Step};
+use super::wait::Wait;
+use crate::inventory::given_up;
+use crate::inventory::replica_health::Part;
+use crate::state::blueprint::needed;
+use crate::state::error::DeployError;
+
+/// Why a replica is taken away.
+#[derive(Clone, Copy)]
+pub(super) enum Absence {
+    Restart,
+    Replacement,
+}
+
+impl Round<'_> {
+    /// Restarts or replaces a replica, if the service continues without it.
+    pub(super) fn take_away(&mut self, replica: ReplicaId, absence: Absence) -> Planned {
+        self.working_without(&[replica].into(), needed(&self.record.blueprint))?;
+        let actions = match absence {
+            Absence::Restart => [Action::CheckStart, Action::Stop, Action::Start],
+            Absence::Replacement => [Action::CheckCreate, Action::Erase, Action::Create],
+        };
+        actions.into_iter().for_each(|action| self.act(replica, action));
+        Ok(())
+    }
+
+    /// The members that work, apart from those that are `gone`. Waits while fewer than `needed` do, and fails
+    /// if waiting would not change that.
+    pub(super) fn working_without(
+        &self,
+        gone: &BTreeSet<ReplicaId>,
+        needed: usize,
+    ) -> Planned<Vec<ReplicaId>> {
+        let taken = self.taken_away();
+        let works = |replica: &ReplicaId| {
+            self.is_member(*replica)
+                && self.replicas[replica.index()].part() == Part::Full
+                && !taken.contains(replica)
+        };
+        let staying =
+            (0..self.record.blueprint.replicas).map(ReplicaId).filter(|replica| !gone.contains(replica));
+        let (working, away): (Vec<_>, Vec<_>) = staying.partition(works);
+        if working.len() >= needed {
+            return Ok(working);
+        }
+        let spared = (working.len() + away.len()).saturating_sub(needed);
+        given_up::at_most(spared, away.iter().filter_map(|replica| self.replicas.get(replica.index())))
+            .map_err(DeployError::ChangeBlocked)?;
+        Err(Wait::OthersWork { away }.into())
+    }
+
+    /// The replicas that this plan stops.
+    pub(super) fn taken_away(&self) -> BTreeSet<ReplicaId> {
+        let stops = |step: &&Step| matches!(step, Step::Replica(_, Action::Stop | Action::Erase));
+        self.steps.iter().filter(stops).filter_map(Step::replica).collect()
+    }
+
+    /// Whether the replica with this number in the record votes in the current group. A new one that replaces
+    /// a member does not yet.
+    pub(super) fn is_member(&self, replica: ReplicaId) -> bool {
+        let is_named = |key| {
+            self.present.as_ref().is_none_or(|present| present.voters.keys.get(replica.index()) == Some(&key))
+        };
+        self.record.identity(replica).is_some_and(is_named)
+    }
+}

@@ -1,0 +1,506 @@
+//! Plans for `up`: starts a service, brings its program, clients and settings to those of the description, and
+//! waits until clients can use it.
+//!
+//! ```text
+//!   new service:       Create -------------------------------------------+
+//!   existing service:  Note --> Compare --> (release) --> Start --> Serve --> Order
+//! ```
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::Serialize;
+use smr_node::files::FileError;
+use smr_node::local::Local;
+use smr_plan::Blueprint;
+use smr_replica::Version;
+use smr_replica::restart::left_out;
+use smr_wire::ReplicaId;
+
+use super::certificates::{Restart, size, standings};
+use super::news::{News, Progress};
+use super::release::{Candidate, Fallback};
+use super::round::{Condition, Halt, Planned, Round};
+use super::step::{Action, Outcome, Step};
+use super::wait::Wait;
+use super::{Recovery, rights, settings};
+use crate::inventory::diagnosis::{Diagnosis, forgotten, has_voters, lost_disks, statuses, unheard};
+use crate::inventory::replays::Outlook;
+use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::{Detail, given_up};
+use crate::provider::rehearsal::READ_BYTES_PER_SECOND;
+use crate::state::blueprint::is_on_disk;
+use crate::state::error::{DeployError, NotConfigured};
+use crate::state::local::{self, local};
+use crate::state::options::{DeployOptions, Losses};
+use crate::state::record::Record;
+use crate::state::refusal::{DifferingReplay, Refusal};
+
+/// Once enough replicas serve, how long to wait for the others.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// How long `up` waits until the log has its orders.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What `up` is asked for, and how far it has come.
+pub(crate) struct Startup {
+    pub(super) asked: Blueprint,
+    pub(super) options: DeployOptions,
+    pub(super) phase: Phase,
+    /// The described program, until it is selected or refused.
+    pub(super) candidate: Option<Candidate>,
+    /// What follows if the last plan fails.
+    pub(super) fallback: Fallback,
+    /// To report once a program is selected.
+    pub(super) selection: Option<Progress>,
+    /// Whether the description asks for `auto`, which the record gets only after the release.
+    holds_back_auto: bool,
+    /// Whether the service and its stores are known to be no copies.
+    is_checked: bool,
+    /// Time that the replicas may need to read their stores.
+    reading: Duration,
+    started: BTreeSet<ReplicaId>,
+    /// Why the last replica that could not be started was not.
+    not_started: Option<DeployError>,
+    is_configured: bool,
+    pub(crate) shortfalls: Shortfalls,
+}
+
+#[derive(Debug)]
+pub(super) enum Phase {
+    /// Creates a service whose application has this name.
+    Create(String),
+    /// Takes the clients and settings into the record.
+    Note,
+    /// Compares the described program with the current one.
+    Compare,
+    /// The described program has tried the state.
+    Rehearsed,
+    /// Has the log name old and new builds, and the old program finish.
+    Finish,
+    /// The replicas have stopped for the described program.
+    Select,
+    /// Stops the replicas, whose new program has failed.
+    Abort(DeployError),
+    /// Selects the previous program again.
+    GoBack(DeployError),
+    Start,
+    Serve,
+    Order,
+}
+
+/// The parts of a description that are not in force.
+#[derive(Default)]
+pub(crate) struct Shortfalls {
+    /// Replicas that a rescue leaves out.
+    pub(crate) left_out: BTreeSet<ReplicaId>,
+    /// Why the service still runs the previous program.
+    pub(crate) unchanged: Option<String>,
+    pub(crate) not_configured: Vec<NotConfigured>,
+    pub(crate) pending: Vec<Pending>,
+}
+
+/// A part of a description that a command has not brought into force.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum Pending {
+    #[error(
+        "the settings that change on all replicas at once are not in force: too few replicas answer, or they run \
+         an earlier release. The supervisor repeats the change"
+    )]
+    Settings,
+    #[error(
+        "the list of clients is not in the log, so clients that may only read can write: too few replicas answer, \
+         or they run an earlier release. The supervisor repeats the change"
+    )]
+    Rights,
+    #[error("the command was interrupted before it changed the members. Repeat it")]
+    Members,
+    #[error(
+        "the scheduler `auto` is not in force: the replicas run a program that is older than {}. Build it with \
+         this release, and type `smrcloud up` with the description",
+        Version::V0_3_0
+    )]
+    Auto,
+    #[error("the scheduler stays as it was, because `auto` was described together with the new program")]
+    Scheduler,
+}
+
+impl Startup {
+    /// For a service that exists.
+    pub(crate) fn resuming(asked: &Blueprint, options: &DeployOptions) -> Startup {
+        Startup {
+            asked: asked.clone(),
+            options: options.clone(),
+            phase: Phase::Note,
+            candidate: None,
+            fallback: Fallback::Fail,
+            selection: None,
+            holds_back_auto: false,
+            is_checked: false,
+            reading: Duration::ZERO,
+            started: BTreeSet::new(),
+            not_started: None,
+            is_configured: false,
+            shortfalls: Shortfalls::default(),
+        }
+    }
+
+    /// For a new service, whose record and program are stored.
+    pub(crate) fn creating(asked: &Blueprint, options: &DeployOptions, application: String) -> Startup {
+        Startup { phase: Phase::Create(application), ..Startup::resuming(asked, options) }
+    }
+
+    pub(super) fn detail(&self) -> Detail {
+        match self.phase {
+            Phase::Create(_) | Phase::Finish | Phase::Serve | Phase::Order => Detail::All,
+            _ => Detail::Stores,
+        }
+    }
+
+    pub(super) fn succeeded(&mut self, step: &Step, outcome: Outcome, record: &Record) -> Vec<News> {
+        let progress = match (step, outcome) {
+            (Step::Replica(replica, Action::Start | Action::Create), _) => {
+                self.started.insert(*replica);
+                Some(Progress::Started { replica: replica.index(), of: record.blueprint.replicas.into() })
+            }
+            (Step::Begin(genesis), _) => Some(Progress::Begun { service: genesis.service() }),
+            (Step::Select(_), _) => self.selection.take(),
+            // It follows the checks.
+            (Step::SendAddresses, _) => {
+                self.is_checked = true;
+                None
+            }
+            (_, Outcome::Copied(builds)) => {
+                let news = Progress::in_place(&builds).map(News::from).collect();
+                self.candidate = Some(Candidate { builds, rehearsal: None });
+                return news;
+            }
+            (_, Outcome::Rehearsed(rehearsal)) => {
+                self.candidate.iter_mut().for_each(|candidate| candidate.rehearsal = Some(rehearsal.clone()));
+                None
+            }
+            (_, Outcome::Configured(not_configured)) => {
+                self.shortfalls.not_configured = not_configured;
+                None
+            }
+            (_, Outcome::Done) => None,
+        };
+        progress.map(News::from).into_iter().collect()
+    }
+
+    pub(super) fn failed(&mut self, step: &Step, error: DeployError) -> Result<Recovery, DeployError> {
+        match (step, &error) {
+            // A replica that cannot be started, for example because its disk is read-only, counts as exited.
+            (
+                Step::Replica(replica, Action::Start),
+                DeployError::Provider(_) | DeployError::File(FileError::Io { .. }),
+            ) => {
+                let progress = Progress::NotStarted { replica: replica.index(), why: error.to_string() };
+                self.not_started = Some(error);
+                Ok(Recovery::Continue(Some(progress.into())))
+            }
+            // The copies only take up space.
+            (Step::DeletePrograms, _) => Ok(Recovery::Continue(None)),
+            (Step::CopyProgram(_), DeployError::Another { .. }) => Err(error),
+            _ => self.fall_back(error).map(|()| Recovery::Replan),
+        }
+    }
+}
+
+impl Round<'_> {
+    /// Plans for [`Goal::Up`](super::Goal::Up).
+    pub(super) fn start_up(&mut self, up: &mut Startup) -> Planned {
+        up.fallback = Fallback::Fail;
+        let planned = match &up.phase {
+            Phase::Create(application) => self.create(&application.clone(), up),
+            Phase::Note => self.note_description(up),
+            Phase::Start => self.start_all(up),
+            Phase::Serve => self.serve(up),
+            Phase::Order => self.observe_orders(up),
+            _ => self.release(up),
+        };
+        let Err(Halt::Fail(error)) = planned else { return planned };
+        up.fall_back(error)?;
+        self.steps.clear();
+        Err(Wait::Performed.into())
+    }
+
+    fn note_description(&mut self, up: &mut Startup) -> Planned {
+        let (asked, before) = (&up.asked, self.record.blueprint.clone());
+        if let Some(rights) = before.rights().filter(|_| asked.clients.is_none()) {
+            self.report(Progress::KeepsClients { listed: rights.len() });
+        }
+        match (&asked.settings, before.settings.clone(), &self.wanted.genesis) {
+            (Some(asked), _, Some(genesis)) => {
+                genesis.config.with_all(asked).map_err(DeployError::from)?;
+            }
+            (None, Some(settings), _) if !settings.is_empty() => {
+                self.report(Progress::KeepsSettings { settings });
+            }
+            _ => {}
+        }
+        local::change(&mut self.record, asked);
+        // A supervisor orders what the record says, also after a failed or interrupted release, whose old
+        // program may not be atomic.
+        let blueprint = &mut self.record.blueprint;
+        up.holds_back_auto = blueprint.scheduler.is_auto()
+            && !before.scheduler.has_rounds()
+            && blueprint.relies_on_atomicity();
+        if up.holds_back_auto {
+            (blueprint.scheduler, blueprint.is_scheduler_planned) =
+                (before.scheduler, before.is_scheduler_planned);
+        }
+        // The rest may take minutes, and a revoked key must not be accepted for as long.
+        if !self.record.unconfigured.is_empty() {
+            self.push(Step::Configure(self.record.unconfigured.clone()));
+        }
+        // A replica in memory that stopped for another program would lose the state.
+        if !is_on_disk(&self.record.blueprint) {
+            return up.enter(Phase::Order);
+        }
+        self.record.replica_ids().for_each(|replica| self.act(replica, Action::Wake));
+        if self.wanted.runs.is_some() && up.options.keeps_program {
+            return up.enter(Phase::Start);
+        }
+        up.fallback = self.fallback_to_current();
+        self.push(Step::CopyProgram(Box::new(up.asked.clone())));
+        up.enter(Phase::Compare)
+    }
+
+    /// Starts all replicas that have exited, each with its own store and keys.
+    pub(super) fn start_all(&mut self, up: &mut Startup) -> Planned {
+        up.fallback = self.fallback_to_previous();
+        if up.candidate.is_none() && up.fallback == Fallback::Fail {
+            self.push(Step::DeletePrograms);
+        }
+        let exited = self.those(ReplicaHealth::has_ended);
+        let bytes: u64 = self.inventory.stores.values().map(|store| store.bytes).sum();
+        up.reading = up.reading.max(Duration::from_secs(bytes / READ_BYTES_PER_SECOND));
+        // Only once, because clients wait during a release.
+        if !up.is_checked {
+            self.push(Step::RefuseCopy(exited.clone()));
+            let replicas = self.accept_copies(up.options.trusts_copies)?;
+            if !replicas.is_empty() {
+                self.report(Progress::Copies { replicas });
+            }
+            // A replica that was restored from a backup may have old addresses.
+            self.push(Step::SendAddresses);
+        }
+        (self.record.stopped, self.record.refused, up.not_started) = (false, None, None);
+        // Without its directory, a replica would make new keys and wait for a genesis that does not come.
+        for replica in
+            exited.into_iter().filter(|replica| self.inventory.machines[replica.index()].has_genesis)
+        {
+            self.act(replica, Action::Start);
+        }
+        up.enter(Phase::Serve)
+    }
+
+    /// Waits until the replicas serve. Up to f may exit or stay unready.
+    fn serve(&mut self, up: &mut Startup) -> Planned {
+        up.fallback = self.fallback_to_previous();
+        let diagnosis = self.observe();
+        // The operator may have put the old code back for a replica whose replay differed before this command.
+        let silent = &self.those(ReplicaHealth::replay_differs) - &up.started;
+        for replica in &silent {
+            [Action::CheckStart, Action::Stop, Action::Start]
+                .into_iter()
+                .for_each(|action| self.act(*replica, action));
+        }
+        if !silent.is_empty() {
+            up.started.extend(silent);
+            return Err(Wait::Performed.into());
+        }
+        let (of, faults, members) = (diagnosis.n, usize::from(diagnosis.f), &diagnosis.replicas);
+        let (exited, running): (Vec<_>, Vec<_>) = members.iter().partition(|health| health.has_ended());
+        let refusal = forgotten(&self.record.blueprint, members);
+        if exited.len() > faults {
+            return Err(match (refusal, up.not_started.take()) {
+                (Some(refusal), _) => self.refuse(refusal),
+                (None, Some(error)) => error.into(),
+                (None, None) => self.report_exit(exited[0].replica),
+            });
+        }
+        let is_overdue = self.outlasts(Condition::Waits(Wait::Ready), GRACE);
+        self.judge_replay(members, &up.options)?;
+        self.let_in(&diagnosis, up, is_overdue)?;
+        // An upgrade has to wait until the program serves: the previous one may not know the version.
+        if members.iter().any(ReplicaHealth::is_unreleased) {
+            self.order_builds()?;
+        }
+        // A replica that lags first executes earlier slots with the program of that time.
+        let lagging = exited.iter().filter_map(|health| Some((health.replica, health.needed_program()?)));
+        for (replica, needs) in lagging.clone() {
+            if self
+                .wanted
+                .runs
+                .iter()
+                .flat_map(|runs| runs.versions())
+                .any(|builds| builds.digests().contains(&needs))
+            {
+                self.act(replica, Action::Start);
+            }
+        }
+        given_up::at_most(faults + lagging.count() - exited.len(), running)?;
+        // Before that, the next configuration may be about to begin, and readmit some of them.
+        if let Some(refusal) = refusal.filter(|_| is_overdue) {
+            return Err(self.refuse(refusal));
+        }
+        let ready = members.iter().filter(|health| health.serves()).count();
+        self.report(Progress::Returning { ready, of });
+        let halted = statuses(members).filter(|status| status.halted.is_some()).count();
+        if ready >= diagnosis.needed
+            && (self.outlasts(Condition::Serves, GRACE) || ready + exited.len() + halted >= of)
+        {
+            return self.served(up);
+        }
+        self.wait_in_time(Wait::Ready, up)
+    }
+
+    /// Reports replicas whose replay differs, and has them continue if the operator accepts that.
+    fn judge_replay(&mut self, members: &[ReplicaHealth], options: &DeployOptions) -> Planned {
+        let Some(differing) = DifferingReplay::of(members) else { return Ok(()) };
+        let silent = self.lasts(Condition::ReplayDiffers);
+        if silent.is_none() {
+            self.report(Progress::ReplayDiffers { difference: differing.difference.clone() });
+        }
+        let outlook =
+            differing.outlook(self.record.blueprint.faults.into(), members, silent.unwrap_or_default());
+        let accepts = options.accepts_replay || options.replaces_program;
+        if !accepts && outlook == Outlook::Stopped {
+            return Err(self.refuse(Refusal::Replay(differing)));
+        }
+        for status in statuses(members).filter(|_| accepts) {
+            if let Some((difference, accepted)) = status.replay_differs.as_ref().zip(outlook.accepted()) {
+                self.act(status.replica, Action::AcceptReplay(difference.slot, accepted));
+            }
+        }
+        Ok(())
+    }
+
+    /// Readmits replicas, or restarts all trusted cores. Replicas that lost their disks will never report
+    /// their last slot for that, and those that have exited will not before their next start. The others are
+    /// waited for, or left out if the user allows a rescue.
+    fn let_in(&mut self, diagnosis: &Diagnosis, up: &mut Startup, is_overdue: bool) -> Planned {
+        let (blueprint, members) = (&self.wanted.record.blueprint, &diagnosis.replicas);
+        let silent = match self.restart_cores(&up.shortfalls.left_out)? {
+            Restart::Waits(silent) if !has_voters(blueprint, members) => silent,
+            // A liar can claim a later configuration, for which the others seem to lag.
+            Restart::Needless | Restart::Waits(_) => {
+                self.readmit_all(diagnosis);
+                return Ok(());
+            }
+            Restart::Proceeds => return Ok(()),
+        };
+        let (lost, losses) = (lost_disks(members), up.options.losses);
+        let (is_refused, rescues) = match losses {
+            Losses::Refused => (!silent.is_disjoint(&lost), false),
+            Losses::Allowed => (lost.len() > usize::from(blueprint.faults), is_overdue),
+        };
+        if is_refused {
+            return Err(self.refuse(unheard(blueprint, lost)));
+        }
+        if let Some(replicas) = left_out(&standings(members), size(blueprint)).filter(|_| rescues) {
+            self.record.left_out.clone_from(&replicas);
+            up.shortfalls.left_out.clone_from(&replicas);
+            self.report(Progress::Without { replicas });
+            return Ok(());
+        }
+        match members.iter().find(|health| health.has_ended() && silent.contains(&health.replica)) {
+            Some(health) if losses == Losses::Refused || rescues => Err(self.report_exit(health.replica)),
+            _ => Ok(()),
+        }
+    }
+
+    fn observe_orders(&mut self, up: &mut Startup) -> Planned {
+        self.observe();
+        self.await_orders(up)
+    }
+
+    /// Sends the orders that the log lacks, and waits a while for their effect.
+    pub(super) fn await_orders(&mut self, up: &mut Startup) -> Planned {
+        (up.phase, up.fallback) = (Phase::Order, Fallback::Fail);
+        if std::mem::take(&mut up.holds_back_auto) {
+            match up.shortfalls.unchanged {
+                Some(_) => up.shortfalls.pending.push(Pending::Scheduler),
+                None => local::change(&mut self.record, &up.asked),
+            }
+        }
+        self.configure_all(up);
+        self.replace_key();
+        given_up::at_most(self.record.blueprint.faults.into(), self.replicas)?;
+        let is_due = self.order_program()?;
+        // Whether to wait, and what remains otherwise.
+        let settings = match self.order_settings()? {
+            settings::Standing::InForce => None,
+            settings::Standing::LacksAuto => Some((false, Pending::Auto)),
+            _ => Some((true, Pending::Settings)),
+        };
+        let rights = match self.order_rights()? {
+            rights::Standing::InForce => None,
+            standing => Some((standing != rights::Standing::Outdated, Pending::Rights)),
+        };
+        let open = settings.into_iter().chain(rights);
+        if (is_due || open.clone().any(|(waits, _)| waits))
+            && !self.outlasts(Condition::Waits(Wait::Ordered), ORDER_TIMEOUT)
+        {
+            return Err(Wait::Ordered.into());
+        }
+        up.shortfalls.pending.extend(open.map(|(_, pending)| pending));
+        Ok(())
+    }
+
+    /// Sends the clients and settings once, which also finds the replicas whose program cannot follow them.
+    /// Returns whether this round does.
+    pub(super) fn configure_all(&mut self, up: &mut Startup) -> bool {
+        let is_plain = local(&self.record) == Local::default();
+        let replicas = if is_plain { self.record.uninformed() } else { self.record.replica_ids().collect() };
+        let is_due = !std::mem::replace(&mut up.is_configured, true);
+        if is_due {
+            self.push(Step::Configure(replicas));
+        }
+        is_due
+    }
+
+    /// Waits for a reason, and fails if that lasts too long.
+    pub(super) fn wait_in_time(&mut self, wait: Wait, up: &Startup) -> Planned {
+        self.watch_links();
+        let after = up.options.timeout + up.reading;
+        if !self.outlasts(Condition::Waits(wait.clone()), after) {
+            return Err(wait.into());
+        }
+        let waiting =
+            if wait == Wait::Ready { phases(self.replicas) } else { format!("it still waits until {wait}") };
+        Err(DeployError::TooSlow { after, waiting: self.memory.links.explain(&waiting) }.into())
+    }
+
+    pub(super) fn report_exit(&mut self, replica: ReplicaId) -> Halt {
+        self.act(replica, Action::ReportExit);
+        Wait::Performed.into()
+    }
+
+    fn refuse(&self, refusal: Refusal) -> Halt {
+        DeployError::Refused { refusal, blueprint: Box::new(self.record.blueprint.clone()) }.into()
+    }
+}
+
+impl Startup {
+    /// Continues in `phase`, with the facts after the steps of this round.
+    pub(super) fn enter(&mut self, phase: Phase) -> Planned {
+        self.phase = phase;
+        Err(Wait::Performed.into())
+    }
+}
+
+/// Describes the replicas that are waited for.
+fn phases(replicas: &[ReplicaHealth]) -> String {
+    let phase = |health: &ReplicaHealth| match health.status() {
+        Some(status) => format!(" replica {} is {};", health.replica, status.phase),
+        None => format!(" replica {} does not answer;", health.replica),
+    };
+    format!(
+        "not all replicas are ready:{} is the machine very busy?",
+        replicas.iter().map(phase).collect::<String>()
+    )
+}

@@ -1,0 +1,151 @@
+//! The steps that a plan consists of. Each one may be interrupted and repeated.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use smr_node::operator::Order;
+use smr_plan::Blueprint;
+use smr_replica::witness::Accepted;
+use smr_replica::{Genesis, ReadmissionCertificate, Reconfiguration};
+use smr_wire::{ReplicaId, Slot};
+
+use crate::provider::rehearsal::Rehearsal;
+use crate::state::builds::{Builds, Runs};
+use crate::state::error::NotConfigured;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Step {
+    Replica(ReplicaId, Action),
+    /// Sends a signed order. One replica that receives it is enough, and later reports show its effect.
+    Send {
+        what: &'static str,
+        order: Order,
+        to: BTreeSet<ReplicaId>,
+    },
+    /// Gives the genesis to new members, stores the order as the last one, and sends it.
+    Reconfigure {
+        order: Box<Reconfiguration>,
+        joining: BTreeSet<ReplicaId>,
+        to: BTreeSet<ReplicaId>,
+    },
+    /// Sends the current clients, local settings and addresses.
+    Configure(BTreeSet<ReplicaId>),
+    /// Sends the addresses of the members to all replicas, or else to their machines.
+    SendAddresses,
+    /// Erases all replicas but this many, and removes them from the record.
+    Retire(usize),
+    /// Deletes the directories of replaced replicas.
+    DeleteReplaced,
+    /// Stores the genesis of a new service, and gives it to all replicas.
+    Begin(Box<Genesis>),
+    /// Fails if one of these replicas answers although it has exited here: the service is a copy.
+    RefuseCopy(BTreeSet<ReplicaId>),
+    /// Stores copies of the builds that this description names.
+    CopyProgram(Box<Blueprint>),
+    /// Lets the builds that are not `current` try a copy of the state. `files` has the names of the builds.
+    Rehearse {
+        builds: Builds,
+        current: Builds,
+        files: Vec<String>,
+    },
+    /// Has the replicas accept no more commands, and write a checkpoint that covers all accepted ones.
+    Finish,
+    /// Stops all replicas but these.
+    StopAllBut(BTreeSet<ReplicaId>),
+    /// Selects the programs with which replicas start.
+    Select(Runs),
+    /// Deletes the copies of programs that are not selected.
+    DeletePrograms,
+    /// Has all agents accept the administrator's next key beside the current one.
+    AddKey,
+    /// Makes the next key the only one.
+    ReplaceKey,
+}
+
+/// A step for one replica.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Action {
+    /// Starts its agent, if that has exited.
+    Wake,
+    /// Starts it with its keys and store.
+    Start,
+    /// Starts a new replica with this number.
+    Create,
+    /// Fails if [`Action::Start`] would.
+    CheckStart,
+    /// Fails if [`Action::Create`] would.
+    CheckCreate,
+    Stop,
+    /// Stops it, and removes its keys and store.
+    Erase,
+    /// Accepts a copied store as the original.
+    AcceptCopy,
+    /// Has its next start fetch the state from the others.
+    DiscardStore,
+    Readmit(ReadmissionCertificate),
+    AcceptReplay(Slot, Accepted),
+    /// Fails with its exit report, or else with the end of its log.
+    ReportExit,
+}
+
+/// What a step has found out.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    Done,
+    Copied(Builds),
+    Rehearsed(Rehearsal),
+    Configured(Vec<NotConfigured>),
+}
+
+impl Step {
+    pub(crate) fn replica(&self) -> Option<ReplicaId> {
+        if let Step::Replica(replica, _) = self { Some(*replica) } else { None }
+    }
+
+    /// Whether the supervisor of a zone may take this step.
+    pub(crate) fn is_for_zones(&self) -> bool {
+        matches!(self, Step::Replica(_, Action::Start | Action::Readmit(_)))
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Step::Replica(replica, action) => return write!(f, "{} replica {replica}", action.verb()),
+            Step::Send { what, .. } => return write!(f, "order {what}"),
+            Step::Reconfigure { .. } => "order the next members",
+            Step::Configure(_) => "send the clients and settings",
+            Step::SendAddresses => "send the addresses",
+            Step::Retire(_) => "erase the replicas that are not needed",
+            Step::DeleteReplaced => "delete the files of replaced replicas",
+            Step::Begin(_) => "send the genesis",
+            Step::RefuseCopy(_) => "check that the service runs nowhere else",
+            Step::CopyProgram(_) => "copy the program",
+            Step::Rehearse { .. } => "try the program with a copy of the state",
+            Step::Finish => "finish the accepted commands",
+            Step::StopAllBut(_) => "stop the replicas",
+            Step::Select(_) => "select the program",
+            Step::DeletePrograms => "delete unused programs",
+            Step::AddKey => "send the next key to the agents",
+            Step::ReplaceKey => "replace the administrator's key",
+        })
+    }
+}
+
+impl Action {
+    fn verb(&self) -> &'static str {
+        match self {
+            Action::Wake => "reach the machine of",
+            Action::Start => "start",
+            Action::Create => "create a new",
+            Action::CheckStart | Action::CheckCreate => "check the program and the place of",
+            Action::Stop => "stop",
+            Action::Erase => "stop and erase",
+            Action::AcceptCopy => "accept the copied store of",
+            Action::DiscardStore => "discard the store of",
+            Action::Readmit(_) => "readmit",
+            Action::AcceptReplay(..) => "accept the replay of",
+            Action::ReportExit => "report the exit of",
+        }
+    }
+}

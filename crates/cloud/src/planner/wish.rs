@@ -1,0 +1,281 @@
+//! Wishes for other members or new shares. The record gets a wish first, so any planner completes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use smr_plan::{Blueprint, PlaceName, ServiceName};
+use smr_wire::ReplicaId;
+use smr_wire::client::FaultModel;
+
+use super::preparation::{Preparation, distrusts, models};
+use super::stages::{Shape, Stage, stages};
+use super::wait::Wait;
+use crate::state::blueprint::differences;
+use crate::state::change::{Change, Refresh};
+use crate::state::error::DeployError;
+use crate::state::local::news;
+use crate::state::record::Record;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Wish {
+    /// The members of this blueprint, in place of those that were wanted before.
+    Group(Box<Blueprint>),
+    /// New replicas take the places of these, one after the other.
+    Replicas(BTreeSet<ReplicaId>),
+    /// The members deal new shares of the service key, and erase the earlier ones.
+    Shares,
+    /// The service keeps the members that it has now.
+    Withdrawal,
+}
+
+impl Wish {
+    /// Adds the wish to the record. Replicas that an earlier wish has `erased` still get their successors.
+    pub(crate) fn note_after(
+        self,
+        record: &mut Record,
+        erased: &BTreeSet<ReplicaId>,
+    ) -> Result<(), DeployError> {
+        let due = record.change.as_ref().map(|change| &change.replaced & erased).unwrap_or_default();
+        self.note(record)?;
+        if let Some(change) = &mut record.change {
+            change.replaced.extend(due.into_iter().filter(|replica| replica.0 < change.blueprint.replicas));
+        }
+        Ok(())
+    }
+
+    /// Whether a service whose change has ended is as wished. Another wish may have replaced this one.
+    pub(crate) fn is_fulfilled(&self, before: &Record, after: &Record) -> bool {
+        match self {
+            Wish::Group(asked) => {
+                differences(&after.blueprint, &after.blueprint.with_group_of(asked)).is_empty()
+            }
+            Wish::Replicas(replicas) => {
+                replicas.iter().all(|replica| after.identity(*replica) != before.identity(*replica))
+            }
+            Wish::Shares | Wish::Withdrawal => true,
+        }
+    }
+
+    /// Adds the wish to the record, which stays as it is after an error.
+    pub(crate) fn note(self, record: &mut Record) -> Result<(), DeployError> {
+        let (here, name) = (&record.blueprint, record.blueprint.name.clone());
+        let mut change = record.change.clone().unwrap_or_else(|| Change::to(here.clone()));
+        match self {
+            Wish::Group(asked) => {
+                // Otherwise clients may trust the new replicas again before the next wish.
+                let distrusts = change.distrusts && distrusts(here, &asked);
+                // The replacements that only the previous wish needed are withdrawn with it.
+                match (change.distrusts, distrusts) {
+                    (true, true) => {}
+                    (true, false) => change.replaced.clear(),
+                    (false, _) => change.replaced = &change.replaced - &moved(here, &change.blueprint),
+                }
+                change.replaced.extend(moved(here, &asked));
+                (change.blueprint, change.distrusts) = (*asked, distrusts);
+            }
+            Wish::Replicas(replicas) => {
+                replaceable(record, &replicas)?;
+                change.replaced.extend(replicas);
+            }
+            Wish::Shares if here.faults == 0 => return Err(DeployError::NoShares { name }),
+            Wish::Shares => change.refresh = Some(Refresh::Wanted),
+            Wish::Withdrawal if record.change.is_none() => return Ok(()),
+            Wish::Withdrawal => {
+                change = Change::to(here.clone());
+                change.blueprint.spread.truncate(here.replicas.into());
+            }
+        }
+        change.replaced.retain(|replica| replica.0 < change.blueprint.replicas);
+        record.change = Some(Change { waits: None, ..change });
+        Ok(())
+    }
+}
+
+/// What a description changes in the group of a service.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ChangePlan {
+    pub name: ServiceName,
+    /// Replicas that may fail at the same time now.
+    pub faults: u16,
+    /// What happens before that.
+    pub preparation: Preparation,
+    /// In this order.
+    pub stages: Vec<Stage>,
+    /// Why the service survives less afterwards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weaker: Option<String>,
+    /// What else the description changes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<&'static str>,
+    /// The steps that the planner would take first. Only a dry run asks the replicas for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<String>,
+    /// What it would wait for then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits: Option<Wait>,
+}
+
+/// Plans the way from the present group to the one that is `asked` for.
+///
+/// # Errors
+/// The group cannot be changed so, or the description asks for more than that.
+pub fn change_plan(record: &Record, asked: &Blueprint) -> Result<ChangePlan, DeployError> {
+    let (here, asked) = (&record.blueprint, with_present_places(asked, &record.blueprint));
+    let name = here.name.clone();
+    let differences = differences(here, &asked.with_group_of(here));
+    if !differences.is_empty() {
+        return Err(DeployError::Fixed { name, differences });
+    }
+    if here.places.is_empty() != asked.places.is_empty() {
+        let differences = vec!["whether the description names places for the replicas".to_owned()];
+        return Err(DeployError::Fixed { name, differences });
+    }
+    let running = record.change.as_ref();
+    let mut wished = record.clone();
+    Wish::Group(Box::new(asked.clone())).note(&mut wished)?;
+    let mut replaced = wished.change.map(|change| change.replaced).unwrap_or_default();
+    if distrusts(here, &asked) && !running.is_some_and(|change| change.distrusts) {
+        replaced.extend((0..here.replicas).map(ReplicaId));
+    }
+    let preparation = Preparation::of(record, &asked, &replaced);
+    let stages = stages(Shape::of(here)?, Shape::of(&asked)?, &replaced);
+    let stages = stages.ok_or_else(|| DeployError::Unchangeable { name: name.clone() })?;
+    let (weaker, others) = (weaker(here, &asked)?, news(here, &asked));
+    Ok(ChangePlan {
+        name,
+        faults: here.faults,
+        preparation,
+        stages,
+        weaker,
+        others,
+        steps: Vec::new(),
+        waits: None,
+    })
+}
+
+/// Why a service survives less as `asked` than it does `here`.
+fn weaker(here: &Blueprint, asked: &Blueprint) -> Result<Option<String>, DeployError> {
+    let ([before, after], now, then) = (models(here, asked)?, here.faults, asked.faults);
+    let fewer = (then < now).then(|| format!("{then} of its replicas may fail, instead of {now}"));
+    let kinds = (after < before).then_some(match after {
+        FaultModel::Crash => "its replicas may stop, but none may lie",
+        _ => "a replica may lie, but not its trusted core",
+    });
+    let reasons: Vec<String> = fewer.into_iter().chain(kinds.map(str::to_owned)).collect();
+    Ok(Some(reasons.join(", and ")).filter(|reasons| !reasons.is_empty()))
+}
+
+/// The blueprint `asked` with each replica at its present place, as far as the description still has room
+/// there. So a place that is added or removed moves few replicas.
+pub(crate) fn with_present_places(asked: &Blueprint, here: &Blueprint) -> Blueprint {
+    let mut room = BTreeMap::<&PlaceName, usize>::new();
+    for place in &asked.spread {
+        *room.entry(place).or_default() += 1;
+    }
+    let mut spread: Vec<Option<PlaceName>> = vec![None; asked.spread.len()];
+    for (now, place) in spread.iter_mut().zip(&here.spread) {
+        if let Some(left) = room.get_mut(place).filter(|left| **left > 0) {
+            *left -= 1;
+            *now = Some(place.clone());
+        }
+    }
+    let mut others = asked.spread.iter().filter(|place| {
+        let left = room.get_mut(*place).expect("just counted");
+        let is_free = *left > 0;
+        *left -= usize::from(is_free);
+        is_free
+    });
+    let spread = spread.into_iter().map(|place| place.or_else(|| others.next().cloned()));
+    let spread = spread.map(|place| place.expect("as many places as replicas")).collect();
+    let mut asked = asked.clone();
+    asked.spread = spread;
+    asked
+}
+
+/// Checks that these replicas exist and can be replaced while the service runs.
+pub(crate) fn replaceable(record: &Record, replicas: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
+    let (name, count) = (record.blueprint.name.clone(), usize::from(record.blueprint.replicas));
+    if let Some(replica) = replicas.iter().copied().find(|replica| replica.index() >= count) {
+        return Err(DeployError::NoReplica { name, replica, last: count - 1 });
+    }
+    if record.blueprint.faults == 0 { Err(DeployError::Unchangeable { name }) } else { Ok(()) }
+}
+
+/// Replicas whose place differs.
+fn moved(here: &Blueprint, asked: &Blueprint) -> BTreeSet<ReplicaId> {
+    let pairs = here.spread.iter().zip(&asked.spread).enumerate();
+    pairs.filter(|(_, (here, asked))| here != asked).map(|(replica, _)| ReplicaId::at(replica)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::service::tests::blueprint;
+
+    fn with_places(spread: &[&str]) -> Blueprint {
+        let mut with = blueprint("kv", 1);
+        with.spread = spread.iter().map(|name| PlaceName::new(name).expect("a name")).collect();
+        with
+    }
+
+    #[test]
+    fn replicas_stay_where_the_description_still_has_room() {
+        let here = with_places(&["a", "b", "c", "d"]);
+        let settled = |asked: &[&str]| {
+            let settled = with_present_places(&with_places(asked), &here);
+            settled.spread.iter().map(ToString::to_string).collect::<Vec<_>>().concat()
+        };
+        assert_eq!(settled(&["b", "c", "d", "a"]), "abcd");
+        assert_eq!(settled(&["a", "c", "d", "e"]), "aecd", "b is gone, and e is new");
+        assert_eq!(settled(&["a", "c", "a", "c"]), "aacc");
+        assert_eq!(settled(&["a", "b", "c", "d", "a", "b", "e"]), "abcdabe");
+    }
+
+    #[test]
+    fn a_wish_is_added_to_a_change_that_running() {
+        let mut record = Record::new(blueprint("kv", 1));
+        Wish::Replicas([ReplicaId(3)].into()).note(&mut record).unwrap();
+        let larger = blueprint("kv", 2);
+        Wish::Group(Box::new(larger.clone())).note(&mut record).unwrap();
+        Wish::Replicas([ReplicaId(1)].into()).note(&mut record).unwrap();
+        Wish::Shares.note(&mut record).unwrap();
+        let replaced = [ReplicaId(1), ReplicaId(3)].into();
+        let wanted = Change { replaced, refresh: Some(Refresh::Wanted), ..Change::to(larger) };
+        assert_eq!(record.change, Some(wanted));
+        let refused = Wish::Replicas([ReplicaId(4)].into()).note(&mut record).unwrap_err().to_string();
+        assert!(refused.contains("0 to 3"), "{refused}");
+    }
+
+    #[test]
+    fn a_move_is_withdrawn_by_the_previous_description_and_any_wish_on_request() {
+        let (here, moved) = (with_places(&["a", "b", "c", "d"]), with_places(&["a", "e", "c", "d"]));
+        let mut record = Record::new(here.clone());
+        let mut replaced_after = |wish: Wish| {
+            wish.note(&mut record).unwrap();
+            record
+                .change
+                .iter()
+                .flat_map(|change| &change.replaced)
+                .map(|replica| replica.0)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(replaced_after(Wish::Replicas([ReplicaId(3)].into())), [3]);
+        assert_eq!(replaced_after(Wish::Group(Box::new(moved))), [1, 3]);
+        assert_eq!(replaced_after(Wish::Group(Box::new(here))), [3]);
+        assert!(replaced_after(Wish::Withdrawal).is_empty());
+    }
+
+    #[test]
+    fn a_service_that_would_survive_less_says_so() {
+        let plan = |here: u16, asked| {
+            let record = Record::new(blueprint("kv", here));
+            change_plan(&record, &blueprint("kv", asked)).unwrap()
+        };
+        assert_eq!(plan(1, 2).weaker, None);
+        assert_eq!(plan(2, 1).weaker.as_deref(), Some("1 of its replicas may fail, instead of 2"));
+        let record = Record::new(blueprint("kv", 1));
+        let mut larger = blueprint("kv", 1);
+        larger.limits.sessions_max = 17;
+        assert!(matches!(change_plan(&record, &larger), Err(DeployError::Fixed { .. })));
+    }
+}

@@ -1,0 +1,105 @@
+//! Performs requests for a replica on this machine, in its directory.
+
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::fs::statvfs;
+use smr_node::files::{FileError, Secrecy, is_gone, write_atomically};
+use smr_node::identity::sealed_seeds;
+use smr_node::log::LOG_FILE;
+use smr_node::node::finished::finished;
+use smr_node::running::runs;
+use smr_node::serve::{GENESIS_FILE, PublicFile};
+use smr_node::store::{adopt, discard, is_copy, stored_bytes};
+use smr_node::trusted::boots::BOOTS_FILE;
+use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
+
+use super::out_of_memory::with_cause_from_log;
+use super::{Beginning, Location, Reply, Request, Seen, Store};
+use crate::provider::process::Processes;
+use crate::provider::reachable;
+use crate::provider::rehearsal::rehearse_in;
+use crate::provider::{Handle, ProviderError};
+
+/// Performs a request for the replica in `dir`, whose process is that of `handle`.
+pub(crate) async fn perform(
+    processes: &Processes,
+    handle: &Handle,
+    dir: &Path,
+    request: Request,
+) -> Result<Reply, ProviderError> {
+    match request {
+        Request::Look => return Ok(Reply::Seen(Box::new(seen(processes, handle, dir)))),
+        Request::Examine => {
+            let has_ended = !processes.is_alive(handle);
+            return Ok(Reply::Store(Store {
+                is_copy: is_copy(dir),
+                finished: has_ended.then(|| finished(dir)).flatten(),
+                bytes: stored_bytes(dir),
+            }));
+        }
+        Request::Rehearse { program, patience_ms } => {
+            let time_limit = Duration::from_millis(patience_ms);
+            return Ok(Reply::Rehearsed(rehearse_in(dir, &program, time_limit).await));
+        }
+        Request::Keys(key) => return Ok(Reply::Keys(sealed_seeds(dir, key)?)),
+        Request::Log { after: mut position, lines_max } => {
+            let entries = position.read(&dir.join(LOG_FILE), lines_max)?;
+            return Ok(Reply::Log { entries, position });
+        }
+        Request::Addresses(addresses) => match addresses::tell(dir, &addresses) {
+            // A replica whose disk is gone has no use for them.
+            Err(FileError::Io { error, .. }) if is_gone(&error) => {}
+            told => told?,
+        },
+        Request::Begin(beginning) => begin(dir, &beginning)?,
+        Request::Adopt => adopt(dir)?,
+        Request::DiscardStore => discard(dir)?,
+        Request::AskToEnd => processes.ask_to_end(handle)?,
+        Request::Kill => processes.end(handle)?,
+    }
+    Ok(Reply::Done)
+}
+
+fn seen(processes: &Processes, handle: &Handle, dir: &Path) -> Seen {
+    // First, because it writes the exit report of a process that was killed.
+    let is_alive = processes.is_alive(handle);
+    let location = if processes.reaches(handle) {
+        Location::Here
+    } else if is_alive {
+        Location::Elsewhere
+    } else if !handle.is_disowned() && runs(dir).is_none() {
+        Location::Unlocked
+    } else {
+        Location::Ended
+    };
+    let public = PublicFile::read(dir).ok().flatten();
+    let report = ExitReport::read(dir, handle.pid());
+    Seen {
+        location,
+        is_current: public.as_ref().is_some_and(|public| public.pid == handle.pid()),
+        metrics: public.as_ref().and_then(|public| public.metrics).map(|at| reachable(at).to_string()),
+        public,
+        exit_report: if is_alive { report } else { with_cause_from_log(report, dir, handle.pid()) },
+        damages: Damages::read(dir),
+        has_genesis: dir.join(GENESIS_FILE).exists(),
+        free_bytes: statvfs(dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize),
+        pid: handle.pid(),
+        process: Some(handle.clone()),
+        dir: dir.to_owned(),
+    }
+}
+
+/// All is written before the genesis, because a replica joins as soon as it finds that.
+fn begin(dir: &Path, beginning: &Beginning) -> Result<(), FileError> {
+    let Beginning { genesis, local, boots, order, administrator, initial } = beginning;
+    administrator.iter().try_for_each(|key| administrator::write(dir, key))?;
+    local.write(dir)?;
+    order.iter().try_for_each(|order| members::write(dir, order))?;
+    initial.iter().try_for_each(|state| initial_state::write(dir, state))?;
+    if let Some(boots) = boots {
+        let json = serde_json::to_vec_pretty(boots).expect("plain data");
+        write_atomically(&dir.join(BOOTS_FILE), &json, Secrecy::Public)?;
+    }
+    write_atomically(&dir.join(GENESIS_FILE), genesis, Secrecy::Public)
+}

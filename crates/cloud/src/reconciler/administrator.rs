@@ -1,0 +1,465 @@
+//! Performs the steps of the planner, with the administrator's key and the providers of this machine.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use smr_crypto::IdentityKey;
+use smr_node::operator::{Client, OperatorError, Order};
+use smr_node::{ExitReport, administrator, clock, members};
+use smr_plan::{Application, Blueprint};
+use smr_remote::limits::ANSWER_TIMEOUT as START_TIMEOUT;
+use smr_replica::{Genesis, Reconfiguration};
+use smr_transport::tls::ChannelKey;
+use smr_wire::ReplicaId;
+use tokio::time::{Instant, sleep};
+
+use super::Executor;
+use super::described::Described;
+use super::finish::finish;
+use crate::inventory::collection::{ASK_TIMEOUT, ask_all, collect, exit_report, running};
+use crate::inventory::{Detail, Inventory};
+use crate::planner::Now;
+use crate::planner::step::{Action, Outcome, Step};
+use crate::provider::machine::{Beginning, Position, Request};
+use crate::provider::rehearsal::Rehearsal;
+use crate::provider::{Handle, Provider, ProviderError, Remains, stop_all};
+use crate::state::Wanted;
+use crate::state::blueprint::{counts_on_tpms, is_away, is_on_disk};
+use crate::state::builds::{Before, Builds, Runs};
+use crate::state::error::{DeployError, NotConfigured};
+use crate::state::local::local;
+use crate::state::options::DeployOptions;
+use crate::state::programs::Programs;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::{ServiceDir, ServiceError};
+
+/// How long a replica may take to exit before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The same for a release, where a killed replica loses its store.
+const RELEASE_STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a service may take to finish before a release.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Lines of a log that explain the exit of a replica.
+const TAIL_LINES: usize = 12;
+
+pub(crate) struct Administrator<'a> {
+    pub(super) service: &'a ServiceDir,
+    pub(super) options: &'a DeployOptions,
+    pub(super) provider: &'a dyn Provider,
+    pub(crate) began: Instant,
+    /// Time limit for each report of a replica.
+    pub(crate) ask_timeout: Duration,
+    pub(crate) started: Vec<Handle>,
+    /// Set once running replicas were stopped for a release. An interruption would leave them stopped.
+    pub(crate) is_releasing: Rc<Cell<bool>>,
+}
+
+impl Executor for Administrator<'_> {
+    fn now(&self) -> Now {
+        Now { clock: clock(), elapsed: self.began.elapsed() }
+    }
+
+    async fn pause(&self, time: Duration) {
+        sleep(time).await;
+    }
+
+    fn wanted(&self, record: Record) -> Result<Wanted, DeployError> {
+        let (service, genesis) = (self.service, self.service.genesis());
+        Ok(Wanted {
+            runs: Programs::of(service).runs()?,
+            last_order: genesis.as_ref().and_then(|genesis| members::read(&service.path(), genesis).ok()?),
+            signer: service.administrator_seed().ok().map(|seed| IdentityKey::from_seed(&seed)),
+            next_signer: service
+                .begun_administrator()
+                .ok()
+                .flatten()
+                .map(|seed| IdentityKey::from_seed(&seed)),
+            genesis,
+            record,
+        })
+    }
+
+    async fn observe(&self, record: &Record, detail: Detail) -> Result<Inventory, DeployError> {
+        Ok(collect(self.service, record, self.provider, detail, self.ask_timeout).await?)
+    }
+
+    async fn check_erased(&self, last: &Record) -> Result<(), DeployError> {
+        let runs = !running(self.provider, last).await.is_empty();
+        if runs { Err(ServiceError::Missing { path: self.service.path() }.into()) } else { Ok(()) }
+    }
+
+    async fn perform(&mut self, step: &Step, record: &mut Record) -> Result<Outcome, DeployError> {
+        let (service, provider, programs) = (self.service, self.provider, Programs::of(self.service));
+        match step {
+            Step::Replica(replica, action) => self.act(record, *replica, action).await?,
+            Step::Send { order, to, .. } => self.send(record, order.clone(), to).await?,
+            Step::Reconfigure { order, joining, to } => {
+                self.introduce(record, order, joining).await?;
+                self.send(record, Order::Reconfigure(order.clone()), to).await?;
+            }
+            Step::Configure(replicas) => {
+                return self.configure(record, replicas).await.map(Outcome::Configured);
+            }
+            Step::SendAddresses => self.send_addresses(record).await?,
+            Step::Retire(count) => {
+                for replica in record.replica_ids().skip(*count) {
+                    self.erase(record, replica).await?;
+                }
+                record.truncate(*count);
+                service.keep(record)?;
+            }
+            Step::DeleteReplaced => service.erase_aside()?,
+            Step::Begin(genesis) => self.begin(record, genesis).await?,
+            Step::RefuseCopy(exited) => self.refuse_a_copy(record, exited).await?,
+            Step::CopyProgram(asked) => return self.copy_program(asked).await.map(Outcome::Copied),
+            Step::Rehearse { builds, current, files } => {
+                return self.rehearse(record, builds, current, files).await.map(Outcome::Rehearsed);
+            }
+            Step::Finish => {
+                finish(service, record, provider, FINISH_TIMEOUT)
+                    .await
+                    .then_some(())
+                    .ok_or(DeployError::Unfinished)?;
+            }
+            Step::StopAllBut(spared) => {
+                self.is_releasing.set(self.is_releasing.get() || !running(provider, record).await.is_empty());
+                stop_all(provider, &record.handles_without(spared), RELEASE_STOP_TIMEOUT).await?;
+            }
+            Step::Select(runs) => {
+                let is_there =
+                    |before: &Before| before.program.all().all(|build| programs.file(build).is_ok());
+                programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;
+            }
+            Step::DeletePrograms => {
+                programs.runs()?.iter().try_for_each(|runs| programs.remove_others(runs))?;
+            }
+            Step::AddKey => self.add_key(record).await?,
+            Step::ReplaceKey => self.replace_key(record).await?,
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+impl<'a> Administrator<'a> {
+    pub(crate) fn new(
+        service: &'a ServiceDir,
+        options: &'a DeployOptions,
+        provider: &'a dyn Provider,
+    ) -> Self {
+        let (began, started, is_releasing) = (Instant::now(), Vec::new(), Rc::default());
+        Administrator { service, options, provider, began, ask_timeout: ASK_TIMEOUT, started, is_releasing }
+    }
+
+    async fn act(
+        &mut self,
+        record: &mut Record,
+        replica: ReplicaId,
+        action: &Action,
+    ) -> Result<(), DeployError> {
+        let (provider, handle) = (self.provider, || &record.replicas[replica.index()].handle);
+        let unclear = |error: &dyn ToString| DeployError::unclear(replica, error.to_string());
+        match *action {
+            Action::Wake => Ok(provider.wake(handle()).await?),
+            Action::Start => self.start(record, replica).await,
+            Action::Create => self.create(record, replica).await,
+            Action::CheckStart => {
+                self.last_exit(record, replica).await?;
+                self.check(record, replica).await
+            }
+            Action::CheckCreate => {
+                let mut placed = record.clone();
+                placed.place(replica);
+                self.check(&placed, replica).await
+            }
+            Action::Stop => Ok(stop_all(provider, &[handle().clone()], STOP_TIMEOUT).await.map(drop)?),
+            Action::Erase => self.erase(record, replica).await,
+            Action::AcceptCopy => {
+                provider.request(handle(), Request::Adopt).await.map_err(|error| unclear(&error))
+            }
+            Action::DiscardStore => {
+                provider.request(handle(), Request::DiscardStore).await.map_err(|error| unclear(&error))
+            }
+            Action::Readmit(certificate) => {
+                let send = move |mut client: Client| async move { client.readmit(certificate).await };
+                let sent = ask_all(self.service, record, ASK_TIMEOUT, |other| other == replica, send).await?;
+                sent.into_iter().try_for_each(|(_, sent)| sent).map_err(|error| unclear(&error))
+            }
+            Action::AcceptReplay(slot, accepted) => {
+                let send =
+                    move |mut client: Client| async move { client.accept_replay(slot, accepted).await };
+                Ok(ask_all(self.service, record, ASK_TIMEOUT, |other| other == replica, send)
+                    .await
+                    .map(drop)?)
+            }
+            Action::ReportExit => Err(self.exit_error(record, replica).await),
+        }
+    }
+
+    /// A replica that misses the order gets it in a later round, or learns it from the log.
+    async fn send(&self, record: &Record, order: Order, to: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
+        // The log cannot pass these on, so a refusal ends the restart.
+        let needs_all = matches!(order, Order::Seal { .. } | Order::Restart(_));
+        let send = move |mut client: Client| async move { client.order(order).await };
+        for (replica, sent) in
+            ask_all(self.service, record, ASK_TIMEOUT, |replica| to.contains(&replica), send).await?
+        {
+            if let (true, Err(OperatorError::Refused(why))) = (needs_all, sent) {
+                return Err(DeployError::unclear(replica, why));
+            }
+        }
+        Ok(())
+    }
+
+    async fn begin(&self, record: &mut Record, genesis: &Genesis) -> Result<(), DeployError> {
+        let boots = record.replicas.iter().filter_map(|kept| kept.public.as_ref()?.boot.clone());
+        let boots = counts_on_tpms(&record.blueprint).then(|| boots.collect());
+        let beginning =
+            Beginning { boots, initial: self.options.initial.clone(), ..beginning(record, genesis) };
+        self.service.keep_genesis(genesis)?;
+        for kept in &record.replicas {
+            self.provider.request(&kept.handle, Request::Begin(Box::new(beginning.clone()))).await?;
+        }
+        record.service = Some(genesis.service());
+        Ok(self.service.keep(record)?)
+    }
+
+    /// Gives the genesis and the order to the replicas that join, and stores the order for those that are away.
+    async fn introduce(
+        &self,
+        record: &Record,
+        order: &Reconfiguration,
+        joining: &BTreeSet<ReplicaId>,
+    ) -> Result<(), DeployError> {
+        let (service, key) = (self.service, self.service.administrator()?.public());
+        let genesis = service.genesis().ok_or_else(|| DeployError::Stale { name: service.name().clone() })?;
+        let administrator = Some(key).filter(|key| *key != genesis.administrator);
+        let beginning =
+            Beginning { order: Some(Box::new(order.clone())), administrator, ..beginning(record, &genesis) };
+        for replica in joining {
+            let begin = Request::Begin(Box::new(beginning.clone()));
+            self.provider.request(&record.replicas[replica.index()].handle, begin).await?;
+        }
+        members::write(&service.path(), order)?;
+        Ok(administrator::write_later(&service.path(), &genesis, &key)?)
+    }
+
+    /// At a place that is out of reach a replica may continue to run, but is no member any more. On this
+    /// machine it has to exit, because its successor uses the same directory.
+    async fn erase(&self, record: &Record, replica: ReplicaId) -> Result<(), DeployError> {
+        let handle = &record.replicas[replica.index()].handle;
+        if !(handle.is_agent() && self.provider.look(handle).await?.location.is_away()) {
+            stop_all(self.provider, std::slice::from_ref(handle), STOP_TIMEOUT).await?;
+            self.provider.clear(handle, Remains::Nothing).await?;
+        }
+        Ok(self.service.put_replica_aside(replica.index())?)
+    }
+
+    /// Returns the running replicas that may still follow earlier values. One that is not `unconfigured` has read
+    /// them at its start, so it need not answer; but its program may be too old to know them.
+    async fn configure(
+        &self,
+        record: &mut Record,
+        replicas: &BTreeSet<ReplicaId>,
+    ) -> Result<Vec<NotConfigured>, DeployError> {
+        let (before, asked) = (record.clone(), replicas & &running(self.provider, record).await);
+        let (values, addresses) = (local(record), record.addresses());
+        let send = move |mut client: Client| async move {
+            client.adapt(values).await?;
+            let Some(addresses) = addresses else { return Ok(false) };
+            match client.addresses(addresses).await {
+                // Earlier releases read them in a file.
+                Err(error) if error.is_unknown() => Ok(true),
+                sent => sent.map(|()| true),
+            }
+        };
+        let mut not_configured = Vec::new();
+        for (replica, sent) in
+            ask_all(self.service, record, ASK_TIMEOUT, |replica| asked.contains(&replica), send).await?
+        {
+            match sent {
+                Ok(has_addresses) => {
+                    record.unconfigured.remove(&replica);
+                    record.lacks_addresses.retain(|other| *other != replica || !has_addresses);
+                }
+                Err(error) if error.is_unknown() || record.unconfigured.contains(&replica) => {
+                    record.unconfigured.insert(replica);
+                    not_configured.push(NotConfigured { replica, why: why(&error, &record.blueprint) });
+                }
+                Err(_) => {}
+            }
+        }
+        // A replica that has exited meanwhile reads them at its next start. An agent may start it before that
+        // with the earlier ones.
+        let running = running(self.provider, record).await;
+        record
+            .unconfigured
+            .retain(|replica| running.contains(replica) || is_away(&before.blueprint, *replica));
+        not_configured.retain(|not_configured| record.unconfigured.contains(&not_configured.replica));
+        self.keep_if_changed(&before, record);
+        Ok(not_configured)
+    }
+
+    async fn send_addresses(&self, record: &mut Record) -> Result<(), DeployError> {
+        let Some(addresses) = record.addresses() else { return Ok(()) };
+        let (before, running, request) =
+            (record.clone(), running(self.provider, record).await, Request::Addresses(addresses.clone()));
+        let send = move |mut client: Client| async move { client.addresses(addresses).await };
+        let sent =
+            ask_all(self.service, record, ASK_TIMEOUT, |replica| running.contains(&replica), send).await?;
+        for (replica, kept) in before.replica_ids().zip(&before.replicas) {
+            let has_them = sent.iter().any(|(other, sent)| *other == replica && sent.is_ok());
+            // Its disk may be full, or its machine out of reach.
+            if has_them || self.provider.request(&kept.handle, request.clone()).await.is_ok() {
+                record.lacks_addresses.remove(&replica);
+            } else {
+                record.lacks_addresses.insert(replica);
+            }
+        }
+        self.keep_if_changed(&before, record);
+        Ok(())
+    }
+
+    /// After a failure, some replicas receive the same values again, which does no harm.
+    fn keep_if_changed(&self, before: &Record, record: &Record) {
+        if record != before {
+            let _ = self.service.keep(record);
+        }
+    }
+
+    /// Two processes with the same keys would contradict each other's votes.
+    async fn refuse_a_copy(&self, record: &Record, exited: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
+        let answers = ask_all(
+            self.service,
+            record,
+            ASK_TIMEOUT,
+            |replica| exited.contains(&replica),
+            |_| async { Ok(()) },
+        );
+        let Some((replica, _)) = answers.await?.into_iter().find(|(_, answer)| answer.is_ok()) else {
+            return Ok(());
+        };
+        let address =
+            record.replicas[replica.index()].public.iter().map(|public| public.address.as_str()).collect();
+        Err(DeployError::Elsewhere { dir: self.service.path(), replica: replica.index(), address })
+    }
+
+    /// Stores copies of the described builds, which must contain the application of the service.
+    async fn copy_program(&self, asked: &Blueprint) -> Result<Builds, DeployError> {
+        let described = Described::of(self.service, asked, self.options).await?;
+        let name = described.ask().await?.name;
+        match self.service.genesis().filter(|genesis| genesis.application != name) {
+            Some(genesis) => {
+                let differences = vec![format!("application is {}, not {name}", genesis.application)];
+                Err(DeployError::Another { name: asked.name.clone(), differences })
+            }
+            None => described.keep(&Programs::of(self.service), &name).await,
+        }
+    }
+
+    /// Each new build tries the state of the first replica that has one on disk.
+    async fn rehearse(
+        &self,
+        record: &Record,
+        builds: &Builds,
+        current: &Builds,
+        files: &[String],
+    ) -> Result<Rehearsal, DeployError> {
+        let start = if record.blueprint.application.is_separate() { START_TIMEOUT } else { Duration::ZERO };
+        let (mut rehearsal, known) = (Rehearsal::Passed, current.digests());
+        for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
+            let program = Programs::of(self.service).file(build)?;
+            rehearsal = Rehearsal::NoState;
+            for kept in &record.replicas {
+                match self.provider.rehearse(&kept.handle, &program, start + self.options.rehearsal).await {
+                    // Another machine may be in reach.
+                    Err(ProviderError::Agent { .. }) | Ok(Rehearsal::NoState) => continue,
+                    tried => rehearsal = tried?,
+                }
+                break;
+            }
+            if let Rehearsal::Failed { why } = rehearsal {
+                let file = files.get(index).map(|file| format!("{file}: ")).unwrap_or_default();
+                return Err(DeployError::Rehearsal { why: file + &why });
+            }
+        }
+        Ok(rehearsal)
+    }
+
+    async fn add_key(&self, record: &Record) -> Result<(), DeployError> {
+        let (current, next) =
+            (self.service.administrator()?, ChannelKey::from_seed(&*self.service.next_administrator()?));
+        for kept in &record.replicas {
+            // The last one signs the files of supervisors.
+            self.provider.obey(&kept.handle, &current, &[next.public(), current.public()]).await?;
+        }
+        Ok(())
+    }
+
+    async fn replace_key(&self, record: &Record) -> Result<(), DeployError> {
+        let seed = self.service.next_administrator()?;
+        let next = ChannelKey::from_seed(&seed);
+        // First, so that a repeated command finds out whether an agent still accepts the old key.
+        for kept in &record.replicas {
+            self.provider.obey(&kept.handle, &next, &[next.public()]).await?;
+        }
+        administrator::write(&self.service.path(), &next.public())?;
+        Ok(self.service.succeed_administrator(&seed)?)
+    }
+
+    async fn exit_error(&self, record: &Record, replica: ReplicaId) -> DeployError {
+        let handle = &record.replicas[replica.index()].handle;
+        let report =
+            self.provider.look(handle).await.ok().and_then(|seen| exit_report(record, replica, &seen));
+        let log = async || {
+            let (entries, _) =
+                self.provider.log(handle, Position::default(), TAIL_LINES).await.unwrap_or_default();
+            // Control characters could change the state of the terminal.
+            let lines = entries.iter().map(|entry| entry.text.replace(char::is_control, ""));
+            let lines = lines.reduce(|lines, line| lines + "\n    " + &line);
+            format!("Its log ends with:\n    {}", lines.as_deref().unwrap_or("(nothing)"))
+        };
+        let why = match report {
+            Some(ExitReport { cause, words, .. }) if !words.is_empty() => format!("{cause}. {words}"),
+            Some(ExitReport { cause, .. }) => format!("{cause}. {}", log().await),
+            None => log().await,
+        };
+        DeployError::ReplicaEnded { replica: replica.index(), why }
+    }
+}
+
+fn beginning(record: &Record, genesis: &Genesis) -> Beginning {
+    let (genesis, local) = (genesis.bytes().to_vec(), local(record));
+    Beginning { genesis, local, boots: None, order: None, administrator: None, initial: None }
+}
+
+fn why(error: &OperatorError, blueprint: &Blueprint) -> String {
+    if !error.is_unknown() {
+        return error.to_string();
+    }
+    let help = match &blueprint.application {
+        _ if !is_on_disk(blueprint) => {
+            "A service in memory keeps its program until `smrcloud down`, which deletes its state"
+        }
+        Application::Builtin(_) | Application::Command(_) | Application::Image(_) => {
+            "`smrcloud up` has it run this release"
+        }
+        Application::Program(_) => {
+            "Build its program with this release, then `smrcloud up` has the service run it"
+        }
+    };
+    let lacks = if error.to_string().contains("`settings`,") {
+        "[settings] and keeps the service's own"
+    } else {
+        "[access] and lets in all clients"
+    };
+    format!("it runs an earlier release, which does not know {lacks}. {help}")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,115 @@
+use super::*;
+use crate::planner::news::Progress;
+use crate::planner::{Goal, Planner};
+use crate::provider::machine::{Location, Reply, Seen};
+use crate::provider::process::Processes;
+use crate::provider::process::tests::process_in;
+use crate::provider::{Launch, Work};
+use crate::reconciler::Reconciler;
+use crate::state::record::ReplicaRecord;
+use crate::state::service::Home;
+use crate::state::service::tests::blueprint;
+use smr_crypto::PublicKey;
+use smr_crypto::dkg::DecryptionKey;
+use smr_node::Public;
+use smr_plan::Clients;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// A provider with at most one simulated process.
+#[derive(Default)]
+struct Noted {
+    runs: AtomicBool,
+}
+
+impl Provider for Noted {
+    fn start<'a>(&'a self, launch: &'a Launch) -> Work<'a, Handle> {
+        self.runs.store(true, Relaxed);
+        Box::pin(async { Ok(process_in(launch.dir.clone())) })
+    }
+
+    fn let_go(&self, _: &Handle) {}
+
+    fn ask<'a>(&'a self, handle: &'a Handle, request: Request) -> Work<'a, Reply> {
+        Box::pin(async move {
+            if request == Request::Kill {
+                self.runs.store(false, Relaxed);
+                return Ok(Reply::Done);
+            }
+            let reply = Processes::default().ask(handle, request).await?;
+            let Reply::Seen(seen) = reply else { return Ok(reply) };
+            let location = if self.runs.load(Relaxed) { Location::Here } else { Location::Ended };
+            Ok(Reply::Seen(Box::new(Seen { location, ..*seen })))
+        })
+    }
+}
+
+#[tokio::test]
+async fn a_busy_service_is_repaired_later_and_one_that_cannot_be_locked_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let service = Home::at(dir.path().join("home")).service(&blueprint("kv", 1).name);
+    service.create().unwrap();
+    let options = DeployOptions::new("smrcloud".into(), dir.path().to_owned());
+    let provider = Noted::default();
+    let record = Record::new(blueprint("kv", 1));
+    service.keep(&record).unwrap();
+    let change = async || {
+        let mut planner = Planner::new(Goal::Change(Box::new(record.clone())));
+        let mut executor = Administrator::new(&service, &options, &provider);
+        Reconciler::new(&mut planner, &service, &mut executor, &mut |_: Progress| {}).run().await
+    };
+    let lock = service.lock().unwrap();
+    // The first future is polled first, so it finds the lock taken.
+    let (changed, ()) = tokio::join!(biased; change(), async { drop(lock) });
+    changed.unwrap();
+    std::fs::set_permissions(service.path(), Permissions::from_mode(0o770)).unwrap();
+    assert!(change().await.unwrap_err().to_string().contains("chmod go-w"));
+}
+
+#[tokio::test]
+async fn a_replica_that_cannot_be_recorded_is_not_left_running() {
+    let dir = tempfile::tempdir().unwrap();
+    let blueprint = blueprint("kv", 1);
+    let service = Home::at(dir.path().join("home")).service(&blueprint.name);
+    service.create().unwrap();
+    std::fs::create_dir(service.replica(0)).unwrap();
+    let programs = Programs::of(&service);
+    let program = Builds::new(programs.add(Path::new("/dev/null")).unwrap(), Vec::new());
+    programs.run(&Runs::only(program)).unwrap();
+    let key = PublicKey([0; 32]);
+    let encryption = DecryptionKey::from_seed(&[1; 32]).public();
+    let address = "127.0.0.1:1".to_owned();
+    let public = Public { identity: key, channel: key, encryption, incarnation: key, boot: None, address };
+    let mut record = Record::new(blueprint);
+    record
+        .replicas
+        .push(ReplicaRecord { public: Some(public), ..ReplicaRecord::new(process_in(service.replica(0))) });
+    let options = DeployOptions::new("smrcloud".into(), dir.path().to_owned());
+    let provider = Noted::default();
+    let again = async || {
+        Administrator::new(&service, &options, &provider).start(&mut record.clone(), ReplicaId(0)).await
+    };
+    std::fs::create_dir(service.path().join("service.json")).unwrap();
+    assert!(again().await.is_err() && !provider.runs.load(Relaxed));
+    std::fs::remove_dir(service.path().join("service.json")).unwrap();
+    assert!(again().await.is_ok() && provider.runs.load(Relaxed));
+}
+
+#[test]
+fn only_an_unknown_question_is_taken_for_an_earlier_release() {
+    let listed = |seed| {
+        let mut listed = blueprint("kv", 1);
+        listed.clients = Some(Clients::Listed([PublicKey([seed; 32])].into()));
+        listed
+    };
+    let why = |refused: &str, blueprint| why(&OperatorError::Refused(refused.to_owned()), &blueprint);
+    let unknown = "unknown variant `access`, expected one of `status`, `service`";
+    assert!(why(unknown, listed(1)).contains("until `smrcloud down`, which deletes its state"));
+    let mut on_disk = listed(1);
+    on_disk.durability = smr_plan::Durability::Disk;
+    assert!(why(unknown, on_disk).contains("`smrcloud up` has it run this release"));
+    let busy = "too many administrators are connected; try again later";
+    assert!(why(busy, listed(1)).ends_with(busy));
+}

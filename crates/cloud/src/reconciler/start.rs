@@ -1,0 +1,242 @@
+//! Starts replicas. Each process is recorded before it may outlive the command that started it. An unrecorded
+//! process would occupy the address of the next one, and the administrator could not readmit its trusted
+//! core.
+
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use smr_node::trusted::BackingName;
+use smr_node::{Cause, ExitReport};
+use smr_plan::{Application, Blueprint, Place, PlaceKind};
+use smr_replica::programs::Right;
+use smr_wire::ReplicaId;
+use tokio::time::{Instant, sleep};
+
+use super::administrator::Administrator;
+use crate::inventory::collection::exit_report;
+use crate::inventory::replica_health::needed_program;
+use crate::provider::machine::Request;
+use crate::provider::{Handle, Launch, Remains, Spot, any};
+use crate::state::error::DeployError;
+use crate::state::local::local;
+use crate::state::programs::Programs;
+use crate::state::record::{CoreKind, Record, ReplicaRecord};
+use crate::state::record_store::RecordStore;
+
+/// How long a new replica waits for the port of its predecessor, before it takes another one.
+const PORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+const POLL: Duration = Duration::from_millis(20);
+
+impl Administrator<'_> {
+    /// Starts a known replica at its old address.
+    pub(super) async fn start(&mut self, record: &mut Record, replica: ReplicaId) -> Result<(), DeployError> {
+        let kept = &record.replicas[replica.index()];
+        let ended = self.last_exit(record, replica).await?;
+        let launch = self.launch(record, replica, address(record, replica), Some(kept), ended.as_ref())?;
+        let handle = self.provider.start(&launch).await?;
+        record.replicas[replica.index()].restarted(handle.clone(), ended);
+        self.note_start(record, replica, handle).await
+    }
+
+    /// Why the process of a replica has exited. Fails if its directory is lost: it would make new keys.
+    pub(super) async fn last_exit(
+        &self,
+        record: &Record,
+        replica: ReplicaId,
+    ) -> Result<Option<ExitReport>, DeployError> {
+        match exit_report(
+            record,
+            replica,
+            &self.provider.look(&record.replicas[replica.index()].handle).await?,
+        ) {
+            Some(ExitReport { cause: Cause::DirectoryLost, .. }) => {
+                let advice = format!("`smrcloud replace {} {replica}`", record.blueprint.name);
+                Err(DeployError::unclear(replica, format!("its directory is lost; type {advice} first")))
+            }
+            report => Ok(report),
+        }
+    }
+
+    /// Starts a new replica. It listens at the address of its predecessor if that is free, so that clients
+    /// with an old descriptor find it.
+    pub(super) async fn create(
+        &mut self,
+        record: &mut Record,
+        replica: ReplicaId,
+    ) -> Result<(), DeployError> {
+        let mut placed = record.clone();
+        placed.place(replica);
+        let spot = spot(&placed, replica.index(), None);
+        // An interrupted start may have left something there.
+        if let Some(spot) = spot.as_ref().filter(|_| record.change.is_some()) {
+            self.provider.clear(&spot.unfinished(), Remains::Nothing).await?;
+        }
+        let known = match address(record, replica) {
+            Some(address) if spot.is_none() && becomes_free(address, PORT_TIMEOUT).await => Some(address),
+            _ => None,
+        };
+        let handle = self.provider.start(&self.launch(&placed, replica, known, None, None)?).await?;
+        *record = placed;
+        record.created(replica, handle.clone());
+        self.note_start(record, replica, handle).await
+    }
+
+    /// Checks that the program of a replica is there, and that its place answers.
+    pub(super) async fn check(&self, record: &Record, replica: ReplicaId) -> Result<(), DeployError> {
+        let launch = self.launch(record, replica, None, None, None)?;
+        if !launch.program.exists() {
+            return Err(DeployError::NoProgram { name: self.service.name().clone() });
+        }
+        match &launch.spot {
+            Some(spot) => Ok(self.provider.check(spot).await?),
+            None => Ok(()),
+        }
+    }
+
+    async fn note_start(
+        &mut self,
+        record: &mut Record,
+        replica: ReplicaId,
+        handle: Handle,
+    ) -> Result<(), DeployError> {
+        record.unconfigured.remove(&replica);
+        record.replicas[replica.index()].core = Some(record.needed_core());
+        if let Err(error) = self.service.keep(record) {
+            self.provider.request(&handle, Request::Kill).await?;
+            return Err(error.into());
+        }
+        self.provider.let_go(&handle);
+        self.started.push(handle);
+        Ok(())
+    }
+
+    /// How to start a replica that listens at a `known` address, was there `before`, and has `ended` so.
+    fn launch(
+        &self,
+        record: &Record,
+        replica: ReplicaId,
+        known: Option<&str>,
+        before: Option<&ReplicaRecord>,
+        ended: Option<&ExitReport>,
+    ) -> Result<Launch, DeployError> {
+        let (index, blueprint, programs) = (replica.index(), &record.blueprint, Programs::of(self.service));
+        let place = blueprint.place_of(index);
+        let (listen, advertised) = listen(self.options.host, place, known)
+            .ok_or_else(|| DeployError::unclear(replica, format!("{known:?} is no address")))?;
+        let runs = programs.runs()?.ok_or_else(|| DeployError::NoProgram { name: blueprint.name.clone() })?;
+        let cores = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
+        let kind = record.needed_core();
+        Ok(Launch {
+            program: programs.file_for(index, &runs, ended.and_then(|ended| needed_program(ended.cause)))?,
+            dir: self.service.replica(index),
+            listen,
+            advertised,
+            metrics: None,
+            workers: share(blueprint, cores),
+            command_threads: command_threads(blueprint, place, cores),
+            lifetime: self.options.lifetime,
+            // Trusted cores run in processes of their own if the protocol relies on them.
+            core: if kind == CoreKind::InProcess { BackingName::InProcess } else { BackingName::Process },
+            tpm: (kind == CoreKind::Tpm).then(|| self.options.tpm.clone()),
+            local: local(record),
+            spot: spot(record, index, before),
+            right: if runs.replaces { Right::All } else { Right::Released },
+        })
+    }
+}
+
+/// Where the last replica with this number listened.
+fn address(record: &Record, replica: ReplicaId) -> Option<&str> {
+    Some(&record.replicas.get(replica.index())?.public.as_ref()?.address)
+}
+
+/// Whether a replica can listen at this address within `time_limit`. Its predecessor counts as ended before its
+/// process has closed the socket.
+async fn becomes_free(address: &str, time_limit: Duration) -> bool {
+    let (Ok(at), began) = (address.parse::<SocketAddr>(), Instant::now()) else { return false };
+    loop {
+        match TcpListener::bind(at) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && began.elapsed() < time_limit => {
+                sleep(POLL).await;
+            }
+            bound => return bound.is_ok(),
+        }
+    }
+}
+
+/// Where a replica runs that is not a process of this machine. `before` is its last start.
+pub(crate) fn spot(record: &Record, replica: usize, before: Option<&ReplicaRecord>) -> Option<Spot> {
+    let place = record.blueprint.place_of(replica).filter(|place| place.kind != PlaceKind::Here)?;
+    Some(Spot {
+        place: place.clone(),
+        service: record.blueprint.name.clone(),
+        replica: ReplicaId::at(replica),
+        before: before.map(|before| before.handle.clone()),
+    })
+}
+
+/// The part of this machine's cores for each replica.
+fn share(blueprint: &Blueprint, cores: NonZeroUsize) -> NonZeroUsize {
+    NonZeroUsize::new(cores.get() / usize::from(blueprint.replicas)).unwrap_or(NonZeroUsize::MIN)
+}
+
+/// The threads that execute the commands of a replica on this machine. Only the commands of a Rust program
+/// compute in them for long. For other applications, each slot would wake further threads in vain.
+fn command_threads(blueprint: &Blueprint, place: Option<&Place>, cores: NonZeroUsize) -> NonZeroUsize {
+    let stated = place.and_then(|place| NonZeroUsize::new(place.cores?.into()));
+    stated.unwrap_or_else(|| match blueprint.application {
+        Application::Program(_) => cores,
+        Application::Builtin(_) | Application::Command(_) | Application::Image(_) => share(blueprint, cores),
+    })
+}
+
+/// Where a replica of this machine listens, and the name under which others reach it. It takes its `known`
+/// port again. `None` if that is no address.
+fn listen(host: IpAddr, place: Option<&Place>, known: Option<&str>) -> Option<(SocketAddr, Option<String>)> {
+    match place.filter(|place| !place.address.is_loopback()) {
+        None => Some((known.map_or(Ok(SocketAddr::new(host, 0)), str::parse).ok()?, None)),
+        Some(place) => {
+            let port = known.map_or(Some(0), |known| known.rsplit_once(':')?.1.parse().ok())?;
+            Some((any(port), Some(place.address.to_string())))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_port_that_is_closed_a_moment_later_is_waited_for() {
+        let predecessor = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = predecessor.local_addr().unwrap().to_string();
+        assert!(!becomes_free(&address, Duration::ZERO).await);
+        let (is_free, ()) =
+            tokio::join!(biased; becomes_free(&address, PORT_TIMEOUT), async { drop(predecessor) });
+        assert!(is_free);
+    }
+
+    #[test]
+    fn the_commands_of_a_rust_program_get_all_cores_unless_its_place_has_a_limit() {
+        let (mut four, cores) =
+            (crate::state::service::tests::blueprint("kv", 1), NonZeroUsize::new(8).unwrap());
+        assert_eq!(command_threads(&four, None, cores).get(), 2);
+        four.application = Application::Program("bank".to_owned());
+        assert_eq!((command_threads(&four, None, cores).get(), share(&four, cores).get()), (8, 2));
+        let name = smr_plan::PlaceName::new("here").unwrap();
+        let place = Place {
+            zone: smr_plan::ZoneName::from(&name),
+            name,
+            kind: PlaceKind::Here,
+            address: "127.0.0.1".parse().unwrap(),
+            ports: None,
+            cores: Some(3),
+            memory_bytes: None,
+            replicas_max: None,
+        };
+        assert_eq!(command_threads(&four, Some(&place), cores).get(), 3);
+    }
+}

@@ -1,0 +1,5 @@
+//! Backups, and the ways back from losses that a service does not survive by itself.
+
+pub mod backup;
+pub mod rescue;
+pub mod restore;

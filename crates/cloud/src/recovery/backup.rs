@@ -1,0 +1,194 @@
+//! Writes a backup of a running service into one file.
+//!
+//! ```text
+//!   all replicas: take a checkpoint --> f+1 say from which slot on it covers every acknowledged command
+//!   certified snapshot after that slot --> verified part by part --> FILE (see `file`)
+//!   with keys: each machine encrypts the seeds of its replica (see `keys`)
+//! ```
+//!
+//! No single replica is trusted. One that sends something wrong is dropped, and another one is asked.
+
+pub(crate) mod file;
+pub(crate) mod keys;
+mod source;
+
+use std::fmt;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use smr_node::clock;
+use smr_node::files::FileError;
+use smr_node::operator::OperatorError;
+use smr_plan::{Durability, ServiceName};
+use smr_wire::{ReplicaId, ServiceId, Slot};
+use tokio::time::Instant;
+
+use self::file::{Contents, MAGIC, Writer};
+use self::keys::{Encrypted, KeyError};
+use self::source::Sources;
+use crate::provider::Provider;
+use crate::state::blueprint::counts_on_tpms;
+use crate::state::error::GivenUp;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::{ServiceDir, ServiceError};
+
+/// The steps of a backup.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// The service takes a checkpoint.
+    Checkpoint,
+    /// So many of all sections of the state are in the file.
+    Written { sections: u32, of: u32 },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct BackedUp {
+    pub name: ServiceName,
+    pub service: ServiceId,
+    pub file: PathBuf,
+    /// The last slot that the state includes.
+    pub slot: Slot,
+    pub bytes: u64,
+    /// Whether the file has the keys of the service.
+    pub with_keys: bool,
+    /// Replicas that did not hand out their keys, at most f.
+    pub without_keys: Vec<ReplicaId>,
+    pub took_ms: u64,
+}
+
+/// Writes a backup of a running service to `file`, which the user knows as `path`. It has the keys if there
+/// is a `passphrase` for them.
+///
+/// # Errors
+/// Why there is no backup. `file` may have a part of it, which [`mod@crate::recovery::restore`] refuses.
+pub async fn backup(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    (path, file): (&Path, &mut dyn Write),
+    passphrase: Option<&str>,
+    mut on_step: impl FnMut(Step),
+) -> Result<BackedUp, BackupError> {
+    let began = Instant::now();
+    let name = service.name().clone();
+    let id = record.service.ok_or_else(|| ServiceError::NotBegun { name: name.clone() })?;
+    if passphrase.is_some() {
+        check_keys_help(record)?;
+    }
+    // The file has to name the members that certify the state.
+    let voters = record.voters().filter(|_| record.change.is_none()).ok_or(BackupError::Changing)?;
+    let (faults, with_keys) = (usize::from(record.blueprint.faults), passphrase.is_some());
+    let signer = service.signer(record)?;
+    on_step(Step::Checkpoint);
+    let mut sources = Sources::open(service, record, faults).await?;
+    let genesis = sources.genesis(id).await?;
+    let keys = match passphrase {
+        None => None,
+        Some(passphrase) => Some(Encrypted::collect(service, record, provider, passphrase).await?),
+    };
+    let has_keys = |of: &ReplicaId| keys.as_ref().is_none_or(|keys| keys.replicas.contains_key(of));
+    let without_keys: Vec<ReplicaId> =
+        (0..record.replicas.len()).map(ReplicaId::at).filter(|of| !has_keys(of)).collect();
+    if without_keys.len() > faults {
+        return Err(BackupError::KeysMissing { replicas: without_keys });
+    }
+    let offer = sources.agree(&signer, &genesis, &voters).await?;
+    // After a change, the keys and the state might belong to different shares of the service key.
+    let is_same = |now: Record| now.change.is_none() && now.blueprint.number == record.blueprint.number;
+    if !service.record()?.is_some_and(is_same) {
+        return Err(BackupError::Changing);
+    }
+    let slot = offer.certificate.checkpoint.slot;
+    let contents = Contents::new(clock(), record);
+    let unwritten = |error| FileError::io(path, error);
+    let mut writer = Writer::begin(file, &contents, &genesis, &keys, &offer).map_err(unwritten)?;
+    sources
+        .copy(&offer, |section, number| {
+            on_step(Step::Written { sections: number, of: offer.count });
+            writer.section(section).map_err(unwritten)
+        })
+        .await?;
+    let bytes = writer.finish().map_err(unwritten)?;
+    Ok(BackedUp {
+        name,
+        service: id,
+        file: path.to_owned(),
+        slot,
+        bytes,
+        with_keys,
+        without_keys,
+        took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+    })
+}
+
+/// Some services cannot go on with the keys of a backup, so keys in it would only be a danger.
+fn check_keys_help(record: &Record) -> Result<(), BackupError> {
+    if record.blueprint.durability == Durability::Memory {
+        return Err(BackupError::KeysUseless { why: "it has durability = \"memory\"" });
+    }
+    if counts_on_tpms(&record.blueprint) {
+        return Err(BackupError::KeysUseless { why: "the TPMs of its machines certify its trusted cores" });
+    }
+    Ok(())
+}
+
+/// Checks that the regular file at `path` is an earlier backup.
+///
+/// # Errors
+/// [`BackupError::Taken`].
+pub fn check_replaceable(path: &Path) -> Result<(), BackupError> {
+    let mut begins = [0; MAGIC.len()];
+    match File::open(path).and_then(|mut file| file.read_exact(&mut begins)) {
+        Ok(()) if begins == *MAGIC => Ok(()),
+        Ok(()) | Err(_) => Err(BackupError::Taken { path: path.to_owned() }),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error("{path} exists and is no backup, so it is left as it is: name another file")]
+    Taken { path: PathBuf },
+    #[error(
+        "only {answer} of {of} replicas answer, and a backup needs {needed}: `smrcloud status` says why, and `smrcloud up` \
+         starts a stopped service"
+    )]
+    TooFew { answer: usize, of: usize, needed: usize },
+    #[error("the members of the service are being changed; try again when that has ended")]
+    Changing,
+    #[error(
+        "the replicas run a release that makes no backups: `smrcloud up` with the description changes the program"
+    )]
+    OldRelease,
+    #[error(
+        "the service took no checkpoint within {0:?}, so it may not answer its clients either: `smrcloud status` says why"
+    )]
+    NoCheckpoint(std::time::Duration),
+    #[error("the service takes no checkpoint, because {0}")]
+    Halted(#[from] GivenUp),
+    /// Each of the others failed or sent something wrong.
+    #[error("too few replicas are left with a correct copy of the state{}: try again", after(last.as_ref()))]
+    NoSource { last: Option<OperatorError> },
+    #[error(
+        "this service could not go on with its keys, because {why}. A backup without --with-keys restores its state under a new key"
+    )]
+    KeysUseless { why: &'static str },
+    #[error(
+        "too many replicas do not hand out their keys: {}. Start them with `smrcloud up`, or leave out --with-keys",
+        replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    )]
+    KeysMissing { replicas: Vec<ReplicaId> },
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    #[error(transparent)]
+    File(#[from] FileError),
+}
+
+/// The last of several reasons, if it is known.
+pub(crate) fn after(last: Option<&impl fmt::Display>) -> String {
+    last.map(|why| format!(" ({why})")).unwrap_or_default()
+}

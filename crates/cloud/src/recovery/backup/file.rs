@@ -1,0 +1,265 @@
+//! The file of a backup. Numbers are 32-bit little endian, and each part is preceded by its length.
+//!
+//! ```text
+//!   SMRCLOUD-BACKUP\n | version | contents (JSON) | genesis | keys | certificate
+//!   number of sections | for each: number of chunks, chunks | SHA-256 of everything before
+//! ```
+//!
+//! The digest finds damage. The state is also checked against its certificate, which n-f replicas signed.
+//! The file is written and read in one pass, so it may be a pipe.
+
+use std::error::Error;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+
+use ring::digest::{Context, SHA256};
+use serde::{Deserialize, Serialize};
+use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
+use smr_node::files::FileError;
+use smr_replica::initial_state::InitialState;
+use smr_replica::message::Offer;
+use smr_replica::system::SystemState;
+use smr_replica::{Genesis, Snapshot};
+use smr_wire::Timestamp;
+
+use super::keys::Encrypted;
+use super::source::is_certified;
+use crate::state::record::Record;
+
+pub(super) const MAGIC: &[u8; 16] = b"SMRCLOUD-BACKUP\n";
+
+const VERSION: u32 = 1;
+
+const DIGEST_BYTES: usize = 32;
+
+/// Most bytes of a part.
+const PART_BYTES_MAX: usize = 64 << 20;
+
+/// The part of a backup that people can read.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Contents {
+    /// When the backup was made.
+    pub(crate) made: Timestamp,
+    pub(crate) record: Record,
+}
+
+impl Contents {
+    pub(super) fn new(made: Timestamp, record: &Record) -> Contents {
+        let mut record = record.clone();
+        record.disown_processes();
+        Contents { made, record }
+    }
+}
+
+/// Writes a backup, part by part.
+pub(super) struct Writer<'a>(Digesting<BufWriter<&'a mut dyn Write>>);
+
+impl<'a> Writer<'a> {
+    /// Writes everything before the sections.
+    pub(super) fn begin(
+        file: &'a mut dyn Write,
+        contents: &Contents,
+        genesis: &Genesis,
+        keys: &Option<Encrypted>,
+        offer: &Offer,
+    ) -> io::Result<Writer<'a>> {
+        let json = serde_json::to_vec_pretty(contents).expect("plain data with text keys");
+        let (keys, certificate) = (smr_wire::encode(keys), smr_wire::encode(&offer.certificate));
+        let mut file = Digesting::new(BufWriter::new(file));
+        file.write_all(MAGIC)?;
+        number(&mut file, VERSION)?;
+        [&json, genesis.bytes(), &keys, &certificate].iter().try_for_each(|bytes| part(&mut file, bytes))?;
+        number(&mut file, offer.count)?;
+        Ok(Writer(file))
+    }
+
+    pub(super) fn section(&mut self, section: &Section) -> io::Result<()> {
+        number(&mut self.0, u32::try_from(section.chunks().len()).expect("a section has few chunks"))?;
+        section.chunks().iter().try_for_each(|chunk| part(&mut self.0, chunk.bytes()))
+    }
+
+    /// Writes the digest. Returns the length of the backup.
+    pub(super) fn finish(self) -> io::Result<u64> {
+        let Digesting { mut file, digest, bytes } = self.0;
+        file.write_all(digest.finish().as_ref())?;
+        file.flush()?;
+        Ok(bytes + DIGEST_BYTES as u64)
+    }
+}
+
+/// A file with the SHA-256 and the number of the bytes that have passed.
+struct Digesting<F> {
+    file: F,
+    digest: Context,
+    bytes: u64,
+}
+
+impl<F> Digesting<F> {
+    fn new(file: F) -> Digesting<F> {
+        Digesting { file, digest: Context::new(&SHA256), bytes: 0 }
+    }
+
+    fn pass(&mut self, bytes: &[u8]) -> usize {
+        self.digest.update(bytes);
+        self.bytes += bytes.len() as u64;
+        bytes.len()
+    }
+}
+
+impl<F: Write> Write for Digesting<F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write(bytes).map(|written| self.pass(&bytes[..written]))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+impl<F: Read> Read for Digesting<F> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        self.file.read(bytes).map(|read| self.pass(&bytes[..read]))
+    }
+}
+
+fn number(file: &mut impl Write, number: u32) -> io::Result<()> {
+    file.write_all(&number.to_le_bytes())
+}
+
+fn part(file: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    number(file, u32::try_from(bytes.len()).expect("a part is small"))?;
+    file.write_all(bytes)
+}
+
+/// A backup that was read and verified.
+pub struct Backup {
+    pub(crate) contents: Contents,
+    pub(crate) keys: Option<Encrypted>,
+    pub(crate) genesis: Genesis,
+    pub(crate) system: SystemState,
+    pub(crate) application: Vec<Chunk>,
+    initial: InitialState,
+}
+
+impl Backup {
+    /// Reads the backup in `file`, which the user knows as `path`.
+    ///
+    /// # Errors
+    /// The file is damaged, is no backup, or was written by a later version.
+    pub fn read(path: &Path, file: impl Read) -> Result<Backup, BadBackup> {
+        let mut file = Digesting::new(BufReader::new(file));
+        check_beginning(path, &mut file)?;
+        let damaged = |what| BadBackup::Damaged { path: path.to_owned(), what };
+        read(file).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => damaged(error.to_string()),
+            io::ErrorKind::UnexpectedEof => damaged("it ends within a part".to_owned()),
+            _ => FileError::io(path, error).into(),
+        })
+    }
+
+    pub fn has_keys(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    pub fn record(&self) -> &Record {
+        &self.contents.record
+    }
+
+    /// The application's part of the state, for a service under a new key.
+    pub fn initial_state(&self) -> InitialState {
+        self.initial.clone()
+    }
+}
+
+fn check_beginning(path: &Path, file: &mut impl Read) -> Result<(), BadBackup> {
+    let mut begins = Vec::new();
+    file.take(MAGIC.len() as u64 + 4).read_to_end(&mut begins).map_err(|error| FileError::io(path, error))?;
+    match begins.strip_prefix(MAGIC).and_then(|version| version.try_into().ok()).map(u32::from_le_bytes) {
+        Some(VERSION) => Ok(()),
+        Some(version) => Err(BadBackup::Version { path: path.to_owned(), version }),
+        None => Err(BadBackup::Other { path: path.to_owned() }),
+    }
+}
+
+/// Checks that the digest of all bytes so far follows, and nothing else.
+fn check_digest(Digesting { file, digest, .. }: Digesting<impl Read>) -> io::Result<()> {
+    let mut rest = Vec::new();
+    file.take(DIGEST_BYTES as u64 + 1).read_to_end(&mut rest)?;
+    if rest == digest.finish().as_ref() {
+        Ok(())
+    } else {
+        Err(wrong("its digest does not match its contents"))
+    }
+}
+
+fn read_sections(file: &mut impl Read) -> io::Result<Vec<Section>> {
+    let mut sections = Vec::new();
+    for _ in 0..read_number(file)? {
+        let chunks = read_number(file)? as usize;
+        if !(1..=SECTION_CHUNKS_MAX).contains(&chunks) {
+            return Err(wrong("a section has too many chunks"));
+        }
+        let chunks = (0..chunks).map(|_| read_part(file).map(Chunk::new));
+        sections.push(Section::new(chunks.collect::<io::Result<_>>()?));
+    }
+    Ok(sections)
+}
+
+/// Reads everything after the version. No part is decoded before the digest is checked.
+fn read(mut file: Digesting<impl Read>) -> io::Result<Backup> {
+    let mut part = || read_part(&mut file);
+    let (contents, genesis, keys, certificate) = (part()?, part()?, part()?, part()?);
+    let sections = read_sections(&mut file)?;
+    check_digest(file)?;
+    let contents: Contents = serde_json::from_slice(&contents).map_err(wrong)?;
+    let genesis = Genesis::read(genesis).map_err(wrong)?;
+    let (keys, certificate) = (decoded(&keys)?, decoded(&certificate)?);
+    if sections.is_empty() || contents.record.service != Some(genesis.service()) {
+        return Err(wrong("its parts are of different services"));
+    }
+    let snapshot = Snapshot::of_sections(sections);
+    let offer = Offer { certificate, count: snapshot.count(), root: snapshot.root() };
+    let voters = contents.record.voters().ok_or_else(|| wrong("a replica has no keys"))?;
+    if !is_certified(&offer, &genesis, &voters) {
+        return Err(wrong("the replicas of the service have not certified this state"));
+    }
+    let (system, application) = snapshot.read(&genesis).map_err(wrong)?;
+    let initial = InitialState::of_checkpoint(&application).map_err(wrong)?;
+    Ok(Backup { contents, keys, genesis, system, application, initial })
+}
+
+fn read_number(file: &mut impl Read) -> io::Result<u32> {
+    let mut number = [0; 4];
+    file.read_exact(&mut number)?;
+    Ok(u32::from_le_bytes(number))
+}
+
+fn read_part(file: &mut impl Read) -> io::Result<Vec<u8>> {
+    let length = read_number(file)? as usize;
+    if length > PART_BYTES_MAX {
+        return Err(wrong("a part is too long"));
+    }
+    let mut bytes = vec![0; length];
+    file.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn decoded<T: borsh::BorshDeserialize>(bytes: &[u8]) -> io::Result<T> {
+    smr_wire::decode(bytes, bytes.len()).map_err(wrong)
+}
+
+fn wrong(why: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum BadBackup {
+    #[error("{path} is no backup, or its beginning is damaged")]
+    Other { path: PathBuf },
+    #[error("{path} has the form {version}, but this program reads form {VERSION}: use a later release")]
+    Version { path: PathBuf, version: u32 },
+    #[error("{path} is cut off or was changed ({what}), so nothing is restored from it: take another copy")]
+    Damaged { path: PathBuf, what: String },
+    #[error(transparent)]
+    File(#[from] FileError),
+}

@@ -1,0 +1,161 @@
+//! Has the program of the service execute the log above the last certified state.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use smr_consensus::Batch;
+use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_crypto::Digest;
+use smr_node::identity::stored_identity;
+use smr_node::replay::{DIFFERS, Draft, VERB, result};
+use smr_replica::system::SystemState;
+use smr_replica::{Configuration, Snapshot};
+use smr_transport::untrusted::one_line;
+use smr_wire::{ReplicaId, Slot};
+use tokio::process::Command;
+
+use super::Log;
+use super::judgement::{Certified, Judgement, Proven};
+use super::reading::Stores;
+use super::results::Expected;
+use crate::state::options::DeployOptions;
+use crate::state::programs::Programs;
+use crate::state::refusal::CAUSE;
+use crate::state::service::{ServiceDir, remove_tree};
+use crate::words::names;
+
+/// Exit code of programs that do not know this command, because they were built with an earlier release.
+const UNKNOWN: i32 = 2;
+
+/// The state with which the service can continue.
+pub(super) struct State {
+    pub(super) snapshot: Snapshot,
+    /// The last slot with commands in it.
+    pub(super) last: Slot,
+}
+
+/// A state with its certificate, which has no votes if a program has computed the state.
+type Found = (CheckpointCertificate, Snapshot);
+
+/// The newest proven state, or in words why there is none. `dir` is used for drafts.
+pub(super) async fn state(
+    service: &ServiceDir,
+    options: &DeployOptions,
+    stores: &Stores,
+    judgement: &Judgement,
+    log: Log,
+    dir: &Path,
+) -> Result<State, String> {
+    let proven = undisputed(judgement)?;
+    let certified = certified(stores, proven)?;
+    let last = proven.log.last().map(|(slot, _)| *slot).filter(|_| log != Log::GivenUp);
+    let (certificate, snapshot) = match (certified, last) {
+        (Some(certified), None) => certified,
+        (None, None) => return Err("there is no checkpoint yet, so all would be given up".to_owned()),
+        (certified, Some(last)) => {
+            let system = match &certified {
+                None => SystemState::new(&stores.genesis),
+                Some((_, state)) => state.read(&stores.genesis).map_err(|error| error.to_string())?.0,
+            };
+            let me = with_keys(service, judgement, system.configurations.current())?;
+            let keys = service.replica(me.index());
+            let slots = slots(stores, proven);
+            let stored = if log == Log::Executed { stores.results() } else { Vec::new() };
+            let expected = Expected::of(stored, system.history, &slots);
+            let dispute = expected.dispute();
+            let draft = Draft { genesis: &stores.genesis, me, keys: &keys, state: certified, slots };
+            remove_tree(dir).map_err(|error| error.to_string())?;
+            draft.write_with(dir, expected.results).map_err(|error| error.to_string())?;
+            run(&program(service, options, me.index())?, dir, me.index(), &keys, dispute).await?;
+            let found = result(dir, &stores.genesis).map_err(|error| error.to_string())?;
+            let found = found.filter(|(certificate, _)| certificate.checkpoint.slot >= last);
+            found.ok_or("the program has left no state")?
+        }
+    };
+    Ok(State { snapshot, last: last.unwrap_or(certificate.checkpoint.slot) })
+}
+
+fn undisputed(judgement: &Judgement) -> Result<&Proven, String> {
+    if let Some(conflict) = judgement.conflicts.first() {
+        let sides = conflict.sides.iter().filter_map(|side| Some(names(side)?.to_lowercase()));
+        return Err(format!(
+            "valid certificates contradict each other at slot {}, so more replicas were faulty than the service survives. Find \
+             out which told the truth, and leave out the others with `--without`: {}",
+            conflict.slot,
+            sides.collect::<Vec<_>>().join(" or ")
+        ));
+    }
+    let why = "no state is proven, because no intact checkpoint is left. Restore the last backup";
+    judgement.state.as_ref().ok_or_else(|| why.to_owned())
+}
+
+/// The newest certified state. `None` if the log begins with the service.
+fn certified(stores: &Stores, proven: &Proven) -> Result<Option<Found>, String> {
+    let Some(Certified { slot, replicas, .. }) = &proven.certified else { return Ok(None) };
+    let found = replicas.iter().find_map(|replica| stores.state(*replica, *slot).ok());
+    found.map(Some).ok_or_else(|| format!("the state after slot {slot} cannot be read any more"))
+}
+
+/// A member of `configuration` whose keys are there.
+fn with_keys(
+    service: &ServiceDir,
+    judgement: &Judgement,
+    configuration: &Configuration,
+) -> Result<ReplicaId, String> {
+    let is_member = |replica: &ReplicaId| {
+        let identity = stored_identity(&service.replica(replica.index()));
+        identity.is_some_and(|identity| configuration.names(*replica, &identity))
+    };
+    let why = "no replica has its keys, and the program needs those of one to execute the log";
+    judgement.keys.iter().copied().find(is_member).ok_or_else(|| why.to_owned())
+}
+
+/// The slots to execute.
+fn slots(stores: &Stores, proven: &Proven) -> Vec<(Slot, Batch)> {
+    let batches = stores.batches();
+    let batch = |digest: &Option<Digest>| match digest {
+        Some(digest) => batches.get(digest).expect("only batches that a store has are evidence").clone(),
+        None => Batch::nil(),
+    };
+    proven.log.iter().map(|(slot, digest)| (*slot, batch(digest))).collect()
+}
+
+/// The program of a replica, which executes its slots as before.
+fn program(service: &ServiceDir, options: &DeployOptions, index: usize) -> Result<PathBuf, String> {
+    let programs = Programs::of(service);
+    match programs.runs().map_err(|error| error.to_string())? {
+        Some(runs) => programs.file_for(index, &runs, None).map_err(|error| error.to_string()),
+        None => Ok(options.binary.clone()),
+    }
+}
+
+async fn run(
+    program: &Path,
+    draft: &Path,
+    me: usize,
+    keys: &Path,
+    dispute: Option<String>,
+) -> Result<(), String> {
+    let mut command = Command::new(program);
+    command.arg(VERB).arg(draft).arg(me.to_string()).arg(keys);
+    command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
+    let output = command.output().await.map_err(|error| format!("{}: {error}", program.display()))?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    // A panic ends with a note.
+    let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));
+    let last = last.map_or_else(|| format!("it ended with {}", output.status), one_line);
+    let why = match output.status.code() {
+        Some(0) => return Ok(()),
+        Some(code) if code == i32::from(DIFFERS) => {
+            let dispute = dispute.map(|dispute| format!(". {dispute}")).unwrap_or_default();
+            return Err(format!(
+                "{last}. {CAUSE} Put the old code back, or continue with the new results by `--accept-replay`{dispute}"
+            ));
+        }
+        Some(UNKNOWN) => "it was built with an earlier release, which cannot do that".to_owned(),
+        _ => last,
+    };
+    Err(format!(
+        "the program cannot execute the commands above the last checkpoint: {why}. `--from-checkpoint` gives them up"
+    ))
+}

@@ -1,0 +1,130 @@
+//! The control plane in a simulator. The real loop and planner run against a model of machines, replicas and
+//! their log, and a seed decides all that happens.
+//!
+//! Two supervisors run all the time, and commands come and go. Each of them yields before every step, so they
+//! interleave and can be killed there. Machines crash, go out of reach and lose their disks, orders get lost,
+//! and f replicas report anything. [`executor`] checks the [rules](crate::planner) at each step. Once the faults
+//! end, the service has to reach the wanted state.
+//!
+//! `SEED=n cargo test --workspace --lib simulator::` repeats one run, and prints its steps.
+
+mod executor;
+mod faults;
+mod world;
+
+use std::cell::RefCell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Waker};
+
+use smr_plan::Blueprint;
+use smr_wire::ReplicaId;
+
+use crate::planner::news::Progress;
+use crate::planner::startup::Startup;
+use crate::planner::wish::Wish;
+use crate::planner::{Goal, Planner};
+use crate::reconciler::Reconciler;
+use crate::state::options::DeployOptions;
+use crate::state::record_store::RecordStore;
+use executor::Model;
+use world::World;
+
+/// Turns of planners in which faults and commands occur.
+const TURNS_WITH_FAULTS: u32 = 200;
+
+/// Turns after that, in which the wanted state has to be reached.
+const CALM_TURNS_MAX: u32 = 3000;
+
+/// A command or a supervisor. Dropping it kills its process.
+type Actor = Pin<Box<dyn Future<Output = ()>>>;
+
+fn run(seed: u64, is_traced: bool) {
+    let world = Rc::new(RefCell::new(World::new(seed, is_traced)));
+    let supervisor = || -> Actor { Box::pin(reconcile(Model::new(&world), Goal::Supervise)) };
+    let (mut supervisors, mut commands) = (vec![supervisor(), supervisor()], Vec::<Actor>::new());
+    let below = |count: usize| world.borrow_mut().random.below(count);
+    for turn in 0..TURNS_WITH_FAULTS + CALM_TURNS_MAX {
+        if turn < TURNS_WITH_FAULTS {
+            match below(60) {
+                0..3 if commands.len() < 2 => commands.push(command(&world)),
+                3 if !commands.is_empty() => drop(commands.remove(below(commands.len()))),
+                4 => supervisors[below(2)] = supervisor(),
+                5..10 => world.borrow_mut().disturb(),
+                _ => {}
+            }
+        } else if turn == TURNS_WITH_FAULTS {
+            world.borrow_mut().calm_down();
+        } else if commands.is_empty() && world.borrow().shortfall().is_none() {
+            return;
+        }
+        world.borrow_mut().tick();
+        // Commands pause less than supervisors.
+        let actors = if commands.is_empty() || below(4) == 0 { &mut supervisors } else { &mut commands };
+        let next = below(actors.len());
+        if actors[next].as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
+            drop(actors.remove(next));
+            assert_eq!(supervisors.len(), 2, "a supervisor has exited");
+        }
+    }
+    panic!("the wanted state is not reached: {}", world.borrow().shortfall().unwrap_or("a command hangs"));
+}
+
+/// Runs the loop. A command may fail while there are faults.
+async fn reconcile(mut model: Model, goal: Goal) {
+    let (store, mut planner) = (model.clone(), Planner::new(goal));
+    let result = Reconciler::new(&mut planner, &store, &mut model, &mut |_: Progress| {}).run().await;
+    store.trace(|| format!("exits: {result:?}"));
+}
+
+/// A command of the administrator, as far as it gets the lock.
+fn command(world: &Rc<RefCell<World>>) -> Actor {
+    let (model, world) = (Model::new(world), world.clone());
+    Box::pin(async move {
+        let Ok(lock) = model.lock() else { return };
+        let mut record = world.borrow().record.clone();
+        let choice = world.borrow_mut().random.below(10);
+        let wish = match choice {
+            0..3 => Wish::Group(Box::new(world.borrow_mut().other_group())),
+            3 => Wish::Replicas([ReplicaId::at(world.borrow_mut().random.below(3))].into()),
+            4 => Wish::Shares,
+            5 | 6 => Wish::Withdrawal,
+            _ => {
+                let asked: Blueprint = world.borrow_mut().other_description();
+                let options = DeployOptions::new("smrcloud".into(), ".".into());
+                return reconcile(model, Goal::Up(Box::new(Startup::resuming(&asked, &options)))).await;
+            }
+        };
+        model.trace(|| format!("wishes {:.60}", format!("{wish:?}")));
+        let erased =
+            record.replica_ids().filter(|replica| !world.borrow().machines[replica.index()].has_directory);
+        wish.note_after(&mut record, &erased.collect()).expect("a valid wish");
+        model.keep(&record).expect("the model has room");
+        drop(lock);
+        reconcile(model, Goal::Change(Box::new(record))).await;
+    })
+}
+
+fn run_all(seeds: std::ops::Range<u64>) {
+    if let Ok(seed) = std::env::var("SEED") {
+        return run(seed.parse().expect("SEED is a number"), true);
+    }
+    for seed in seeds {
+        let ran = std::panic::catch_unwind(|| run(seed, false));
+        assert!(ran.is_ok(), "repeat it with: SEED={seed} cargo test --workspace --lib simulator::");
+    }
+}
+
+#[test]
+fn the_rules_hold_under_faults_and_the_wanted_state_is_reached_after_them() {
+    run_all(0..300);
+}
+
+#[test]
+#[ignore = "takes minutes; .ci/full runs it"]
+fn extended_ten_thousand_seeds_of_the_control_plane() {
+    std::thread::scope(|scope| {
+        scope.spawn(|| run_all(0..5000));
+        run_all(5000..10_000);
+    });
+}

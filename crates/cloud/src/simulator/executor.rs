@@ -1,0 +1,352 @@
+//! Performs the steps of a planner on the model, and checks its rules on the way.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use smr_crypto::IdentityKey;
+use smr_node::operator::Order;
+use smr_node::serve::PublicFile;
+use smr_replica::{Incarnations, Version};
+use smr_wire::{ReplicaId, Slot, Timestamp};
+
+use super::faults::{HARMFUL_PROGRAM, HARMFUL_SETTING};
+use super::world::{Proposal, World};
+use crate::inventory::collection::exit_report;
+use crate::inventory::problem::Watch;
+use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
+use crate::inventory::{Detail, Inventory};
+use crate::planner::Now;
+use crate::planner::step::{Action, Outcome, Step};
+use crate::provider::ProviderError;
+use crate::provider::machine::{Location, Seen, Store};
+use crate::provider::rehearsal::Rehearsal;
+use crate::reconciler::Executor;
+use crate::state::Wanted;
+use crate::state::blueprint::finished_needed;
+use crate::state::error::DeployError;
+use crate::state::record::Record;
+use crate::state::record_store::{Lock, RecordStore};
+use crate::state::service::ServiceError;
+
+/// The world as one planner sees it.
+#[derive(Clone)]
+pub(super) struct Model {
+    world: Rc<RefCell<World>>,
+    /// Names the planner in a trace.
+    began_ms: u64,
+    /// The number of faults when it last observed.
+    faults: Cell<u32>,
+}
+
+impl Model {
+    pub(super) fn new(world: &Rc<RefCell<World>>) -> Model {
+        Model { world: world.clone(), began_ms: world.borrow().now_ms, faults: Cell::new(0) }
+    }
+
+    pub(super) fn trace(&self, text: impl FnOnce() -> String) {
+        let world = self.world.borrow();
+        if world.is_traced {
+            eprintln!(
+                "planner {:03}, configuration {}: {}",
+                self.began_ms % 1000,
+                world.log.configuration,
+                text()
+            );
+        }
+    }
+}
+
+/// Lets other planners and faults have their turn.
+async fn yield_turn() {
+    let mut has_yielded = false;
+    poll_fn(|_| if std::mem::replace(&mut has_yielded, true) { Poll::Ready(()) } else { Poll::Pending })
+        .await;
+}
+
+impl RecordStore for Model {
+    fn record(&self) -> Result<Option<Record>, ServiceError> {
+        Ok(Some(self.world.borrow().record.clone()))
+    }
+
+    fn keep(&self, record: &Record) -> Result<(), ServiceError> {
+        let mut world = self.world.borrow_mut();
+        assert_eq!(Arc::strong_count(&world.lock), 2, "the record is written without the lock");
+        assert!(
+            record.suspected.keys().all(|replica| world.liars.contains(replica)),
+            "a correct replica is suspected"
+        );
+        assert!(record.blueprint.faults > 0, "the record has a group that only a liar reports");
+        world.record = record.clone();
+        Ok(())
+    }
+
+    fn lock(&self) -> Result<Lock, ServiceError> {
+        let world = self.world.borrow();
+        match Arc::strong_count(&world.lock) {
+            1 => Ok(Box::new(world.lock.clone())),
+            _ => Err(ServiceError::Busy { name: world.record.blueprint.name.clone(), holder: None }),
+        }
+    }
+}
+
+impl Executor for Model {
+    fn now(&self) -> Now {
+        let now_ms = self.world.borrow().now_ms;
+        Now { clock: Timestamp(now_ms), elapsed: Duration::from_millis(now_ms - self.began_ms) }
+    }
+
+    async fn pause(&self, _: Duration) {
+        yield_turn().await;
+    }
+
+    fn wanted(&self, record: Record) -> Result<Wanted, DeployError> {
+        let world = self.world.borrow();
+        Ok(Wanted {
+            record,
+            genesis: Some(world.genesis.clone()),
+            runs: Some(world.runs.clone()),
+            last_order: world.last_order.clone(),
+            signer: Some(IdentityKey::from_seed(&[1; 32])),
+            next_signer: None,
+        })
+    }
+
+    async fn observe(&self, record: &Record, detail: Detail) -> Result<Inventory, DeployError> {
+        let (world, mut inventory) =
+            (self.world.borrow(), Inventory { watch: Watch::Kept, ..Inventory::default() });
+        self.faults.set(world.faults);
+        for (replica, machine) in record.replica_ids().zip(&world.machines) {
+            let key = machine.public.incarnation;
+            let file = PublicFile {
+                replica: machine.public.clone(),
+                incarnations: Some(Incarnations { core: key, store: key }),
+                pid: machine.pid,
+                metrics: None,
+                begins: Version::LATEST,
+            };
+            let seen = match machine.is_cut_off {
+                true => Seen::out_of_reach(),
+                false => Seen {
+                    location: if machine.runs { Location::Here } else { Location::Ended },
+                    public: machine.has_directory.then_some(file),
+                    is_current: true,
+                    has_genesis: machine.has_genesis,
+                    ..Seen::out_of_reach()
+                },
+            };
+            let state = match world.status(replica).filter(|_| detail != Detail::Stores) {
+                Some(mut status) => {
+                    world
+                        .lie
+                        .iter()
+                        .filter(|_| world.liars.contains(&replica))
+                        .for_each(|lie| lie(&mut status));
+                    ReplicaState::answered(replica, status)
+                }
+                None if seen.location.runs() => {
+                    ReplicaState::Down { reason: String::new(), is_away: machine.is_cut_off }
+                }
+                None => ReplicaState::Ended { last: exit_report(record, replica, &seen) },
+            };
+            if !seen.location.runs() && detail != Detail::Reports {
+                let (is_copy, finished) =
+                    (machine.has_directory.then_some(false), machine.has_finished.then_some(Slot(0)));
+                inventory.stores.insert(replica, Store { is_copy, finished, bytes: 0 });
+            }
+            inventory.replicas.push(ReplicaHealth::new(replica, state));
+            inventory.machines.push(seen);
+        }
+        Ok(inventory)
+    }
+
+    async fn perform(&mut self, step: &Step, record: &mut Record) -> Result<Outcome, DeployError> {
+        yield_turn().await;
+        let is_informed = self.faults.get() == self.world.borrow().faults;
+        let outcome = self.world.borrow_mut().perform(step, record, is_informed);
+        self.trace(|| format!("{step}{}", if outcome.is_err() { ", which fails" } else { "" }));
+        self.keep(record)?;
+        outcome
+    }
+}
+
+fn out_of_reach() -> DeployError {
+    ProviderError::NotHere.into()
+}
+
+impl World {
+    /// `is_informed`: no fault has occurred since the planner observed.
+    fn perform(
+        &mut self,
+        step: &Step,
+        record: &mut Record,
+        is_informed: bool,
+    ) -> Result<Outcome, DeployError> {
+        match step {
+            Step::Replica(replica, action) => self.act(*replica, action, record, is_informed)?,
+            Step::Send { order, to, .. } => {
+                self.check_order(order, record);
+                self.receive(Proposal::Order(order.clone()), to);
+            }
+            Step::Reconfigure { order, joining, to } => {
+                for replica in joining {
+                    let machine = &mut self.machines[replica.index()];
+                    machine.has_genesis =
+                        (!machine.is_cut_off).then_some(machine.has_directory).ok_or_else(out_of_reach)?;
+                }
+                self.last_order = Some(order.clone());
+                self.receive(Proposal::Order(Order::Reconfigure(order.clone())), to);
+            }
+            Step::Configure(replicas) => {
+                let is_reached = |replica: &ReplicaId| {
+                    replicas.contains(replica) && self.machines[replica.index()].answers()
+                };
+                record.unconfigured.retain(|replica| !is_reached(replica));
+                record.lacks_addresses.retain(|replica| !is_reached(replica));
+                return Ok(Outcome::Configured(Vec::new()));
+            }
+            Step::SendAddresses => {
+                record.lacks_addresses.retain(|replica| self.machines[replica.index()].is_cut_off);
+            }
+            Step::Retire(count) => {
+                assert!(self.log.voters.keys.len() <= *count, "a member is retired");
+                self.machines.truncate(*count);
+                record.truncate(*count);
+            }
+            Step::CopyProgram(_) => return Ok(Outcome::Copied(self.described.clone())),
+            Step::Rehearse { .. } if self.random.below(4) == 0 => {
+                return Err(DeployError::Rehearsal { why: String::new() });
+            }
+            Step::Rehearse { .. } => return Ok(Outcome::Rehearsed(Rehearsal::Passed)),
+            Step::Finish if self.voting() < finished_needed(&record.blueprint) => {
+                return Err(DeployError::Unfinished);
+            }
+            Step::Finish => (0..self.machines.len())
+                .for_each(|index| self.machines[index].has_finished = self.votes(index)),
+            Step::StopAllBut(spared) => {
+                let stopped = self
+                    .machines
+                    .iter_mut()
+                    .enumerate()
+                    .filter(|(index, _)| !spared.contains(&ReplicaId::at(*index)));
+                let mut stopped = stopped.map(|(_, machine)| machine).collect::<Vec<_>>();
+                stopped.iter_mut().for_each(|machine| machine.runs &= machine.is_cut_off);
+                stopped.iter().all(|machine| !machine.is_cut_off).then_some(()).ok_or_else(out_of_reach)?;
+            }
+            Step::Select(runs) => {
+                let finished =
+                    self.machines.iter().filter(|machine| machine.has_finished && !machine.runs).count();
+                let is_safe = finished >= finished_needed(&record.blueprint)
+                    || runs.program.digests().iter().all(|build| self.log.names(*build));
+                assert!(
+                    is_safe || runs.program == self.runs.program,
+                    "another program would execute commands again"
+                );
+                self.runs = runs.clone();
+            }
+            Step::DeleteReplaced | Step::DeletePrograms | Step::RefuseCopy(_) => {}
+            Step::Begin(_) | Step::AddKey | Step::ReplaceKey => {
+                unreachable!("no command of a run leads to this")
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn act(
+        &mut self,
+        replica: ReplicaId,
+        action: &Action,
+        record: &mut Record,
+        is_informed: bool,
+    ) -> Result<(), DeployError> {
+        let (index, is_broken) = (replica.index(), self.broken_places.contains(&replica));
+        let is_cut_off = self.machines.get(index).is_some_and(|machine| machine.is_cut_off);
+        match action {
+            Action::CheckStart | Action::CheckCreate | Action::Start | Action::Create if is_broken => {
+                return Err(out_of_reach());
+            }
+            Action::CheckStart | Action::CheckCreate => {}
+            // A replica that is erased while it is out of reach is no member any more when it returns.
+            Action::Stop | Action::Erase if !is_cut_off || *action == Action::Erase => {
+                // The planner has to believe that a liar works, as long as it says so.
+                let works = |other: &usize| self.votes(*other) || self.liars.contains(&ReplicaId::at(*other));
+                let others =
+                    (0..self.log.voters.keys.len()).filter(|other| *other != index).filter(works).count();
+                assert!(
+                    !is_informed || others >= self.needed(),
+                    "more replicas are away than the service survives"
+                );
+                assert!(
+                    !is_informed || !is_broken,
+                    "replica {replica} is taken away, though none can start there"
+                );
+                let machine = &mut self.machines[index];
+                machine.runs = false;
+                if *action == Action::Erase {
+                    (machine.has_directory, machine.has_genesis, machine.is_cut_off) = (false, false, false);
+                }
+            }
+            Action::Create => {
+                let handle = self.create(replica);
+                record.created(replica, handle);
+                record.unconfigured.remove(&replica);
+            }
+            _ if is_cut_off => return Err(out_of_reach()),
+            Action::Start if !is_informed && !self.machines[index].has_directory => {
+                return Err(out_of_reach());
+            }
+            Action::Start => {
+                record.replicas[index].restarted(self.start(replica), None);
+                record.unconfigured.remove(&replica);
+            }
+            Action::Readmit(certificate) => {
+                assert!(
+                    !is_informed || certificate.incarnation == self.machines[index].public.incarnation,
+                    "an unknown incarnation"
+                );
+                self.receive(Proposal::Readmission(*certificate), &[replica].into());
+            }
+            Action::ReportExit => {
+                return Err(DeployError::ReplicaEnded { replica: index, why: String::new() });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The administrator signs nothing that only a liar has reported.
+    fn check_order(&mut self, order: &Order, record: &Record) {
+        match order {
+            Order::Settings(order) => {
+                assert!(
+                    !order.agreed.settings.contains_key(HARMFUL_SETTING),
+                    "the settings of a liar are signed"
+                );
+                assert!(order.agreed.order <= self.log.agreed.order + 1, "a liar has chosen the number");
+            }
+            Order::Rights(order) => {
+                assert_eq!(order.rights.clients, record.blueprint.rights());
+                assert!(order.rights.order <= self.log.rights.order + 1, "a liar has chosen the number");
+            }
+            Order::Release(order) => {
+                assert!(!order.builds.contains(&HARMFUL_PROGRAM), "the program of a liar is signed");
+                assert!(order.number <= self.log.programs.next_number(), "a liar has chosen the number");
+            }
+            Order::Restart(certificate) => {
+                assert!(
+                    record.restart_certificates.contains(certificate),
+                    "a certificate is sent before it is stored"
+                );
+                let first = self
+                    .restarts
+                    .entry(certificate.configuration)
+                    .or_insert_with(|| certificate.cores.clone());
+                assert_eq!(*first, certificate.cores, "a configuration has two restart certificates");
+            }
+            _ => {}
+        }
+    }
+}

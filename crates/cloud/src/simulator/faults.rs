@@ -1,0 +1,119 @@
+//! The faults of a run, and what its administrator asks for.
+
+use smr_crypto::{Digest, PublicKey};
+use smr_node::NodeStatus;
+use smr_node::operator::NodePhase;
+use smr_plan::{Blueprint, Clients};
+use smr_replica::settings::CERTIFIED_REPLIES;
+use smr_replica::{OldShares, Version};
+use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
+
+use super::world::{World, builds};
+use crate::state::blueprint::counts_on_cores;
+
+/// Makes a false report from a true one.
+pub(super) type Lie = fn(&mut NodeStatus);
+
+/// The setting and the program that liars would like to have signed.
+pub(super) const HARMFUL_SETTING: &str = "command_bytes_max";
+pub(super) const HARMFUL_PROGRAM: Digest = Digest([66; 32]);
+
+const LIES: &[Lie] = &[
+    |status| (status.phase, status.votes, status.share) = (NodePhase::Ready, true, true),
+    |status| (status.phase, status.votes) = (NodePhase::Rejoining, false),
+    |status| (status.votes, status.incarnation) = (false, PublicKey([66; 32])),
+    |status| status.configuration = ConfigurationNumber(status.configuration.0 + 5),
+    |status| {
+        status.configuration = ConfigurationNumber(status.configuration.0 + 1);
+        status.members.truncate(1);
+        (status.faults, status.protocol) = (0, "solo".to_owned());
+    },
+    |status| {
+        status.agreed.order += 9;
+        status.agreed.settings = [(HARMFUL_SETTING.to_owned(), 1), (CERTIFIED_REPLIES.to_owned(), 1)].into();
+    },
+    |status| (status.rights.order, status.rights.clients) = (status.rights.order + 9, None),
+    |status| (status.program, status.unreleased) = (Some(HARMFUL_PROGRAM), true),
+    |status| status.programs.released.iter_mut().for_each(|released| released.number += 9),
+    |status| (status.replica, status.heals) = (ReplicaId((status.replica.0 + 1) % 3), 9),
+    |status| status.accused = (0..3).map(ReplicaId).collect(),
+    |status| (status.heals, status.endless) = (9, 1),
+    |status| (status.reshares, status.epoch) = (true, Epoch(99)),
+    |status| (status.share, status.old_shares) = (false, OldShares::Erasing),
+    |status| (status.version, status.follows) = (Version::V0_1_0, Version::V0_1_0),
+    |status| (status.decided, status.sealed, status.digest) = (Slot(999), Some(Slot(999)), HARMFUL_PROGRAM),
+    |status| status.halted = Some("it says so".to_owned()),
+];
+
+/// `SplitMix64`.
+pub(super) struct Random(pub(super) u64);
+
+impl Random {
+    fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    pub(super) fn below(&mut self, count: usize) -> usize {
+        usize::try_from(self.next() % count as u64).unwrap()
+    }
+
+    pub(super) fn key(&mut self) -> PublicKey {
+        let mut key = [1; 32];
+        key[..8].copy_from_slice(&self.next().to_le_bytes());
+        PublicKey(key)
+    }
+}
+
+impl World {
+    /// Causes a fault, or ends one. Any number of machines may crash or be cut off. A service loses no more
+    /// disks and trusted cores than it survives without a rescue.
+    pub(super) fn disturb(&mut self) {
+        let (index, fault) = (self.random.below(self.machines.len()), self.random.below(12));
+        let is_whole = self.record.change.is_none() && self.voting() == self.machines.len();
+        let may_crash = is_whole || !counts_on_cores(&self.record.blueprint);
+        let machine = &mut self.machines[index];
+        match fault {
+            0 | 1 if may_crash => machine.runs = false,
+            2 if may_crash => self.machines.iter_mut().for_each(|machine| machine.runs = false),
+            3 if is_whole => {
+                (machine.runs, machine.has_directory, machine.has_genesis) = (false, false, false);
+            }
+            4 => machine.is_cut_off = true,
+            5 | 6 => self.machines.iter_mut().for_each(|machine| machine.is_cut_off = false),
+            7 if may_crash => machine.is_endless = true,
+            8 if self.broken_places.is_empty() => self.broken_places = (0..3).map(ReplicaId).collect(),
+            8 => self.broken_places.clear(),
+            9.. => self.lie = LIES.get(self.random.below(LIES.len() + 2)).copied(),
+            _ => return,
+        }
+        self.faults += 1;
+        if self.is_traced {
+            eprintln!("fault {fault} at machine {index}");
+        }
+    }
+
+    pub(super) fn calm_down(&mut self) {
+        self.machines.iter_mut().for_each(|machine| machine.is_cut_off = false);
+        self.broken_places.clear();
+        (self.lie, self.is_calm) = (None, true);
+    }
+
+    /// The service with another one of its groups, or with the same.
+    pub(super) fn other_group(&mut self) -> Blueprint {
+        self.record.blueprint.with_group_of(&self.groups[self.random.below(self.groups.len())])
+    }
+
+    /// A description with other settings or clients. Its program may be another one, too.
+    pub(super) fn other_description(&mut self) -> Blueprint {
+        let (mut asked, number) = (self.record.blueprint.clone(), self.random.below(3));
+        match self.random.below(3) {
+            0 => asked.settings = Some([("checkpoint_slots".to_owned(), 70 + number as u64)].into()),
+            1 => asked.clients = Some(Clients::Listed([self.random.key()].into())),
+            _ => self.described = builds([1, 2, 3][number]),
+        }
+        asked
+    }
+}

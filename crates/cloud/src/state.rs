@@ -1,0 +1,31 @@
+//! The stored state of a service: its record, keys and programs.
+
+pub(crate) mod blueprint;
+pub(crate) mod builds;
+pub(crate) mod change;
+pub(crate) mod error;
+pub(crate) mod local;
+mod lock;
+pub(crate) mod options;
+pub(crate) mod programs;
+pub(crate) mod record;
+pub(crate) mod record_store;
+pub(crate) mod refusal;
+pub mod service;
+
+use smr_crypto::IdentityKey;
+use smr_replica::{Genesis, Reconfiguration};
+
+/// All stored facts from which the planner concludes what the service should be.
+pub(crate) struct Wanted {
+    pub(crate) record: record::Record,
+    pub(crate) genesis: Option<Genesis>,
+    /// `None` if an earlier release stored the service, which kept no copies of programs.
+    pub(crate) runs: Option<builds::Runs>,
+    /// The last order for other members that was signed. The log may not have it.
+    pub(crate) last_order: Option<Box<Reconfiguration>>,
+    /// Signs orders. `None` while the administrator's key is divided.
+    pub(crate) signer: Option<IdentityKey>,
+    /// The administrator's next key, while a change of that key is under way.
+    pub(crate) next_signer: Option<IdentityKey>,
+}

@@ -1,0 +1,174 @@
+//! The programs that a service runs. Several builds of one program may run at the same time, for example by
+//! different compilers. They have to answer alike, and the replicas run them in turn.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use smr_crypto::Digest;
+use smr_plan::Blueprint;
+use smr_wire::{ReplicaId, Slot};
+
+/// A program, identified by the digest of its file.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Program {
+    pub(crate) digest: Digest,
+    /// The copied file, if the service runs this file instead of the copy.
+    pub(crate) original: Option<PathBuf>,
+}
+
+/// All builds of one version of the program.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Builds {
+    #[serde(flatten)]
+    first: Program,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    others: Vec<Program>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Runs {
+    /// Replicas are started from these builds.
+    pub(crate) program: Builds,
+    /// The previous program, until the service has answered under the current one.
+    pub(crate) before: Option<Before>,
+    /// The program before. A replica that lags executes earlier slots with it.
+    #[serde(default)]
+    pub(crate) earlier: Option<Builds>,
+    /// Whether the program took over although the previous one had not finished.
+    #[serde(default)]
+    pub(crate) replaces: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Before {
+    pub(crate) program: Builds,
+    /// Last slot that the previous program may have executed. Until the service decides a later slot, the
+    /// current program has answered nothing.
+    pub(crate) slot: Slot,
+}
+
+impl Builds {
+    pub(crate) fn new(first: Program, others: Vec<Program>) -> Builds {
+        Builds { first, others }
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Program> + Clone {
+        [&self.first].into_iter().chain(&self.others)
+    }
+
+    /// The build that a replica runs.
+    pub(crate) fn of_replica(&self, index: usize) -> &Program {
+        self.all().cycle().nth(index).expect("there is at least one build")
+    }
+
+    pub(crate) fn digests(&self) -> BTreeSet<Digest> {
+        self.all().map(|build| build.digest).collect()
+    }
+
+    /// Whether each replica runs the same build with both.
+    pub(crate) fn is_same(&self, other: &Builds) -> bool {
+        self.all().map(|build| build.digest).eq(other.all().map(|build| build.digest))
+    }
+
+    /// Those builds that `earlier` does not have.
+    pub(crate) fn new_since(&self, earlier: &Builds) -> impl Iterator<Item = &Program> {
+        let known = earlier.digests();
+        self.all().filter(move |build| !known.contains(&build.digest))
+    }
+
+    fn find(&self, digest: Digest) -> Option<&Program> {
+        self.all().find(|build| build.digest == digest)
+    }
+}
+
+impl Runs {
+    /// The state once the previous program is no longer needed.
+    pub(crate) fn only(program: Builds) -> Runs {
+        Runs { program, before: None, earlier: None, replaces: false }
+    }
+
+    /// The current program and the previous ones.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &Builds> {
+        let before = self.before.as_ref().map(|before| &before.program);
+        [&self.program].into_iter().chain(before).chain(&self.earlier)
+    }
+
+    /// The build with which a replica starts. A replica that lags has ended because it `needs` a program of
+    /// another version, and gets its own build of that version.
+    pub(crate) fn build_for(&self, replica_index: usize, needs: Option<Digest>) -> &Program {
+        let current = self.program.of_replica(replica_index);
+        let Some(needs) = needs else { return current };
+        let mut versions = self.versions().filter_map(|version| Some((version, version.find(needs)?)));
+        match (versions.next(), versions.next()) {
+            (None, _) => current,
+            (Some((version, _)), None) => version.of_replica(replica_index),
+            // Only a build that both versions have can execute the slots of both.
+            (Some((_, shared)), Some(_)) => shared,
+        }
+    }
+}
+
+/// Advice to have `machine` tested, because these replicas compute other results than the rest. If others run
+/// another build, their own may have a mistake.
+pub(crate) fn suspects(blueprint: &Blueprint, replicas: &[ReplicaId], machine: &str) -> String {
+    let builds = blueprint.builds();
+    let build = |replica: &ReplicaId| builds.iter().cycle().nth(replica.index());
+    let own: BTreeSet<&String> = replicas.iter().filter_map(build).collect();
+    let own: Vec<String> = own.into_iter().map(|build| format!("`{build}`")).collect();
+    match own.as_slice() {
+        [] => format!("Have {machine}"),
+        [build] => format!("The build {build} may have a mistake; if it has none, have {machine}"),
+        builds => format!("The builds {} may have mistakes; if not, have {machine}", builds.join(" and ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::service::tests::blueprint;
+
+    fn builds(seeds: &[u8]) -> Builds {
+        let mut all = seeds.iter().map(|seed| Program { digest: Digest([*seed; 32]), original: None });
+        Builds::new(all.next().unwrap(), all.collect())
+    }
+
+    #[test]
+    fn a_single_build_is_stored_as_by_earlier_releases() {
+        let digest = Digest([1; 32]);
+        let stored = format!(
+            r#"{{"program":{{"digest":"{digest}","original":null}},"before":null,"earlier":null,"replaces":false}}"#
+        );
+        let runs: Runs = serde_json::from_str(&stored).unwrap();
+        assert_eq!(runs, Runs::only(builds(&[1])));
+        assert_eq!(serde_json::to_string(&runs).unwrap(), stored);
+        let several = Runs { earlier: Some(builds(&[1])), ..Runs::only(builds(&[2, 3, 4])) };
+        let stored = serde_json::to_string(&several).unwrap();
+        assert_eq!(serde_json::from_str::<Runs>(&stored).unwrap(), several);
+    }
+
+    #[test]
+    fn a_build_is_suspected_before_the_machine_only_if_others_run_another_one() {
+        let mut blueprint = blueprint("kv", 1);
+        let advice = |blueprint: &Blueprint| suspects(blueprint, &[ReplicaId(3)], "it tested");
+        assert_eq!(advice(&blueprint), "Have it tested");
+        blueprint.programs = vec!["gcc".to_owned(), "clang".to_owned()];
+        let own = "The build `clang` may have a mistake; if it has none, have it tested";
+        assert_eq!(advice(&blueprint), own);
+    }
+
+    #[test]
+    fn a_replica_starts_with_its_own_build_of_the_version_that_it_needs() {
+        let seed = |runs: &Runs, replica, needs: Option<u8>| {
+            runs.build_for(replica, needs.map(|seed| Digest([seed; 32]))).digest.0[0]
+        };
+        let runs = Runs { earlier: Some(builds(&[1, 2])), ..Runs::only(builds(&[3, 4])) };
+        let all = |needs| [0, 1, 2, 3].map(|replica| seed(&runs, replica, needs));
+        assert_eq!(all(None), [3, 4, 3, 4]);
+        assert_eq!(all(Some(1)), [1, 2, 1, 2]);
+        assert_eq!(all(Some(3)), [3, 4, 3, 4]);
+        assert_eq!(all(Some(9)), [3, 4, 3, 4], "there is no copy of that");
+        let kept = Runs { earlier: Some(builds(&[1, 2])), ..Runs::only(builds(&[1, 3])) };
+        assert_eq!(seed(&kept, 1, Some(1)), 1, "neither 2 nor 3 could execute all slots");
+    }
+}

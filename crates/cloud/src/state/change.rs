@@ -1,0 +1,58 @@
+//! The parts of the record that ask for other members or new shares.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use smr_plan::Blueprint;
+use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Timestamp};
+
+/// The group that a service is brought to.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Change {
+    /// The service afterwards.
+    pub blueprint: Blueprint,
+    /// Replicas that are yet to be replaced.
+    #[serde(rename = "anew")]
+    pub replaced: BTreeSet<ReplicaId>,
+    /// Whether clients no longer believe single replicas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub distrusts: bool,
+    /// Whether the members deal new shares in the end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refresh: Option<Refresh>,
+    /// Since when the change waits for single members, and in which configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits: Option<(ConfigurationNumber, Timestamp)>,
+}
+
+impl Change {
+    /// The change to this blueprint, without further wishes.
+    pub(crate) fn to(blueprint: Blueprint) -> Change {
+        Change { blueprint, replaced: BTreeSet::new(), distrusts: false, refresh: None, waits: None }
+    }
+
+    /// Whether new shares are all that a service with the `present` blueprint is to get.
+    pub(crate) fn only_refreshes(&self, present: &Blueprint) -> bool {
+        self.refresh.is_some() && self.replaced.is_empty() && self.blueprint == *present
+    }
+}
+
+/// Progress of a resharing among the same members.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Refresh {
+    Wanted,
+    /// It has ended once the shares belong to a later epoch.
+    After(Epoch),
+}
+
+/// The plan to replace every replica in turn.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Rejuvenation {
+    /// Time between two replicas.
+    pub every_ms: u64,
+    pub next: ReplicaId,
+    pub at: Timestamp,
+}

@@ -1,0 +1,297 @@
+//! Why a service was not deployed or repaired.
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::Serialize;
+use smr_node::files::FileError;
+use smr_node::trusted::tpm::Device;
+use smr_plan::{Blueprint, ServiceName};
+use smr_replica::genesis::BadGenesis;
+use smr_replica::programs::BUILDS_MAX;
+use smr_replica::settings::BadSetting;
+use smr_wire::ReplicaId;
+
+use crate::pack::PackError;
+use crate::provider::ProviderError;
+use crate::state::refusal::Refusal;
+use crate::state::service::ServiceError;
+
+/// Help if a program cannot finish.
+const REPLACE: &str = "`smrcloud up --replace-program` has the new program take over at once. It executes again what was asked since the \
+                       last checkpoint, and may answer that otherwise than clients were told";
+
+#[derive(Debug, thiserror::Error)]
+pub enum DeployError {
+    #[error("it was interrupted before the service was ready")]
+    Interrupted,
+    #[error(
+        "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` puts them back and goes on"
+    )]
+    HalfRescued { name: ServiceName, aside: PathBuf },
+    #[error(
+        "the service `{name}` is running already ({alive} of {of} replicas); look at it with `smrcloud status \
+         {name}`, or take it down with `smrcloud down {name}`"
+    )]
+    Running { name: ServiceName, alive: usize, of: usize },
+    #[error(
+        "{dir} is a copy of a service that runs from another directory: its replica {replica} answers at {address}. Two that take \
+         themselves for the same replica lose what clients were told, so nothing is started here"
+    )]
+    Elsewhere { dir: PathBuf, replica: usize, address: String },
+    /// Some stores are copies, and others are not.
+    #[error(
+        "the store of replica {replica} was copied or put back since the replica last used it. If the service has run since, what the replica then \
+         promised is not in it: move {dir}/store away, and the replica fetches everything from the others. If it has not, \
+         `smrcloud up --trust-copies` goes on from the copy"
+    )]
+    Copies { replica: ReplicaId, dir: PathBuf },
+    #[error(
+        "the first start of `{name}` was interrupted before it was ready; clear what is left with `smrcloud down {name}`, then \
+         try again"
+    )]
+    NeverReady { name: ServiceName },
+    #[error(
+        "the service `{name}` was up before, but none of its replicas runs any more. Its state was in their memory, \
+         so it is gone; clear what is left with `smrcloud down {name}`, then try again"
+    )]
+    Stale { name: ServiceName },
+    /// A stopped service has this name, and differs from the description.
+    #[error(
+        "a service `{name}` was stopped here and can go on, but this description asks for another one:\n  {}\n\
+         Go on with the description that it was made from, or erase it with `smrcloud down {name} --erase`, which removes its \
+         state and its key",
+        differences.join("\n  ")
+    )]
+    Another { name: ServiceName, differences: Vec<String> },
+    /// A stopped service did not continue.
+    #[error(
+        "{error}\nWhat was started is ended again; what the service has on disk stays in {dir}, with a replica.log of each replica"
+    )]
+    NotResumed {
+        #[source]
+        error: Box<DeployError>,
+        dir: PathBuf,
+    },
+    /// No order leads to the wanted group.
+    #[error(
+        "the members of `{name}` cannot be changed while it runs: at most f replicas are exchanged at a time, and it was made to survive \
+         no failure (f = 0), or would be"
+    )]
+    Unchangeable { name: ServiceName },
+    #[error(
+        "`{name}` has `faults = 0`, so its one replica has the whole key, and there are no shares to refresh"
+    )]
+    NoShares { name: ServiceName },
+    /// The service has a version in which members keep their earlier shares.
+    #[error(
+        "`{name}` cannot erase earlier shares yet: all its replicas have to run this release. `smrcloud up` with the description \
+         changes the program"
+    )]
+    NoErasure { name: ServiceName },
+    /// The description asks for more than another group.
+    #[error(
+        "these cannot change in a service that exists. Leave them as they are in the description of `{name}`:\n  {}",
+        differences.join("\n  ")
+    )]
+    Fixed { name: ServiceName, differences: Vec<String> },
+    /// The service survives less afterwards.
+    #[error("`{name}` would survive less than now ({why}); `--yes` allows that")]
+    Weaker { name: ServiceName, why: String },
+    /// The replicas do not obey the next key of the administrator yet.
+    #[error(
+        "`{name}` has not taken the administrator's new key within {} s. `smrcloud status {name}` says how it is, and the same \
+         command goes on with the same key",
+        after.as_secs()
+    )]
+    OldKey { name: ServiceName, after: Duration },
+    #[error("too few trusted cores are left; `smrcloud up` continues the service with new ones")]
+    CoresLost,
+    /// A step of a zone's supervisor has failed.
+    #[error("replica {replica} cannot be {action}: {why}")]
+    InZone { replica: ReplicaId, action: &'static str, why: String },
+    #[error("the service was erased while this command waited for it")]
+    Erased,
+    #[error("another command has withdrawn the change of `{name}`")]
+    Withdrawn { name: ServiceName },
+    #[error("there is no replica {replica}: `{name}` has the replicas 0 to {last}")]
+    NoReplica { name: ServiceName, replica: ReplicaId, last: usize },
+    #[error("`{name}` is stopped; `smrcloud up {name}` continues it")]
+    Stopped { name: ServiceName },
+    #[error(
+        "the change of `{name}` has not ended. Its supervisor goes on with it, and so does `smrcloud apply` with the same description"
+    )]
+    ChangeInterrupted { name: ServiceName },
+    /// The change needs a replica that has given up. The record keeps the change.
+    #[error(
+        "the change has not ended, because {0}\nThe supervisor continues it once that is repaired, and so does the same command"
+    )]
+    ChangeBlocked(GivenUp),
+    /// The change has not ended, and the record says so.
+    #[error(
+        "after {after:?} the change still waits until {waiting}. The supervisor goes on with it, and so does `smrcloud apply` with the \
+         same description"
+    )]
+    Unchanged { after: Duration, waiting: String },
+    #[error("the blueprint names the protocol `{protocol}`, which this program does not have")]
+    UnknownProtocol { protocol: String },
+    #[error(
+        "{program} does not tell its application's name ({why}). It has to be an executable whose `main` is \
+         `smr_node::main(name, make)`; build it first"
+    )]
+    NotAnApplication { program: PathBuf, why: String },
+    #[error("{program}: {}", smr_app::host::ATOMIC_NEEDS_STATE)]
+    AtomicWithOwnSnapshot { program: String },
+    #[error(
+        "the program is older than {}, and does not know the scheduler `auto`. Build it with this release, or \
+         name another scheduler",
+        smr_replica::Version::V0_3_0
+    )]
+    LacksAuto,
+    #[error(transparent)]
+    Pack(#[from] PackError),
+    #[error("{application}: {why}\n{advice}")]
+    NotStarted { application: String, why: String, advice: &'static str },
+    /// One of several programs that are not builds of one.
+    #[error("{program} {why}: list builds of one program in `programs` or `commands`")]
+    NotABuild { program: PathBuf, why: String },
+    #[error(
+        "some builds stay, and with the others the old and the new ones are {count}, but the log names at most {BUILDS_MAX} at a time: \
+         change fewer builds at once, or all"
+    )]
+    TooManyBuilds { count: usize },
+    #[error(
+        "trusted_hardware = \"tpm\" needs a TPM 2.0, but the TPM at {device} cannot be reached: {error}. Nothing was \
+         started. {}; to do without a TPM, say trusted_hardware = \"software\" in [wish]",
+        reach_it(device, error)
+    )]
+    NoTpm {
+        device: Device,
+        #[source]
+        error: io::Error,
+    },
+    #[error("replica {replica} ended by itself: {why}")]
+    ReplicaEnded { replica: usize, why: String },
+    /// A replica's public file or an order to it makes no sense.
+    #[error("replica {replica} does not say who it is: {why}")]
+    ReplicaUnclear { replica: usize, why: String },
+    #[error(transparent)]
+    NotConfigured(#[from] NotConfigured),
+    #[error("[settings] asks for what this service cannot have: {0}")]
+    Settings(#[from] BadSetting),
+    #[error("the replicas do not make a service: {0}")]
+    Genesis(#[from] BadGenesis),
+    /// Too much is lost. [`DeployError::help`] contains the advice.
+    #[error("{}", refusal.facts(blueprint))]
+    Refused { refusal: Refusal, blueprint: Box<Blueprint> },
+    #[error("after {after:?} {waiting}")]
+    TooSlow { after: Duration, waiting: String },
+    #[error(
+        "only {agreed} replicas state the same service key, but {needed} have to; do not use this service"
+    )]
+    NoAgreement { agreed: usize, needed: usize },
+    #[error("replica {replica} cannot go on: {why}")]
+    Halted { replica: ReplicaId, why: String },
+    /// Another program would execute commands again that were already answered.
+    #[error("too few replicas have finished what they were asked under it. {REPLACE}")]
+    Unfinished,
+    /// The new program cannot continue with the state of the service.
+    #[error("the new one fails with a copy of the state: {why}")]
+    Rehearsal { why: String },
+    /// The service runs this file itself, and not a copy.
+    #[error("{program} was built anew, and the service has no copy of what was there that runs")]
+    Rebuilt { program: PathBuf },
+    #[error("{error}\nThat is the old program, which has to finish before the new one takes over")]
+    OldProgram {
+        #[source]
+        error: Box<DeployError>,
+    },
+    #[error(
+        "the copy of the program that `{name}` runs is gone; `smrcloud down {name}` and `smrcloud up` make another one"
+    )]
+    NoProgram { name: ServiceName },
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    #[error(transparent)]
+    Provider(#[from] ProviderError),
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// A new service failed, and its replicas were stopped.
+    #[error("{error}\nNothing is left running; logs are kept in {kept}")]
+    Failed {
+        #[source]
+        error: Box<DeployError>,
+        kept: PathBuf,
+    },
+    #[error("{error}\nCleaning up failed as well ({cleaning}); try `smrcloud down {name}`")]
+    NotUndone {
+        #[source]
+        error: Box<DeployError>,
+        cleaning: Box<DeployError>,
+        name: ServiceName,
+    },
+}
+
+/// A replica that runs and may follow earlier clients and settings.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, thiserror::Error)]
+#[error("replica {replica} could not be told the clients and settings of now: {why}")]
+pub struct NotConfigured {
+    pub replica: ReplicaId,
+    pub why: String,
+}
+
+impl From<GivenUp> for DeployError {
+    fn from(GivenUp { replica, why }: GivenUp) -> DeployError {
+        DeployError::Halted { replica, why }
+    }
+}
+
+impl DeployError {
+    pub(crate) fn unclear(replica: ReplicaId, why: impl fmt::Display) -> DeployError {
+        DeployError::ReplicaUnclear { replica: replica.index(), why: why.to_string() }
+    }
+
+    /// Advice that takes more than a few words, to be shown last.
+    pub fn help(&self) -> Option<String> {
+        match self {
+            DeployError::Refused { refusal, blueprint } => Some(refusal.help(blueprint)),
+            DeployError::NotResumed { error, .. } => error.help(),
+            DeployError::Failed { error, .. } if matches!(**error, DeployError::Halted { .. }) => Some(
+                "a state from a backup needs a program that can read it: `smrcloud restore --program FILE` names one".to_owned(),
+            ),
+            DeployError::OldProgram { .. } => Some(REPLACE.to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Marks an error that the previous program may have caused.
+    pub(crate) fn under_the_old_program(self) -> DeployError {
+        match self {
+            DeployError::ReplicaEnded { .. }
+            | DeployError::Halted { .. }
+            | DeployError::TooSlow { .. }
+            | DeployError::Rebuilt { .. } => DeployError::OldProgram { error: Box::new(self) },
+            _ => self,
+        }
+    }
+}
+
+fn reach_it(device: &Device, error: &io::Error) -> String {
+    match device {
+        Device::Address(_) => "If it is one in software, start it".to_owned(),
+        Device::File(_) if error.kind() == io::ErrorKind::PermissionDenied => {
+            format!("It is not open to you: join the group that `ls -l {device}` shows, often `tss`")
+        }
+        Device::File(_) => "If it is elsewhere, say `smrcloud up FILE --tpm PATH`".to_owned(),
+    }
+}
+
+/// A replica that has halted, or that would exit again after a restart.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("replica {replica} cannot go on: {why}")]
+pub struct GivenUp {
+    pub replica: ReplicaId,
+    pub why: String,
+}

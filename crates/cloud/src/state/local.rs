@@ -1,0 +1,153 @@
+//! The values that replicas need not agree on, so that they change while the replicas run: the list of
+//! clients, the local settings, and how to take checkpoints.
+//!
+//! The record gets new values first, and lists all replicas as `unconfigured`. A replica leaves that list when it
+//! has received the values, or when it starts with them.
+
+use smr_node::local::{Checkpoints, Local};
+use smr_plan::description::CheckpointStrategy;
+use smr_plan::{Blueprint, Clients};
+use smr_replica::settings::{LOCAL, of_kind};
+
+use crate::provider::Handle;
+use crate::state::record::Record;
+
+/// What the replicas of a service have to follow.
+pub(crate) fn local(record: &Record) -> Local {
+    let blueprint = &record.blueprint;
+    let settings = blueprint.settings.as_ref().map(|settings| of_kind(LOCAL, settings));
+    let clients = blueprint.rights().map(|rights| rights.into_keys().collect());
+    // Replicas of the first release cannot be told.
+    let checkpoints = record.has_other_checkpoints.then(|| checkpoints(blueprint));
+    Local { clients, settings: settings.unwrap_or_default(), checkpoints }
+}
+
+pub(crate) fn checkpoints(blueprint: &Blueprint) -> Checkpoints {
+    match blueprint.checkpoint {
+        CheckpointStrategy::Quiescent => Checkpoints::Quiescent,
+        CheckpointStrategy::Rolling => Checkpoints::Rolling,
+    }
+}
+
+/// Whether replicas have to be told something before the service follows the description that is `asked` for.
+pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
+    !record.uninformed().is_empty()
+        || is_other(&record.blueprint, asked)
+        || has_other_scheduler(&record.blueprint, asked)
+}
+
+/// Takes the clients, settings, checkpoints and scheduler that are `asked` for into the record, and the
+/// present addresses and limits of its places. A description without clients or settings changes nothing in
+/// them, so an old one does not open a service.
+pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
+    if is_other(&record.blueprint, asked) {
+        record.unconfigured = record.replica_ids().collect();
+    }
+    if asked.clients.is_some() {
+        record.blueprint.clients.clone_from(&asked.clients);
+    }
+    // The log changes the agreed ones.
+    if asked.settings.is_some() {
+        record.blueprint.settings.clone_from(&asked.settings);
+    }
+    record.has_other_checkpoints |= record.blueprint.checkpoint != asked.checkpoint;
+    record.blueprint.checkpoint = asked.checkpoint;
+    if has_other_scheduler(&record.blueprint, asked) {
+        record.blueprint.scheduler = asked.for_existing_service(&record.blueprint).scheduler;
+        record.blueprint.is_scheduler_planned = asked.is_scheduler_planned;
+    }
+    record.blueprint.places.clone_from(&asked.places);
+    for (replica, kept) in record.replicas.iter_mut().enumerate() {
+        if let (Handle::Agent(away), Some(place)) = (&mut kept.handle, record.blueprint.place_of(replica)) {
+            away.place.clone_from(place);
+        }
+    }
+}
+
+/// What the description changes besides the members.
+pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
+    let clients = has_other_clients(here, asked).then_some("the clients and their rights");
+    let settings = has_other_settings(here, asked).then_some("the settings");
+    let scheduler = has_other_scheduler(here, asked).then_some("the scheduler");
+    let checkpoints = (here.checkpoint != asked.checkpoint).then_some("the checkpoints");
+    [clients, settings, scheduler, checkpoints].into_iter().flatten().collect()
+}
+
+fn is_other(here: &Blueprint, asked: &Blueprint) -> bool {
+    has_other_clients(here, asked) || has_other_settings(here, asked) || here.checkpoint != asked.checkpoint
+}
+
+fn has_other_scheduler(here: &Blueprint, asked: &Blueprint) -> bool {
+    asked.for_existing_service(here).scheduler != here.scheduler
+}
+
+fn has_other_clients(here: &Blueprint, asked: &Blueprint) -> bool {
+    let limits = |of: &Blueprint| of.clients.clone().filter(|clients| *clients != Clients::All);
+    asked.clients.is_some() && limits(asked) != limits(here)
+}
+
+fn has_other_settings(here: &Blueprint, asked: &Blueprint) -> bool {
+    asked.settings.is_some() && asked.settings.as_ref() != Some(&here.settings.clone().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::provider::process::this;
+    use crate::state::record::ReplicaRecord;
+    use crate::state::service::tests::blueprint;
+    use smr_crypto::PublicKey;
+    use smr_plan::description::Scheduler;
+    use smr_wire::ReplicaId;
+
+    fn asked(clients: Option<Clients>) -> Blueprint {
+        let mut asked = blueprint("kv", 1);
+        asked.clients = clients;
+        asked
+    }
+
+    fn listed(seed: u8) -> Blueprint {
+        asked(Some(Clients::Listed([PublicKey([seed; 32])].into())))
+    }
+
+    #[test]
+    fn a_description_without_a_list_keeps_the_one_that_there_is_and_only_all_opens_the_service() {
+        let mut record = Record::new(listed(1));
+        record.replicas.push(ReplicaRecord::new(this()));
+        let silent = asked(None);
+        assert!(!is_news(&record, &silent));
+        change(&mut record, &silent);
+        assert_eq!(record.blueprint.rights(), listed(1).rights());
+        let all = asked(Some(Clients::All));
+        assert!(is_news(&record, &all));
+        change(&mut record, &all);
+        assert_eq!((record.blueprint.rights(), record.unconfigured.len()), (None, 1));
+    }
+
+    #[test]
+    fn a_description_without_a_scheduler_keeps_the_planned_one() {
+        let silent = asked(None);
+        let mut record = Record::new(silent.clone());
+        record.blueprint.scheduler = Scheduler::named("auto");
+        assert!(!is_news(&record, &silent) && news(&record.blueprint, &silent).is_empty());
+        let mut named = silent.clone();
+        (named.scheduler, named.is_scheduler_planned) = (Scheduler::named("sat"), false);
+        for (asked, preset) in [(&silent, "auto"), (&named, "sat"), (&silent, "mat")] {
+            change(&mut record, asked);
+            assert_eq!(record.blueprint.scheduler.preset, preset);
+        }
+    }
+
+    #[test]
+    fn a_change_that_did_not_reach_all_replicas_is_due_and_can_be_taken_back() {
+        let mut record = Record::new(listed(1));
+        record.replicas.push(ReplicaRecord::new(this()));
+        change(&mut record, &listed(2));
+        for description in [listed(1), listed(2), asked(None)] {
+            assert!(is_news(&record, &description));
+        }
+        change(&mut record, &listed(1));
+        assert_eq!(record.blueprint.rights(), listed(1).rights());
+        assert_eq!(record.unconfigured, [ReplicaId(0)].into());
+    }
+}

@@ -1,0 +1,79 @@
+//! How a service is deployed. The blueprint says what is deployed.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use smr_node::trusted::tpm::Device;
+use smr_replica::initial_state::InitialState;
+
+use crate::provider::Lifetime;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DeployOptions {
+    /// The program that runs built-in applications.
+    pub binary: PathBuf,
+    /// The directory of the description. A relative path of an application begins there.
+    pub base: PathBuf,
+    /// [Packs](crate::pack) that were made before. They stand for the described command or image.
+    pub packs: Vec<PathBuf>,
+    pub host: IpAddr,
+    pub lifetime: Lifetime,
+    /// Whether an existing service keeps the program that it runs. The blueprint may be an old one then.
+    pub keeps_program: bool,
+    /// Whether a service that runs as described already is no error.
+    pub may_run: bool,
+    /// Whether a supervisor begins after the deployment. Then a running service without one is no error.
+    pub is_supervised: bool,
+    /// The TPM that certifies trusted cores, if the blueprint asks for one.
+    pub tpm: Device,
+    /// How long the replicas may take to become ready.
+    pub timeout: Duration,
+    /// How long the waiting and timed commands of a service may run when a new program tries its state.
+    pub rehearsal: Duration,
+    /// The state with which the application of a new service begins. `None`: with its own.
+    pub initial: Option<InitialState>,
+    /// Whether the files of the service were just made from a backup. If its replicas give up, the name
+    /// becomes free again.
+    pub is_restored: bool,
+    pub losses: Losses,
+    /// Whether copied stores contain all promises of their replicas.
+    pub trusts_copies: bool,
+    /// Whether another program takes over although the current one has not finished.
+    pub replaces_program: bool,
+    /// Whether replicas continue although their replay differs from what they executed before.
+    pub accepts_replay: bool,
+}
+
+/// Whether a command may give up what it cannot reach.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Losses {
+    Refused,
+    /// Commands that only unreachable replicas know may be lost, and a service may go on at unreachable
+    /// machines.
+    Allowed,
+}
+
+impl DeployOptions {
+    pub fn new(binary: PathBuf, base: PathBuf) -> DeployOptions {
+        DeployOptions {
+            binary,
+            base,
+            packs: Vec::new(),
+            host: Ipv4Addr::LOCALHOST.into(),
+            lifetime: Lifetime::Detached,
+            keeps_program: false,
+            may_run: false,
+            is_supervised: false,
+            tpm: Device::File(PathBuf::from("/dev/tpmrm0")),
+            timeout: Duration::from_secs(120),
+            rehearsal: Duration::from_secs(30),
+            initial: None,
+            is_restored: false,
+            losses: Losses::Refused,
+            trusts_copies: false,
+            replaces_program: false,
+            accepts_replay: false,
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Copies of the program that a service runs. The file that the service description names may be rebuilt at
+//! any time. A replica executes the commands above its last checkpoint again, and another program might
+//! answer them differently from what clients were told.
+//!
+//! If the copy does not run like the original, the service runs the original. The program may need files
+//! beside it, or the disk of the copy may be mounted without permission to execute.
+//!
+//! ```text
+//!   HOME/services/NAME/programs/DIGEST     a copy, named by the digest that `sha256sum` prints
+//!                               runs.json  the copy from which replicas are started
+//! ```
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use smr_crypto::Digest;
+use smr_node::files::{FileError, Secrecy, check_writers, private_dir, read, write_atomically};
+use smr_node::program::{digest, note, note_file};
+
+use crate::state::builds::{Builds, Program, Runs};
+use crate::state::error::DeployError;
+use crate::state::service::ServiceDir;
+
+/// The directory of the copies, in that of the service.
+pub(crate) const DIR: &str = "programs";
+
+const RUNS_FILE: &str = "runs.json";
+
+/// Enough for three versions with the most builds, each with the longest path.
+const RUNS_BYTES_MAX: usize = 1 << 18;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Programs(PathBuf);
+
+impl Programs {
+    pub(crate) fn of(service: &ServiceDir) -> Programs {
+        Programs(service.path().join(DIR))
+    }
+
+    /// The copies in a directory that was moved.
+    pub(crate) fn at(path: PathBuf) -> Programs {
+        Programs(path)
+    }
+
+    /// The file with which a replica starts. `needs` is the program for which it has ended.
+    pub(crate) fn file_for(
+        &self,
+        replica_index: usize,
+        runs: &Runs,
+        needs: Option<Digest>,
+    ) -> Result<PathBuf, DeployError> {
+        let build = runs.build_for(replica_index, needs);
+        let is_current = runs.program.digests().contains(&build.digest);
+        // The original of an earlier version has often been built anew.
+        if is_current { self.file(build) } else { Ok(self.path(build.digest)) }
+    }
+
+    /// The file of a current build.
+    pub(crate) fn file(&self, program: &Program) -> Result<PathBuf, DeployError> {
+        let Some(original) = &program.original else { return Ok(self.path(program.digest)) };
+        if digest(original)? != program.digest {
+            return Err(DeployError::Rebuilt { program: original.clone() });
+        }
+        Ok(original.clone())
+    }
+
+    pub(crate) fn path(&self, program: Digest) -> PathBuf {
+        self.0.join(program.to_string())
+    }
+
+    /// The current programs. `None` if an earlier release stored the service, which kept no copies.
+    pub(crate) fn runs(&self) -> Result<Option<Runs>, FileError> {
+        // The file names the program that replicas execute, so no other user may write it.
+        check_writers(&self.0)?;
+        let path = self.0.join(RUNS_FILE);
+        let Some(bytes) = read(&path, RUNS_BYTES_MAX)? else { return Ok(None) };
+        let runs = serde_json::from_slice(&bytes);
+        runs.map(Some).map_err(|error| FileError::io(&path, error.into()))
+    }
+
+    /// Copies `program`, unless there is a copy already.
+    pub(crate) fn add(&self, program: &Path) -> Result<Program, FileError> {
+        let copy = |digest| Program { digest, original: None };
+        let known = digest(program)?;
+        if self.path(known).exists() {
+            // An earlier release wrote no notes.
+            if !note_file(&self.path(known)).exists() {
+                let _ = note(&self.path(known), digest(&self.path(known))?);
+            }
+            return Ok(copy(known));
+        }
+        private_dir(&self.0)?;
+        let temporary = self.0.join("new");
+        write_copy(program, &temporary).map_err(|error| FileError::io(&temporary, error))?;
+        // The digest of the copy, because the program may have been rebuilt meanwhile.
+        let copied = digest(&temporary)?;
+        let path = self.path(copied);
+        fs::rename(&temporary, &path).map_err(|error| FileError::io(&path, error))?;
+        // Without the note, replicas start more slowly.
+        let _ = note(&path, copied);
+        Ok(copy(copied))
+    }
+
+    /// Starts replicas from these copies from now on, and deletes all others.
+    pub(crate) fn run(&self, runs: &Runs) -> Result<(), FileError> {
+        self.select(runs)?;
+        self.remove_others(runs)
+    }
+
+    /// Starts replicas from these copies from now on.
+    pub(crate) fn select(&self, runs: &Runs) -> Result<(), FileError> {
+        let json = serde_json::to_vec(runs).expect("plain data");
+        // This also syncs the directory, and with it the names of the copies.
+        write_atomically(&self.0.join(RUNS_FILE), &json, Secrecy::Public)
+    }
+
+    pub(crate) fn remove_others(&self, runs: &Runs) -> Result<(), FileError> {
+        let stay = runs.versions().flat_map(Builds::all);
+        let stay = stay.map(|program| self.path(program.digest));
+        let stays: Vec<PathBuf> = stay.flat_map(|path| [note_file(&path), path]).collect();
+        let remove = || {
+            for entry in fs::read_dir(&self.0)? {
+                let path = entry?.path();
+                if !stays.contains(&path) && !path.ends_with(RUNS_FILE) {
+                    fs::remove_file(path)?;
+                }
+            }
+            Ok(())
+        };
+        remove().map_err(|error| FileError::io(&self.0, error))
+    }
+}
+
+/// Copies a file. If the file system supports it, both files share their blocks until one is changed. A hard
+/// link would change with the original.
+fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::remove_file(to) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o700).open(to)?;
+    let copied = io::copy(&mut File::open(from)?, &mut copy).and_then(|_| copy.sync_all());
+    copied.inspect_err(|_| drop(fs::remove_file(to)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+
+    use smr_wire::Slot;
+
+    use super::*;
+    use crate::state::builds::Before;
+    use crate::state::service::Home;
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn a_copy_of_a_program_stays_unchanged_until_another_one_replaces_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = Home::at(dir.path().join("home")).service(&blueprint("kv", 1).name);
+        let (programs, built) = (Programs::of(&service), dir.path().join("built"));
+        assert_eq!(programs.runs().unwrap(), None);
+        fs::write(&built, "one").unwrap();
+        let one = programs.add(&built).unwrap();
+        let path = |program: &Program| programs.file(program).unwrap();
+        let alone = |program: &Program| Builds::new(program.clone(), Vec::new());
+        programs.run(&Runs::only(alone(&one))).unwrap();
+        fs::write(&built, "two").unwrap();
+        assert_eq!(fs::read(path(&one)).unwrap(), b"one");
+        assert_eq!(fs::metadata(path(&one)).unwrap().mode() & 0o777, 0o700);
+        let two = programs.add(&built).unwrap();
+        let before = Before { program: alone(&one), slot: Slot(8) };
+        let runs = Runs { before: Some(before), ..Runs::only(alone(&two)) };
+        programs.run(&runs).unwrap();
+        assert_eq!(programs.runs().unwrap(), Some(runs));
+        assert!(path(&one).exists());
+        programs.run(&Runs::only(alone(&two))).unwrap();
+        let mut names: Vec<_> =
+            fs::read_dir(&programs.0).unwrap().map(|entry| entry.unwrap().path()).collect();
+        names.retain(|name| !name.ends_with(RUNS_FILE));
+        names.sort();
+        assert_eq!(names, [path(&two), note_file(&path(&two))]);
+        let in_place = Program { original: Some(built.clone()), ..two };
+        assert_eq!(path(&in_place), built);
+        fs::write(&built, "three").unwrap();
+        assert!(matches!(programs.file(&in_place), Err(DeployError::Rebuilt { .. })));
+    }
+}

@@ -1,0 +1,241 @@
+//! The record of a service: what was deployed, its replicas, and what the administrator has signed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use smr_crypto::PublicKey;
+use smr_node::{ExitReport, Public};
+use smr_plan::Blueprint;
+use smr_replica::{RestartCertificate, Voters};
+use smr_wire::{Descriptor, ReplicaId, ServiceId, Timestamp};
+
+use crate::provider::Handle;
+use crate::provider::machine::Seen;
+use crate::state::blueprint::needed_core;
+use crate::state::change::{Change, Rejuvenation};
+use crate::state::refusal::Refusal;
+
+pub(crate) const RECORD_VERSION: u32 = 1;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Record {
+    pub(crate) version: u32,
+    pub blueprint: Blueprint,
+    /// Running replicas that follow earlier clients and settings until they get the new ones.
+    #[serde(default, rename = "untold", skip_serializing_if = "BTreeSet::is_empty")]
+    pub unconfigured: BTreeSet<ReplicaId>,
+    /// Replicas that may know earlier addresses of the others only.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lacks_addresses: BTreeSet<ReplicaId>,
+    /// By replica number. Contains only replicas that were started.
+    pub replicas: Vec<ReplicaRecord>,
+    /// `None` until all replicas have published their keys.
+    pub service: Option<ServiceId>,
+    /// One for each configuration that lost its trusted cores.
+    #[serde(default, rename = "manifests")]
+    pub restart_certificates: Vec<RestartCertificate>,
+    /// Replicas that the last rescue left out. Commands that only they knew are lost.
+    #[serde(default)]
+    pub left_out: BTreeSet<ReplicaId>,
+    /// When replicas were replaced upon a suspicion.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub suspected: BTreeMap<ReplicaId, Timestamp>,
+    /// When the supervisor last had new shares of the service key dealt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refreshed: Option<Timestamp>,
+    /// The group that the service is being brought to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change: Option<Change>,
+    /// When the next replica is due to be replaced by a fresh one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejuvenation: Option<Rejuvenation>,
+    /// Whether a description has changed how checkpoints are taken, so that the genesis may be outdated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_checkpoints: bool,
+    /// Whether a command stopped the service, so that no supervisor restarts its replicas.
+    #[serde(default)]
+    pub stopped: bool,
+    /// Why the last `up` refused to continue.
+    #[serde(default)]
+    pub refused: Option<Refusal>,
+    /// The process of the last supervisor.
+    #[serde(default)]
+    pub watcher: Option<Handle>,
+    /// `None` until the deployment has ended.
+    pub descriptor: Option<Descriptor>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReplicaRecord {
+    pub handle: Handle,
+    /// `None` until the replica has published its keys.
+    pub public: Option<Public>,
+    #[serde(default)]
+    pub restarts: u32,
+    /// The exit report of the previous process.
+    #[serde(default)]
+    pub ended: Option<ExitReport>,
+    /// The time of the next restart, if the supervisor pauses before it.
+    #[serde(default)]
+    pub again_at: Option<Timestamp>,
+    /// The incarnation that was readmitted since the last start.
+    #[serde(default, rename = "vouched")]
+    pub readmitted: Option<PublicKey>,
+    /// The trusted core of its process. Earlier releases do not note it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub core: Option<CoreKind>,
+}
+
+/// How the trusted core of a replica is protected. Each kind has what the previous one has.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CoreKind {
+    /// It runs in the process of the replica, whose protocol does not count on it.
+    InProcess,
+    /// It runs in a process of its own.
+    Process,
+    /// A TPM certifies the boot in which it began.
+    Tpm,
+}
+
+impl ReplicaRecord {
+    pub fn new(handle: Handle) -> ReplicaRecord {
+        ReplicaRecord {
+            handle,
+            public: None,
+            restarts: 0,
+            ended: None,
+            again_at: None,
+            readmitted: None,
+            core: None,
+        }
+    }
+
+    pub(crate) fn restarted(&mut self, handle: Handle, ended: Option<ExitReport>) {
+        self.restarts += 1;
+        (self.handle, self.ended) = (handle, ended);
+        (self.again_at, self.readmitted) = (None, None);
+    }
+}
+
+impl Record {
+    pub fn new(blueprint: Blueprint) -> Record {
+        Record {
+            version: RECORD_VERSION,
+            blueprint,
+            unconfigured: BTreeSet::new(),
+            lacks_addresses: BTreeSet::new(),
+            replicas: Vec::new(),
+            service: None,
+            restart_certificates: Vec::new(),
+            left_out: BTreeSet::new(),
+            suspected: BTreeMap::new(),
+            refreshed: None,
+            change: None,
+            rejuvenation: None,
+            has_other_checkpoints: false,
+            stopped: false,
+            refused: None,
+            watcher: None,
+            descriptor: None,
+        }
+    }
+
+    /// Marks the record as a copy, whose processes belong to the original service.
+    pub(crate) fn disown_processes(&mut self) {
+        self.watcher = None;
+        self.replicas.iter_mut().for_each(|replica| replica.handle.disown());
+    }
+
+    /// The members, as their certificates are checked. `None` before they have published their keys.
+    pub(crate) fn voters(&self) -> Option<Voters> {
+        let key = |kept: &ReplicaRecord| Some(kept.public.as_ref()?.identity);
+        let keys = self.replicas.iter().map(key).collect::<Option<Vec<PublicKey>>>()?;
+        Some(Voters { protocol: self.blueprint.protocol.parse().ok()?, faults: self.blueprint.faults, keys })
+    }
+
+    /// How trusted cores have to be protected now, and after the change that goes on.
+    pub(crate) fn needed_core(&self) -> CoreKind {
+        let wanted = self.change.as_ref().map(|change| needed_core(&change.blueprint));
+        needed_core(&self.blueprint).max(wanted.unwrap_or(CoreKind::InProcess))
+    }
+
+    /// The identity key of a replica. `None` until it has published its keys.
+    pub(crate) fn identity(&self, replica: ReplicaId) -> Option<PublicKey> {
+        Some(self.replicas.get(replica.index())?.public.as_ref()?.identity)
+    }
+
+    pub(crate) fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + use<> {
+        (0..self.replicas.len()).map(ReplicaId::at)
+    }
+
+    /// The addresses of all members, by replica number. `None` while a new one has not published its own.
+    pub(crate) fn addresses(&self) -> Option<Vec<String>> {
+        let members = self.replicas.get(..self.blueprint.replicas.into())?;
+        members.iter().map(|kept| Some(kept.public.as_ref()?.address.clone())).collect()
+    }
+
+    /// Notes the processes that agents have started by themselves, and the addresses at which the replicas
+    /// listen now. A replica takes another port if its own was taken while it was down.
+    pub(crate) fn follow(&mut self, machines: &[Seen]) {
+        for (kept, seen) in self.replicas.iter_mut().zip(machines) {
+            if let Some(handle) = kept.handle.of_process(seen.process.as_ref()) {
+                kept.restarted(handle, None);
+            }
+            if let Some((public, current)) = kept.public.as_mut().zip(seen.current()) {
+                public.address.clone_from(&current.replica.address);
+            }
+        }
+        if let Some((endpoints, descriptor)) = self.addresses().zip(self.descriptor.as_mut()) {
+            descriptor.endpoints = endpoints;
+        }
+    }
+
+    /// Takes the place of a new replica from the wanted blueprint.
+    pub(crate) fn place(&mut self, replica: ReplicaId) {
+        let wanted = self.change.as_ref().and_then(|change| change.blueprint.place_of(replica.index()));
+        let (Some(wanted), here) = (wanted, &mut self.blueprint) else { return };
+        match here.places.iter_mut().find(|place| place.name == wanted.name) {
+            Some(known) => known.clone_from(wanted),
+            None => here.places.push(wanted.clone()),
+        }
+        match here.spread.get_mut(replica.index()) {
+            Some(before) => before.clone_from(&wanted.name),
+            None => here.spread.push(wanted.name.clone()),
+        }
+    }
+
+    /// Notes the first process of a replica. It replaces the replica with that number, if there is one.
+    pub(crate) fn created(&mut self, replica: ReplicaId, handle: Handle) {
+        self.change.iter_mut().for_each(|change| change.replaced.retain(|other| *other != replica));
+        match self.replicas.get_mut(replica.index()) {
+            Some(kept) => *kept = ReplicaRecord::new(handle),
+            None => self.replicas.push(ReplicaRecord::new(handle)),
+        }
+    }
+
+    /// Forgets all replicas but the first `count`.
+    pub(crate) fn truncate(&mut self, count: usize) {
+        self.replicas.truncate(count);
+        for replicas in [&mut self.unconfigured, &mut self.lacks_addresses, &mut self.left_out] {
+            replicas.retain(|replica| replica.index() < count);
+        }
+    }
+
+    /// The replicas that lack the current clients, settings or addresses.
+    pub(crate) fn uninformed(&self) -> BTreeSet<ReplicaId> {
+        &self.unconfigured | &self.lacks_addresses
+    }
+
+    pub(crate) fn handles_without(&self, lost: &BTreeSet<ReplicaId>) -> Vec<Handle> {
+        let kept =
+            self.replicas.iter().enumerate().filter(|(index, _)| !lost.contains(&ReplicaId::at(*index)));
+        kept.map(|(_, replica)| replica.handle.clone()).collect()
+    }
+
+    pub(crate) fn handles(&self) -> Vec<Handle> {
+        self.replicas.iter().map(|replica| replica.handle.clone()).collect()
+    }
+}

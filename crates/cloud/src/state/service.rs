@@ -1,0 +1,477 @@
+//! The files of each service on this machine.
+//!
+//! ```text
+//!   HOME/services/NAME/service.json     the record: blueprint, replicas, descriptor
+//!                      admin.key        seed of the administrator's key, mode 0600
+//!                      admin.key.next   the next one, until all obey it
+//!                      genesis.bin      the first configuration
+//!                      members.bin      the last order for other members
+//!                      descriptor.json  all that a client needs; may be given to anyone
+//!                      replicas/0..     a directory for each replica, which only the replica changes
+//!                      replaced/0..     those of replaced replicas, until the change of members has ended
+//!   HOME/rescued/NAME/1..               what rescues have kept: the files before, the report
+//!   HOME/prometheus/NAME.json           where Prometheus finds the metrics of the service
+//!   HOME/locks/NAME                     locked while a command changes the service; removed with it
+//! ```
+
+use std::fs;
+use std::io;
+use std::iter;
+use std::path::{Path, PathBuf};
+
+use smr_crypto::{IdentityKey, PublicKey};
+use smr_node::files::{self, FileError, Secrecy};
+use smr_node::identity::{IdentityError, seed_file};
+use smr_node::serve::{GENESIS_BYTES_MAX, GENESIS_FILE};
+use smr_plan::ServiceName;
+use smr_replica::Genesis;
+use smr_replica::genesis::MEMBERS_MAX;
+use smr_transport::tls::ChannelKey;
+use smr_wire::ServiceId;
+use zeroize::Zeroizing;
+
+use crate::provider::{AdministratorKeys, ProviderError};
+use crate::state::programs;
+use crate::state::record::Record;
+
+/// In the directory of a rescue: the files of the old service.
+pub(crate) const RESCUE_BEFORE: &str = "before";
+
+/// In the directory of a rescue: a file that exists while a new service replaces the old one.
+pub(crate) const RESCUE_UNFINISHED: &str = "unfinished";
+
+/// The directory with all services of a user.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Home(PathBuf);
+
+impl Home {
+    pub fn at(path: PathBuf) -> Home {
+        Home(path)
+    }
+
+    /// `$SMRCLOUD_HOME`, else `$XDG_STATE_HOME/smrcloud`, else `~/.local/state/smrcloud`.
+    ///
+    /// # Errors
+    /// [`ServiceError::NoHome`].
+    pub fn from_env() -> Result<Home, ServiceError> {
+        let named = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+        // The XDG specification has relative paths ignored.
+        let state = || named("XDG_STATE_HOME").filter(|path| path.is_absolute());
+        let path = named("SMRCLOUD_HOME")
+            .or_else(|| state().map(|state| state.join("smrcloud")))
+            .or_else(|| named("HOME").map(|home| home.join(".local/state/smrcloud")))
+            .ok_or(ServiceError::NoHome)?;
+        std::path::absolute(&path).map(Home).map_err(|error| FileError::io(&path, error).into())
+    }
+
+    /// The directory may not exist yet.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// The names of all services, sorted.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn services(&self) -> Result<Vec<ServiceName>, ServiceError> {
+        let entries = entries(&self.0.join("services"))?;
+        let named = |path: PathBuf| ServiceName::new(path.file_name()?.to_str()?).ok();
+        let mut names: Vec<ServiceName> = entries.into_iter().filter_map(named).collect();
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    /// The service may not exist yet.
+    pub fn service(&self, name: &ServiceName) -> ServiceDir {
+        ServiceDir { home: self.0.clone(), name: name.clone() }
+    }
+}
+
+impl AdministratorKeys for Home {
+    fn current(&self, service: &ServiceName) -> Result<ChannelKey, ProviderError> {
+        self.service(service)
+            .administrator()
+            .map_err(|error| ProviderError::NoKey { error: error.to_string() })
+    }
+
+    fn first(&self, service: &ServiceName) -> Option<PublicKey> {
+        self.service(service).genesis().map(|genesis| genesis.administrator)
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ServiceDir {
+    home: PathBuf,
+    name: ServiceName,
+}
+
+impl ServiceDir {
+    pub fn name(&self) -> &ServiceName {
+        &self.name
+    }
+
+    pub fn path(&self) -> PathBuf {
+        self.home.join("services").join(self.name.as_str())
+    }
+
+    /// The directory of a replica, given by its index.
+    pub fn replica(&self, index: usize) -> PathBuf {
+        self.path().join("replicas").join(index.to_string())
+    }
+
+    pub(crate) fn descriptor(&self) -> PathBuf {
+        self.path().join("descriptor.json")
+    }
+
+    /// The list of endpoints for Prometheus.
+    pub(crate) fn targets(&self) -> PathBuf {
+        self.home.join("prometheus").join(format!("{}.json", self.name))
+    }
+
+    pub(crate) fn locks(&self) -> PathBuf {
+        self.home.join("locks")
+    }
+
+    /// The directory of all services.
+    pub(crate) fn home(&self) -> &Path {
+        &self.home
+    }
+
+    /// Where the application is packed and tried, before the service keeps a copy.
+    pub(crate) fn packing(&self) -> PathBuf {
+        self.home.join("packing").join(self.name.as_str())
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.path().exists()
+    }
+
+    /// Checks that no other user may write to the directories of this service. Its record names processes to
+    /// end, programs to start and the key that verifies answers.
+    pub(crate) fn check_writers(&self) -> Result<(), FileError> {
+        files::check_writers_or_sticky(&self.home)?;
+        files::check_writers_or_sticky(&self.home.join("services"))?;
+        files::check_writers(&self.path())?;
+        files::check_writers(&self.path().join("replicas"))
+    }
+
+    /// Checks that root does not change a service of another user.
+    pub(crate) fn check_root(&self) -> Result<(), FileError> {
+        let replicas = self.path().join("replicas");
+        let dirs = fs::read_dir(&replicas).into_iter().flatten().flatten().map(|entry| entry.path());
+        let places = [self.home.clone(), self.home.join("services"), self.path(), replicas];
+        places.into_iter().chain(dirs).try_for_each(|path| files::check_root(&path))
+    }
+
+    /// Creates the directory, which only the user may enter.
+    pub(crate) fn create(&self) -> Result<(), ServiceError> {
+        Ok(files::private_dir(&self.path().join("replicas"))?)
+    }
+
+    /// The administrator's key, which is created if the service is new.
+    pub(crate) fn administrator(&self) -> Result<ChannelKey, ServiceError> {
+        Ok(ChannelKey::from_seed(&*seed_file(&self.administrator_file()?)?))
+    }
+
+    pub(crate) fn administrator_seed(&self) -> Result<Zeroizing<[u8; 32]>, ServiceError> {
+        Ok(seed_file(&self.administrator_file()?)?)
+    }
+
+    /// The key that the administrator is about to have. It is created at the first call.
+    pub(crate) fn next_administrator(&self) -> Result<Zeroizing<[u8; 32]>, ServiceError> {
+        Ok(seed_file(&self.next_administrator_file())?)
+    }
+
+    /// The next key, if a change of the administrator's key has begun and not ended.
+    pub(crate) fn begun_administrator(&self) -> Result<Option<Zeroizing<[u8; 32]>>, ServiceError> {
+        let path = self.next_administrator_file();
+        let seed = files::read_secret(&path, 32)?.map(Zeroizing::new);
+        let whole = |seed: Zeroizing<Vec<u8>>| <[u8; 32]>::try_from(&seed[..]).ok().map(Zeroizing::new);
+        Ok(seed.and_then(whole))
+    }
+
+    /// The next key of the administrator becomes the present one.
+    pub(crate) fn succeed_administrator(&self, seed: &[u8; 32]) -> Result<(), ServiceError> {
+        let next = self.next_administrator_file();
+        // On disk before the other file goes: the replicas obey no other key.
+        files::write_atomically(&self.path().join("admin.key"), seed, Secrecy::Secret)?;
+        Ok(fs::remove_file(&next).map_err(|error| FileError::io(&next, error))?)
+    }
+
+    /// As [`ServiceDir::succeed_administrator`], if a stopped service obeys the next key.
+    pub(crate) fn settle_administrator(&self, obeyed: &PublicKey) -> Result<(), ServiceError> {
+        let next = self.begun_administrator()?;
+        let next = next.filter(|seed| IdentityKey::from_seed(seed).public() == *obeyed);
+        next.map_or(Ok(()), |seed| self.succeed_administrator(&seed))
+    }
+
+    fn next_administrator_file(&self) -> PathBuf {
+        self.path().join("admin.key.next")
+    }
+
+    fn administrator_file(&self) -> Result<PathBuf, ServiceError> {
+        let path = self.path().join("admin.key");
+        // Replicas obey only the key that their genesis names.
+        if self.descriptor().exists() && !path.exists() {
+            return Err(ServiceError::KeyLost { path });
+        }
+        Ok(path)
+    }
+
+    /// The key with which the administrator signs certificates for this service.
+    ///
+    /// The same key proves the administrator's channels, because the genesis names only one. Neither
+    /// signature can stand for the other: a certificate signs 32 bytes, and TLS signs text that begins with
+    /// 64 spaces (RFC 8446, 4.4.3).
+    pub(crate) fn signer(&self, record: &Record) -> Result<(IdentityKey, ServiceId), ServiceError> {
+        let service = record.service.ok_or_else(|| ServiceError::NotBegun { name: self.name.clone() })?;
+        Ok((IdentityKey::from_seed(&*seed_file(&self.administrator_file()?)?), service))
+    }
+
+    /// The genesis. Earlier releases kept it only in the directories of the replicas.
+    pub(crate) fn genesis(&self) -> Option<Genesis> {
+        // The disk of one replica may be gone.
+        let read = |path: PathBuf| Genesis::read(files::read(&path, GENESIS_BYTES_MAX).ok()??).ok();
+        let replicas = (0..MEMBERS_MAX).map(|replica| self.replica(replica));
+        iter::once(self.path()).chain(replicas).find_map(|dir| read(dir.join(GENESIS_FILE)))
+    }
+
+    pub(crate) fn keep_genesis(&self, genesis: &Genesis) -> Result<(), FileError> {
+        files::write_atomically(&self.path().join(GENESIS_FILE), genesis.bytes(), Secrecy::Public)
+    }
+
+    /// Removes all files of the service, including its keys.
+    pub(crate) fn erase(&self) -> Result<(), ServiceError> {
+        remove_tree(&self.path())?;
+        match fs::remove_file(self.targets()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(FileError::io(&self.targets(), error).into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Moves the directory of a replica that was replaced aside, where it stays until the change has ended.
+    pub(crate) fn put_replica_aside(&self, index: usize) -> Result<(), ServiceError> {
+        let (path, aside) = (self.replica(index), self.aside().join(index.to_string()));
+        // An interrupted change may have left a replica that never joined. Then the older one counts.
+        if aside.exists() || !path.exists() {
+            return remove_tree(&path);
+        }
+        files::private_dir(&self.aside())?;
+        Ok(fs::rename(&path, &aside).map_err(|error| FileError::io(&aside, error))?)
+    }
+
+    /// Deletes the directories of all replaced replicas.
+    pub(crate) fn erase_aside(&self) -> Result<(), ServiceError> {
+        remove_tree(&self.aside())
+    }
+
+    fn aside(&self) -> PathBuf {
+        self.path().join("replaced")
+    }
+
+    /// The directory with earlier states of this service, which rescues have kept.
+    pub(crate) fn rescued(&self) -> PathBuf {
+        self.home.join("rescued").join(self.name.as_str())
+    }
+
+    /// The files of a rescue that was interrupted before the new service was up.
+    pub(crate) fn interrupted_rescue(&self) -> Option<PathBuf> {
+        let mut all = entries(&self.rescued()).ok()?.into_iter();
+        all.find(|aside| aside.join(RESCUE_UNFINISHED).exists() && aside.join(RESCUE_BEFORE).exists())
+    }
+
+    /// Creates the directory for the files that the next rescue keeps.
+    pub(crate) fn next_rescue(&self) -> Result<PathBuf, FileError> {
+        let path = (1..).map(|number: u32| self.rescued().join(number.to_string()));
+        let path = path.into_iter().find(|path| !path.exists()).expect("there are enough numbers");
+        files::private_dir(&path)?;
+        Ok(path)
+    }
+
+    /// Moves the files of a failed service to a directory for inspection, and returns that. Replaces the
+    /// files of an earlier failure.
+    pub(crate) fn put_aside(&self) -> Result<PathBuf, ServiceError> {
+        let failed = self.home.join("failed");
+        files::private_dir(&failed)?;
+        let path = failed.join(self.name.as_str());
+        remove_tree(&path)?;
+        fs::rename(self.path(), &path).map_err(|error| FileError::io(&path, error))?;
+        // They only take up space there.
+        remove_tree(&path.join(programs::DIR))?;
+        Ok(path)
+    }
+}
+
+/// The paths in a directory. A missing directory is empty.
+pub(super) fn entries(path: &Path) -> Result<Vec<PathBuf>, FileError> {
+    let read = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    match read {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| FileError::io(path, error)),
+    }
+}
+
+/// How often a directory is emptied again.
+const ERASURES_MAX: usize = 16;
+
+/// Deletes a directory with everything in it, if there is one. A supervisor that is about to end may still
+/// write a file there meanwhile.
+pub(crate) fn remove_tree(path: &Path) -> Result<(), ServiceError> {
+    let is_refilled = |removed: &io::Result<()>| matches!(removed, Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty);
+    let mut removed = fs::remove_dir_all(path);
+    for _ in 1..ERASURES_MAX {
+        if !is_refilled(&removed) {
+            break;
+        }
+        removed = fs::remove_dir_all(path);
+    }
+    match removed {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::io(path, error).into()),
+        _ => Ok(()),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ServiceError {
+    #[error(
+        "neither SMRCLOUD_HOME nor HOME is set, so there is no place to keep services in; set SMRCLOUD_HOME"
+    )]
+    NoHome,
+    #[error(
+        "another command is changing the service `{name}` right now{}; try again in a moment",
+        holder.map(|pid| format!(" (process {pid})")).unwrap_or_default()
+    )]
+    Busy { name: ServiceName, holder: Option<u32> },
+    /// The replicas never got a genesis.
+    #[error("the service `{name}` never began")]
+    NotBegun { name: ServiceName },
+    #[error(
+        "{path} is missing, which tells what the replicas beside it are, and where. Put it back. If that cannot be, what they know is out of reach: end their processes, and remove the directory"
+    )]
+    Unrecorded { path: PathBuf },
+    /// The directory of the service is missing, but its replicas run.
+    #[error(
+        "{path} is missing, though the replicas that keep everything there run. Put it back, with all that was in it"
+    )]
+    Missing { path: PathBuf },
+    #[error(
+        "{path} is missing: the only key that the replicas of this service obey. Put it back. If it was divided, `smrcloud administrator join` does that"
+    )]
+    KeyLost { path: PathBuf },
+    #[error("{path} is damaged or of another version: {error}")]
+    Damaged { path: PathBuf, error: String },
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Key(#[from] IdentityError),
+    #[error(transparent)]
+    Provider(#[from] ProviderError),
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::provider::process::this;
+    use crate::state::record::ReplicaRecord;
+    use crate::state::record_store::RecordStore;
+    use smr_plan::{Blueprint, Description, Facts, ProtocolFact};
+    use std::os::unix::fs::PermissionsExt;
+
+    pub(crate) fn blueprint(name: &str, faults: u16) -> Blueprint {
+        let text = format!(
+            "name = \"{name}\"\n[application]\nbuiltin = \"kv\"\n[wish]\nfaults = {faults}\n\
+             against = \"byzantine\"\ndurability = \"memory\"\n"
+        );
+        let description = Description::parse(&text, "test.toml", &["kv"]).unwrap();
+        let fact = |name: &str, per_fault, faults_max| ProtocolFact {
+            name: name.to_owned(),
+            model: smr_plan::FaultModel::Byzantine,
+            per_fault,
+            faults_max,
+            strength: "it is there".to_owned(),
+        };
+        let facts = Facts { protocols: vec![fact("solo", 0, 0), fact("pbft", 3, 21)], cores: 4 };
+        smr_plan::plan(&description, &facts).unwrap()
+    }
+
+    #[test]
+    fn a_record_reads_back_and_a_damaged_or_newer_one_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::at(dir.path().join("home"));
+        assert!(home.services().unwrap().is_empty());
+        let name = ServiceName::new("kv").unwrap();
+        let service = home.service(&name);
+        assert!(service.record().unwrap().is_none());
+        service.create().unwrap();
+        let record = Record::new(blueprint("kv", 1));
+        service.keep(&record).unwrap();
+        assert_eq!(service.record().unwrap(), Some(record.clone()));
+        assert_eq!(home.services().unwrap(), [name]);
+        service.keep(&Record { version: 2, ..record }).unwrap();
+        assert!(service.record().unwrap_err().to_string().contains("version 2"));
+        fs::write(service.path().join("service.json"), "{").unwrap();
+        assert!(matches!(service.record(), Err(ServiceError::Damaged { .. })));
+    }
+
+    #[test]
+    fn a_service_is_refused_if_other_users_may_write_to_one_of_its_directories() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = dir.path().join("home");
+        let service = Home::at(home.clone()).service(&ServiceName::new("kv").unwrap());
+        service.create().unwrap();
+        let mut record = Record::new(blueprint("kv", 1));
+        record.replicas.push(ReplicaRecord::new(this()));
+        service.keep(&record).unwrap();
+        fs::create_dir(service.replica(0)).unwrap();
+        let places = [home.clone(), home.join("services"), service.path(), service.replica(0)];
+        for place in places {
+            let mut is_used = |mode| {
+                fs::set_permissions(&place, fs::Permissions::from_mode(mode)).unwrap();
+                service.record().map(drop).map_err(|error| error.to_string())
+            };
+            assert_eq!([0o750, 0o755].map(&mut is_used), [Ok(()), Ok(())], "{}", place.display());
+            for written in [0o770, 0o702] {
+                let help = format!("`chmod go-w {}`", place.display());
+                assert!(is_used(written).is_err_and(|error| error.contains(&help)), "{help}");
+            }
+            assert_eq!(service.lock().is_err(), place != service.replica(0));
+            is_used(0o700).unwrap();
+        }
+        let file = service.path().join("service.json");
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).unwrap();
+        assert!(matches!(service.record(), Err(ServiceError::File(FileError::Exposed { .. }))));
+    }
+
+    #[test]
+    fn a_failed_service_is_put_aside_and_an_erased_one_is_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = Home::at(dir.path().join("home")).service(&ServiceName::new("kv").unwrap());
+        service.erase().unwrap();
+        for _ in 0..2 {
+            service.create().unwrap();
+            assert!(service.put_aside().unwrap().join("replicas").exists());
+        }
+        service.create().unwrap();
+        let key = service.administrator().unwrap().public();
+        assert_eq!(service.administrator().unwrap().public(), key);
+        service.erase().unwrap();
+        assert!(!service.exists());
+    }
+
+    #[test]
+    fn a_missing_record_or_key_of_an_existing_service_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = Home::at(dir.path().join("home")).service(&blueprint("kv", 1).name);
+        service.create().unwrap();
+        assert!(service.record().unwrap().is_none());
+        service.administrator().unwrap();
+        fs::create_dir(service.replica(2)).unwrap();
+        assert!(matches!(service.record(), Err(ServiceError::Unrecorded { .. })));
+        fs::write(service.descriptor(), "{}").unwrap();
+        service.administrator().unwrap();
+        fs::remove_file(service.path().join("admin.key")).unwrap();
+        assert!(matches!(service.administrator(), Err(ServiceError::KeyLost { .. })));
+    }
+}

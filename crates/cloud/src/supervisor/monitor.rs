@@ -1,0 +1,154 @@
+//! The supervisor's endpoint for monitoring, with the metrics of the whole service.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use smr_node::monitoring::{Endpoint, Exposition, Monitored, MonitoringAddress, process_metrics};
+use smr_node::{ExitReport, clock};
+use tokio::time::Instant;
+
+use crate::inventory::diagnosis::Diagnosis;
+use crate::inventory::problem::Verdict;
+use crate::inventory::targets::{follow_targets, supervisor};
+use crate::state::error::DeployError;
+use crate::state::record::Record;
+use crate::state::service::ServiceDir;
+
+/// A supervisor that did not finish a round for this time hangs, or cannot read the files of the service. A
+/// change of program takes up to half a minute.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(60);
+
+pub(crate) struct Monitor {
+    endpoint: Option<Endpoint>,
+    seen: Arc<Seen>,
+}
+
+/// The result of the last round.
+struct Seen(Mutex<Round>);
+
+struct Round {
+    ended: Instant,
+    page: Exposition,
+    readiness: Result<(), String>,
+}
+
+impl Monitor {
+    /// Starts the endpoint, at the port of the previous supervisor if that is free.
+    pub(crate) async fn start(service: &ServiceDir) -> Monitor {
+        let readiness = Err("the supervisor is starting".to_owned());
+        let round = Round { ended: Instant::now(), page: Exposition::default(), readiness };
+        let seen = Arc::new(Seen(Mutex::new(round)));
+        // `up` has refused a wrong value before.
+        let address = MonitoringAddress::from_env().unwrap_or(MonitoringAddress::Off);
+        let before = supervisor(service).map(|address| address.port());
+        Monitor { endpoint: Endpoint::start(address, before, seen.clone()).await, seen }
+    }
+
+    /// Shows the result of a round, and tells Prometheus if an endpoint has moved.
+    pub(crate) fn show(
+        &self,
+        service: &ServiceDir,
+        record: &Record,
+        diagnosis: &Diagnosis,
+    ) -> Result<(), DeployError> {
+        let readiness = match diagnosis.verdict {
+            Verdict::Healthy | Verdict::Degraded => Ok(()),
+            _ => Err(diagnosis.summary.clone()),
+        };
+        *self.seen.lock() = Round { ended: Instant::now(), page: page(record, diagnosis), readiness };
+        follow_targets(service, &diagnosis.replicas, self.endpoint.as_ref().map(Endpoint::address))
+    }
+}
+
+impl Seen {
+    fn lock(&self) -> MutexGuard<'_, Round> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Monitored for Seen {
+    async fn metrics(&self) -> Exposition {
+        self.lock().page.clone().with(&process_metrics())
+    }
+
+    async fn health(&self) -> Result<(), String> {
+        let since = self.lock().ended.elapsed();
+        let hangs = || format!("the supervisor has not seen the service for {} s", since.as_secs());
+        if since > ROUND_TIME_MAX { Err(hangs()) } else { Ok(()) }
+    }
+
+    async fn readiness(&self) -> Result<(), String> {
+        self.health().await?;
+        self.lock().readiness.clone()
+    }
+}
+
+const VERDICTS: [Verdict; 7] = [
+    Verdict::Forming,
+    Verdict::Healthy,
+    Verdict::Degraded,
+    Verdict::Stalled,
+    Verdict::Stopped,
+    Verdict::Split,
+    Verdict::Unknown,
+];
+
+fn page(record: &Record, diagnosis: &Diagnosis) -> Exposition {
+    let Diagnosis { name, up, spare, verdict, .. } = diagnosis;
+    let mut page = Exposition::new(&[("service", name.as_str())]);
+    page.gauge(
+        "smrcloud_service_replicas_voting",
+        "Replicas that vote, or will vote once they have caught up.",
+    )
+    .is(up);
+    page.gauge("smrcloud_service_failures_tolerated", "Further replicas that may fail.").is(spare);
+    page.gauge("smrcloud_service_verdict", "1 for the state of the service, as `smrcloud status` names it.")
+        .state("verdict", &VERDICTS, verdict);
+    page.gauge(
+        "smrcloud_service_checked_timestamp_seconds",
+        "Last look at the service, in seconds since 1970.",
+    )
+    .is(clock().0 / 1000);
+    let mut restarts = page.counter("smrcloud_service_restarts_total", "Restarts of the replica.");
+    for (replica, kept) in diagnosis.replicas.iter().zip(&record.replicas) {
+        restarts.value(&[("replica", &replica.replica)], kept.restarts);
+    }
+    let help = "Whether the last process of the replica that ended ran out of memory.";
+    let mut out_of_memory = page.gauge("smrcloud_service_ended_out_of_memory", help);
+    for (replica, kept) in diagnosis.replicas.iter().zip(&record.replicas) {
+        let holds = kept.ended.as_ref().is_some_and(ExitReport::is_out_of_memory);
+        out_of_memory.value(&[("replica", &replica.replica)], u8::from(holds));
+    }
+    page
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inventory::diagnosis::tests::{gone, up};
+    use crate::inventory::problem::Watch;
+    use crate::provider::process::this;
+    use crate::state::record::ReplicaRecord;
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn the_page_tells_how_many_more_failures_are_survived() {
+        let mut record = Record::new(blueprint("kv", 1));
+        record.replicas = vec![ReplicaRecord { restarts: 2, ..ReplicaRecord::new(this()) }; 4];
+        let shown = |replicas| {
+            let page = page(&record, &Diagnosis::of(&record, Watch::Kept, replicas));
+            format!("{page:?}")
+        };
+        let healthy = shown(vec![up(0), up(1), up(2), up(3)]);
+        let degraded = shown(vec![up(0), up(1), up(2), gone(3)]);
+        for (page, line) in [
+            (&healthy, r#"smrcloud_service_failures_tolerated{service="kv"} 1"#),
+            (&degraded, r#"smrcloud_service_failures_tolerated{service="kv"} 0"#),
+            (&degraded, r#"smrcloud_service_replicas_voting{service="kv"} 3"#),
+            (&degraded, r#"smrcloud_service_verdict{service="kv",verdict="healthy"} 0"#),
+            (&degraded, r#"smrcloud_service_restarts_total{service="kv",replica="3"} 2"#),
+        ] {
+            assert!(page.contains(&line.replace('"', "\\\"")), "{line}: {page}");
+        }
+    }
+}
