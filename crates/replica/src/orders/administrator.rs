@@ -5,10 +5,7 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
 use smr_wire::{ConfigurationNumber, ServiceId};
 
-use super::Kind;
-use crate::genesis::Genesis;
-use crate::parameters::version::Version;
-use crate::state::system::{Applied, SystemState};
+use super::{Applied, Genesis, Kind, SystemState, Version};
 
 /// "After `configuration`, `key` signs the certificates of this service." It ends that configuration, so it
 /// cannot be used twice.

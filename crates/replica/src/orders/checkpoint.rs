@@ -3,11 +3,8 @@
 
 use smr_wire::Slot;
 
-use super::Kind;
-use crate::genesis::Genesis;
-use crate::parameters::version::Version;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::signed::signed;
-use crate::state::system::{Applied, SystemState};
 
 signed! {
     tag = "SMRCLOUD-CHECKPOINT-ORDER-V1";

@@ -1,10 +1,7 @@
 //! The order for another group; see [`crate::reconfiguration`].
 
-use super::Kind;
-use crate::genesis::Genesis;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::membership::reconfiguration::Reconfiguration;
-use crate::parameters::version::Version;
-use crate::state::system::{Applied, SystemState};
 
 impl Kind for Reconfiguration {
     fn since(&self) -> Version {

@@ -1,10 +1,7 @@
 //! The order for another program; see [`crate::programs`].
 
-use super::Kind;
-use crate::genesis::Genesis;
-use crate::parameters::version::Version;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::state::programs::Release;
-use crate::state::system::{Applied, SystemState};
 
 impl Kind for Release {
     fn since(&self) -> Version {

@@ -1,11 +1,8 @@
 //! The order for other [rights of clients](crate::rights). They apply from its place in the log on.
 
-use super::Kind;
-use crate::genesis::Genesis;
-use crate::parameters::version::Version;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::signed::signed;
 use crate::state::rights::Rights;
-use crate::state::system::{Applied, SystemState};
 
 signed! {
     tag = "SMRCLOUD-RIGHTS-V1";

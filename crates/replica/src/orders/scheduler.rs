@@ -2,12 +2,9 @@
 
 use smr_wire::ConfigurationNumber;
 
-use super::Kind;
-use crate::genesis::Genesis;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::parameters::scheduling::Scheduling;
-use crate::parameters::version::Version;
 use crate::signed::signed;
-use crate::state::system::{Applied, SystemState};
 
 signed! {
     tag = "SMRCLOUD-SCHEDULING-V1";

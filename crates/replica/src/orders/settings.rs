@@ -1,11 +1,8 @@
 //! The order for other agreed settings. The next configuration has them.
 
-use super::Kind;
-use crate::genesis::Genesis;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::parameters::settings::{AgreedSettings, version_needed};
-use crate::parameters::version::Version;
 use crate::signed::signed;
-use crate::state::system::{Applied, SystemState};
 
 signed! {
     tag = "SMRCLOUD-SETTINGS-V1";

@@ -1,10 +1,7 @@
 //! The order for a later [version](crate::version) of the service's behaviour.
 
-use super::Kind;
-use crate::genesis::Genesis;
-use crate::parameters::version::Version;
+use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::signed::signed;
-use crate::state::system::{Applied, SystemState};
 
 signed! {
     tag = "SMRCLOUD-UPGRADE-V1";

@@ -213,8 +213,7 @@ impl Configurations {
 
     /// Whether the next configuration will name this incarnation.
     pub fn will_name(&self, incarnation: &PublicKey) -> bool {
-        let next = self.next.as_ref().map(|(_, next)| next);
-        next.is_some_and(|next| next.incarnations().any(|named| named == *incarnation))
+        self.next.as_ref().is_some_and(|(_, next)| next.incarnations().any(|named| named == *incarnation))
     }
 
     /// Applies a readmission certificate that `author` had ordered at `place`. Returns whether the next

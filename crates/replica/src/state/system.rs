@@ -165,13 +165,12 @@ impl SystemState {
             SystemCommand::Fill { .. } => return Some(Applied::Fill),
             SystemCommand::Timers { .. } => return Some(Applied::Timers),
             SystemCommand::Rejoin(readmission) => {
-                let place = self.place();
-                let replaced = self.configurations.readmit(author, &readmission, place, genesis);
+                let replaced = self.configurations.readmit(author, &readmission, self.place(), genesis);
                 return replaced.then_some(Applied::Configures);
             }
             SystemCommand::RejoinInZone(readmission) => {
-                let place = self.place();
-                let replaced = self.configurations.readmit_in_zone(author, &readmission, place, genesis);
+                let replaced =
+                    self.configurations.readmit_in_zone(author, &readmission, self.place(), genesis);
                 return replaced.then_some(Applied::Configures);
             }
             SystemCommand::NextKey(next) => {
