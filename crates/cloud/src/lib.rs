@@ -13,7 +13,7 @@
 //!   provider      starts and stops replicas; `pack` makes their executables
 //! ```
 
-#![allow(missing_docs, reason = "internal to the project: a comment tells what a name does not")]
+#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod commands;
 mod inventory;

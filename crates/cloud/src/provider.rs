@@ -235,11 +235,11 @@ pub async fn stop_all(
     {
         for (handle, ending) in handles.iter().zip(&mut endings) {
             let runs = provider.runs(handle).await;
-            let told = provider.request(handle, request.clone()).await;
+            let sent = provider.request(handle, request.clone()).await;
             // An agent has to know it also of a replica that has ended.
             if runs {
                 *ending = how;
-                failed = told.err().or(failed);
+                failed = sent.err().or(failed);
             }
         }
         let until = Instant::now() + time_limit;
@@ -281,7 +281,7 @@ pub enum ProviderError {
         error: io::Error,
     },
     /// The process still exists after it was killed.
-    #[error("process {pid} does not end")]
+    #[error("process {pid} does not exit")]
     Undying { pid: u32 },
     #[error(transparent)]
     File(#[from] FileError),
@@ -315,7 +315,7 @@ pub enum ProviderError {
     )]
     PortsTaken { place: PlaceName, port: u16 },
     #[error(
-        "the replica at `{place}` has lost its data, and with them its keys. Put them back, or have `smrcloud replace` make another one in its place"
+        "the replica at `{place}` has lost its data, and with them its keys. Put them back, or replace the replica with `smrcloud replace`"
     )]
     DataLost { place: PlaceName },
     #[error("the administrator's key cannot be used: {error}")]

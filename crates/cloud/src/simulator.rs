@@ -3,8 +3,8 @@
 //!
 //! Two supervisors run all the time, and commands come and go. Each of them yields before every step, so they
 //! interleave and can be killed there. Machines crash, go out of reach and lose their disks, orders get lost,
-//! and f replicas report anything. [`executor`] checks the [rules](crate::planner) at each step. Once the faults
-//! end, the service has to reach the wanted state.
+//! and f replicas report anything. [`executor`] checks the [rules](crate::planner) at each step. Once the
+//! faults end, the service has to reach the wanted state.
 //!
 //! `SEED=n cargo test --workspace --lib simulator::` repeats one run, and prints its steps.
 

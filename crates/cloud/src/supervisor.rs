@@ -83,8 +83,8 @@ impl<'a> Supervision<'a> {
         on_event(Event::TakenDown { name: service.name().clone() });
     }
 
-    /// Whether other commands stopped the service and started it again, so that it is no longer this command's
-    /// to stop.
+    /// Whether other commands stopped the service and started it again, so that it is no longer this
+    /// command's to stop.
     pub fn is_replaced(&self) -> bool {
         let records = self.known.as_ref().zip(self.service.record().ok().flatten());
         records.is_some_and(|(known, record)| is_another(known, &record))

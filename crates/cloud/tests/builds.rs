@@ -50,9 +50,11 @@ impl Site {
         loop {
             let replicas = self.look().await.replicas;
             let status = || replicas.iter().filter_map(ReplicaHealth::status);
-            let running: Vec<Digest> = status().filter_map(|of| of.program).collect();
-            let last = |of: &NodeStatus| of.programs.last().map(|last| last.builds.iter().copied().collect());
-            let is_named = status().all(|of| last(of).as_ref() == Some(&named));
+            let running: Vec<Digest> = status().filter_map(|report| report.program).collect();
+            let last = |report: &NodeStatus| {
+                report.programs.last().map(|last| last.builds.iter().copied().collect())
+            };
+            let is_named = status().all(|report| last(report).as_ref() == Some(&named));
             if running == own && is_named {
                 return;
             }

@@ -1,4 +1,4 @@
-//! Tests changes of a service's program: what clients were told under one version holds under the next.
+//! Tests changes of a service's program: replies under one version stay valid under the next.
 
 use std::future::pending;
 use std::os::unix::fs::PermissionsExt;
@@ -26,7 +26,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         a_version_that_cannot_read_the_state_leaves_the_one_before_at_work,
         no_old_process_runs_beside_the_new_program,
         an_interrupt_does_not_leave_a_service_between_two_programs,
-        a_program_that_cannot_finish_is_replaced_only_when_told_so,
+        a_program_that_cannot_finish_is_replaced_only_on_request,
         a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent,
         a_replica_that_is_started_with_an_earlier_program_executes_no_later_command,
         a_program_that_needs_neighbouring_files_runs_in_place,
@@ -45,8 +45,8 @@ impl Site {
         let record = service.record().unwrap().unwrap();
         let are_level = async || {
             let replicas = health(&service, &record, &self.provider, DEADLINE).await.unwrap().replicas;
-            let executed = |of: &ReplicaHealth| of.status().unwrap().executed;
-            replicas.iter().all(|of| executed(of) == executed(&replicas[0]))
+            let executed = |health: &ReplicaHealth| health.status().unwrap().executed;
+            replicas.iter().all(|health| executed(health) == executed(&replicas[0]))
         };
         timeout(DEADLINE, async { while !are_level().await {} }).await.unwrap();
     }
@@ -136,18 +136,19 @@ async fn an_interrupt_does_not_leave_a_service_between_two_programs() {
     site.up().await;
     site.build("built", "2");
     let changing = Notify::new();
-    let tell = |progress: Progress| {
+    let on_progress = |progress: Progress| {
         if progress == Progress::Changing {
             changing.notify_one();
         }
     };
     let interrupted = changing.notified();
-    let deployed = deploy(&site.home, &site.blueprint, &site.options, &site.provider, tell, interrupted);
+    let deployed =
+        deploy(&site.home, &site.blueprint, &site.options, &site.provider, on_progress, interrupted);
     assert_eq!(call(&deployed.await.unwrap(), "2 a").await, "booked");
     site.down().await;
 }
 
-async fn a_program_that_cannot_finish_is_replaced_only_when_told_so() {
+async fn a_program_that_cannot_finish_is_replaced_only_on_request() {
     let mut site = Site::new("crash", PROGRAM);
     site.build("built", "1");
     assert_eq!(call(&site.up().await, "1 a").await, "booked");

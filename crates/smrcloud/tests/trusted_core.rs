@@ -163,7 +163,7 @@ fn serves_and_survives_the_loss_of_a_core(service: Deployed, protocol: &str) {
     assert_eq!((number(&status["group"]["up"]), &status["group"]["verdict"]), (2, &"degraded".into()));
     let text = String::from_utf8(service.run(&["status", "kv"]).stdout).expect("text");
     assert!(text.contains("2 of 3 up: serving, but tolerates no further failure"), "{text}");
-    assert!(text.contains(&format!("`kill -CONT {core}` lets it go on")), "{text}");
+    assert!(text.contains(&format!("`kill -CONT {core}` resumes it")), "{text}");
     assert_eq!(service.call(&["put", "a", "meanwhile"]), "ok");
     signal(Signal::CONT, core);
     until("all have the same history", || {

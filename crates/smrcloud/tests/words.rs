@@ -52,36 +52,21 @@ const RELEASED: &[&str] = &[
     "write as tell",
     "as Tell",
     "as begin_anew",
-];
-
-/// Folders and files that still have the dialect, or quote texts that do.
-const PLAIN_LATER: &[&str] = &[
-    "crates/cloud",
-    "crates/smrcloud/src/commands/apply.rs",
-    "crates/smrcloud/src/commands/backup.rs",
-    "crates/smrcloud/src/commands/deployment_words.rs",
-    "crates/smrcloud/src/commands/down.rs",
-    "crates/smrcloud/src/commands/replace.rs",
-    "crates/smrcloud/src/commands/rescue.rs",
-    "crates/smrcloud/src/commands/rescue_words.rs",
-    "crates/smrcloud/src/commands/restore.rs",
-    "crates/smrcloud/src/commands/supervise.rs",
-    "crates/smrcloud/src/commands/up.rs",
-    "crates/smrcloud/src/commands/zone.rs",
-    "crates/smrcloud/tests/processes/access.rs",
-    "crates/smrcloud/tests/torture/service.rs",
-    "crates/smrcloud/tests/trusted_core.rs",
-    "docs/operations",
+    "\"anew\"",
+    "\"begin_anew\"",
+    "\"goes_on\"",
+    "\"mend\"",
+    "\"mended\"",
+    "\"not_mended\"",
+    "\"not_told\"",
+    "\"untold\"",
 ];
 
 #[test]
 fn sources_and_pages_use_the_words_of_the_field() {
     let texts = [".rs", ".md", ".py", ".ts", ".go", ".java"].into_iter().flat_map(lines);
-    let is_exempt = |line: &Line| {
-        let is_later = |folder: &std::path::Path| PLAIN_LATER.iter().any(|later| folder.ends_with(later));
-        line.file.ancestors().any(is_later)
-            || ["tests/words.rs", "CHANGELOG.md"].iter().any(|own| line.file.ends_with(own))
-    };
+    let is_exempt =
+        |line: &Line| ["tests/words.rs", "CHANGELOG.md"].iter().any(|own| line.file.ends_with(own));
     let advised = |line: Line| {
         Some(Line { text: format!("write {}: {}", remedy(&line.text)?, line.text.trim()), ..line })
     };

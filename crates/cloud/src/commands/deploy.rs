@@ -52,7 +52,7 @@ pub struct Deployed {
     pub dir: PathBuf,
     pub descriptor_file: PathBuf,
     pub descriptor: Descriptor,
-    /// Replicas that a rescue left out. Commands that only they knew are lost.
+    /// Replicas that a partial restart left out. Commands that only they knew are lost.
     pub left_out: BTreeSet<ReplicaId>,
     /// Why the service still runs its previous program, if the description names another one.
     pub unchanged: Option<String>,

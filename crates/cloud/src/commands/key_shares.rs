@@ -130,18 +130,18 @@ pub fn join(service: &ServiceDir, paths: &[PathBuf]) -> Result<PublicKey, KeySha
 fn joined(paths: &[PathBuf]) -> Result<(Zeroizing<[u8; 32]>, KeyShare), KeyShareError> {
     let files = paths.iter().map(|path| read(path)).collect::<Result<Vec<KeyShare>, _>>()?;
     let first = files.first().cloned().ok_or(KeyShareError::TooFew { needed: 2, found: 0 })?;
-    let is_alike = |of: &KeyShare| (of.administrator, of.needed) == (first.administrator, first.needed);
-    if let Some(other) = files.iter().position(|of| !is_alike(of)) {
+    let is_alike = |file: &KeyShare| (file.administrator, file.needed) == (first.administrator, first.needed);
+    if let Some(other) = files.iter().position(|file| !is_alike(file)) {
         return Err(KeyShareError::OtherKey { path: paths[other].clone() });
     }
-    let numbers: BTreeSet<u8> = files.iter().map(|of| of.number).collect();
+    let numbers: BTreeSet<u8> = files.iter().map(|file| file.number).collect();
     if numbers.len() < first.needed.into() {
         return Err(KeyShareError::TooFew { needed: first.needed, found: numbers.len() });
     }
     let mut shares = Vec::new();
     for number in numbers {
-        let of = files.iter().find(|of| of.number == number).expect("just listed");
-        let bytes = Zeroizing::new([&[number][..], of.share.as_bytes()].concat());
+        let file = files.iter().find(|file| file.number == number).expect("just listed");
+        let bytes = Zeroizing::new([&[number][..], file.share.as_bytes()].concat());
         shares.push(Share::try_from(&bytes[..]).map_err(|_| KeyShareError::Damaged)?);
     }
     let secret = Sharks(first.needed).recover(&shares).ok().map(Zeroizing::new);
@@ -218,7 +218,8 @@ mod tests {
         let twice = [files[0].clone(), files[0].clone()];
         assert!(matches!(join(&service, &twice), Err(KeyShareError::TooFew { needed: 2, found: 1 })));
         for left_out in 0..3 {
-            let two: Vec<PathBuf> = (0..3).filter(|of| *of != left_out).map(|of| files[of].clone()).collect();
+            let two: Vec<PathBuf> =
+                (0..3).filter(|index| *index != left_out).map(|index| files[index].clone()).collect();
             join(&service, &two).unwrap();
             assert_eq!(*service.administrator_seed().unwrap(), *key);
             fs::remove_file(&admin).unwrap();

@@ -6,7 +6,7 @@
 //!     --> more than f replicas obey it: it takes the place of admin.key, and agents obey it alone
 //! ```
 //!
-//! The same command goes on after an interruption, with the same new key. If the replicas obey that already,
+//! The same command resumes after an interruption, with the same new key. If the replicas obey that already,
 //! `up` completes the change, too.
 
 use serde::Serialize;
@@ -26,7 +26,7 @@ use crate::state::service::ServiceDir;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Rekeyed {
     pub name: ServiceName,
-    /// The administrator's public key of now.
+    /// The administrator's current public key.
     pub administrator: PublicKey,
 }
 

@@ -25,8 +25,8 @@ use crate::state::record_store::RecordStore;
 use crate::state::service::{Home, ServiceDir, ServiceError};
 use crate::words::names;
 
-/// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory of
-/// the service if `erase` is set, or if it contains no state.
+/// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory
+/// of the service if `erase` is set, or if it contains no state.
 ///
 /// # Errors
 /// There is no such service, or it cannot be stopped.
@@ -82,8 +82,8 @@ pub async fn remove(
     let mut endings: Vec<Ending> =
         (0..record.replicas.len()).map(ending).map(|ending| ending.unwrap_or(Ending::OutOfReach)).collect();
     // A replica that got the administrator's order may have ended before it was checked again.
-    let told = endings.iter_mut().zip(&places).filter(|(_, seen)| is_away(seen));
-    told.filter(|(ending, _)| **ending == Ending::Gone).for_each(|(ending, _)| *ending = Ending::Asked);
+    let ordered = endings.iter_mut().zip(&places).filter(|(_, seen)| is_away(seen));
+    ordered.filter(|(ending, _)| **ending == Ending::Gone).for_each(|(ending, _)| *ending = Ending::Asked);
     let remains = if kept.is_some() { Remains::Data } else { Remains::Nothing };
     let left =
         if lost.is_empty() { Vec::new() } else { left(&record, &lost, service.administrator()?.public()) };

@@ -172,7 +172,7 @@ fn ms(time: Timestamp) -> i64 {
     i64::try_from(time.0).unwrap_or(i64::MAX)
 }
 
-/// What the machine of each replica tells of it, by replica number.
+/// What the machine of each replica reports of it, by replica number.
 pub(crate) async fn places(
     service: &ServiceDir,
     record: &Record,
@@ -211,8 +211,8 @@ pub(crate) fn exit_report(record: &Record, replica: ReplicaId, seen: &Seen) -> O
         return Some(ExitReport::new(seen.pid, Cause::DirectoryLost, &words));
     }
     // An agent that was stopped with its replica cannot send the report, nor name the process.
-    let is_told = || record.stopped && seen.process.is_none() && !seen.location.runs();
-    seen.exit_report.clone().or_else(|| is_told().then(|| ExitReport::new(seen.pid, Cause::Told, "")))
+    let was_stopped = || record.stopped && seen.process.is_none() && !seen.location.runs();
+    seen.exit_report.clone().or_else(|| was_stopped().then(|| ExitReport::new(seen.pid, Cause::Told, "")))
 }
 
 /// Connects to a replica as the administrator. `None` if it does not answer.
@@ -222,7 +222,7 @@ pub(crate) async fn reach(
     replica: ReplicaId,
 ) -> Result<Option<Client>, ServiceError> {
     let itself = |client| async { Ok(client) };
-    let mut clients = ask_all(service, record, ASK_TIMEOUT, |of| of == replica, itself).await?;
+    let mut clients = ask_all(service, record, ASK_TIMEOUT, |other| other == replica, itself).await?;
     Ok(clients.pop().and_then(|(_, client)| client.ok()))
 }
 
@@ -341,7 +341,7 @@ pub(crate) mod tests {
             fs::write(service.replica(index).join(PUBLIC_FILE), serde_json::to_vec(&file).unwrap()).unwrap();
         }
         let replicas = look(&service, &record, &Processes::default(), Duration::from_secs(20)).await.unwrap();
-        let answers: Vec<bool> = replicas.iter().map(|of| of.status().is_some()).collect();
+        let answers: Vec<bool> = replicas.iter().map(|health| health.status().is_some()).collect();
         assert_eq!(answers, [true, true, true, false], "{replicas:?}");
     }
 }

@@ -17,7 +17,7 @@ use crate::inventory::reports::Reports;
 use crate::inventory::shares;
 use crate::state::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
 use crate::state::record::Record;
-use crate::state::refusal::{DifferingReplay, Refusal, Rescue};
+use crate::state::refusal::{DifferingReplay, PartialRestart, Refusal};
 use crate::words::counted;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -59,8 +59,8 @@ impl Diagnosis {
         replicas.truncate(blueprint.replicas.into());
         let (n, needed) = (usize::from(blueprint.replicas), needed(blueprint));
         let clocks = wrong_clocks(&replicas);
-        let is_right = |of: &&ReplicaHealth| clocks.iter().all(|(wrong, _)| *wrong != of.replica);
-        let take = |part| replicas.iter().filter(is_right).filter(|of| of.part() == part).count();
+        let is_right = |health: &&ReplicaHealth| clocks.iter().all(|(wrong, _)| *wrong != health.replica);
+        let take = |part| replicas.iter().filter(is_right).filter(|health| health.part() == part).count();
         let (full, late) = (take(Part::Full), take(Part::Late));
         let up = full + late;
         // A returning replica reads the key from its disk or fetches it from the others. That is no key
@@ -88,7 +88,7 @@ impl Diagnosis {
             spare: full.saturating_sub(needed),
             verdict,
             summary: String::new(),
-            advice: problems.iter().filter_map(|of| of.advice(blueprint, watch, verdict)).collect(),
+            advice: problems.iter().filter_map(|problem| problem.advice(blueprint, watch, verdict)).collect(),
             service_key: record.descriptor.as_ref().map(|descriptor| descriptor.service_key),
             program_faults: program_faults(blueprint, &replicas),
             watch,
@@ -114,12 +114,15 @@ impl Diagnosis {
             Problem::StateLost { .. } => Some("too few replicas have its state"),
             _ => None,
         });
-        let differs =
-            |of: &Problem| matches!(of, Problem::ReplayDiffers(_) | Problem::Refused(Refusal::Replay(_)));
+        let differs = |problem: &Problem| {
+            matches!(problem, Problem::ReplayDiffers(_) | Problem::Refused(Refusal::Replay(_)))
+        };
         match (self.verdict, state_lost) {
             (Verdict::Split, _) => format!("{head}, and they do not agree on what happened"),
             (Verdict::Forming, _) => format!("{head}, making the service's key"),
-            (Verdict::Unknown, _) if self.replicas.iter().any(|of| is_away(blueprint, of.replica)) => {
+            (Verdict::Unknown, _)
+                if self.replicas.iter().any(|health| is_away(blueprint, health.replica)) =>
+            {
                 format!("{head}; too many others are out of reach from here")
             }
             (Verdict::Unknown, _) => "its replicas run, but out of reach from here".to_owned(),
@@ -136,7 +139,7 @@ impl Diagnosis {
             }
             (Verdict::Stopped, _) if needed == 1 => format!("{head}: stopped"),
             (Verdict::Stopped, _) => {
-                format!("{head}: stopped; needs {} to go on", counted(needed - up, "more replica"))
+                format!("{head}: stopped; needs {} to continue", counted(needed - up, "more replica"))
             }
             _ if blueprint.faults == 0 => format!("{head}; made to survive no failure"),
             _ if spare == 0 => format!("{head}: serving, but tolerates no further failure"),
@@ -207,7 +210,7 @@ fn problems(
 ) -> Vec<Problem> {
     let blueprint = &record.blueprint;
     let those = |which: &dyn Fn(&ReplicaHealth) -> bool| -> Vec<ReplicaId> {
-        replicas.iter().filter(|of| which(of)).map(|of| of.replica).collect()
+        replicas.iter().filter(|health| which(health)).map(|health| health.replica).collect()
     };
     let some = |problem: fn(Vec<ReplicaId>) -> Problem, which: &dyn Fn(&ReplicaHealth) -> bool| {
         Some(those(which)).filter(|replicas| !replicas.is_empty()).map(problem)
@@ -217,8 +220,8 @@ fn problems(
     let is_lost = lost.len() > usize::from(blueprint.faults) && !is_on_disk(blueprint);
     let refusal = refusal(record, verdict, replicas);
     if is_lost {
-        let all_ended = replicas.iter().filter(|of| of.lost_memory()).all(ReplicaHealth::has_ended);
-        let others = those(&|of| of.status().is_some() && !of.lost_memory());
+        let all_ended = replicas.iter().filter(|health| health.lost_memory()).all(ReplicaHealth::has_ended);
+        let others = those(&|health| health.status().is_some() && !health.lost_memory());
         problems.push(Problem::StateLost { lost, all_ended, others });
     } else if refusal.is_none() || !replicas.iter().all(ReplicaHealth::has_ended) {
         // If all replicas have ended and `up` refuses to continue, starting them would not help.
@@ -246,11 +249,11 @@ fn problems(
             problems.push(Problem::Unadmitted(NewIncarnation { replica, configuration, incarnation }));
         }
     }
-    problems.extend(some(Problem::OutOfReach, &|of| is_unseen(&of)));
+    problems.extend(some(Problem::OutOfReach, &|health| is_unseen(&health)));
     // If the state is lost, waking these replicas would not help.
     if !is_lost {
-        problems.extend(some(Problem::Silent, &|of| {
-            matches!(of.state, ReplicaState::Down { is_away: false, .. })
+        problems.extend(some(Problem::Silent, &|health| {
+            matches!(health.state, ReplicaState::Down { is_away: false, .. })
         }));
         problems.extend(statuses(replicas).filter_map(|status| {
             let pid = status.core.as_ref().and_then(|core| core.pid);
@@ -263,12 +266,12 @@ fn problems(
     problems.extend((!faults.is_empty()).then_some(Problem::ProgramFaults(faults)));
     let endless = statuses(replicas).filter(|status| status.endless > 0);
     problems.extend(endless.map(|status| Problem::Endless { replica: status.replica }));
-    problems.extend(some(Problem::DiskDamaged, &|of| of.damages.is_some()));
-    problems.extend(some(Problem::Unconfigured, &|of| {
-        record.unconfigured.contains(&of.replica) && !of.has_ended()
+    problems.extend(some(Problem::DiskDamaged, &|health| health.damages.is_some()));
+    problems.extend(some(Problem::Unconfigured, &|health| {
+        record.unconfigured.contains(&health.replica) && !health.has_ended()
     }));
-    problems.extend(some(Problem::LacksAddresses, &|of| {
-        record.lacks_addresses.contains(&of.replica) && !of.has_ended()
+    problems.extend(some(Problem::LacksAddresses, &|health| {
+        record.lacks_addresses.contains(&health.replica) && !health.has_ended()
     }));
     problems.extend(record.change.as_ref().map(|change| {
         if change.only_refreshes(blueprint) {
@@ -280,8 +283,8 @@ fn problems(
         }
     }));
     problems.extend(clocks.iter().map(|&(replica, ahead_ms)| Problem::WrongClock { replica, ahead_ms }));
-    problems.extend(some(Problem::LeftOut, &|of| {
-        record.left_out.contains(&of.replica) && of.status().is_none_or(|status| !status.votes)
+    problems.extend(some(Problem::LeftOut, &|health| {
+        record.left_out.contains(&health.replica) && health.status().is_none_or(|status| !status.votes)
     }));
     problems
 }
@@ -349,23 +352,27 @@ fn refusal(record: &Record, verdict: Verdict, replicas: &[ReplicaHealth]) -> Opt
 
 /// Replicas that cannot report the last slot of the service.
 pub(crate) fn lost_disks(replicas: &[ReplicaHealth]) -> BTreeSet<ReplicaId> {
-    replicas.iter().filter(|of| of.lost_disk()).map(|of| of.replica).collect()
+    replicas.iter().filter(|health| health.lost_disk()).map(|health| health.replica).collect()
 }
 
 pub(crate) fn unheard(blueprint: &Blueprint, replicas: BTreeSet<ReplicaId>) -> Refusal {
     let is_rescuable = replicas.len() <= usize::from(blueprint.faults);
-    Refusal::Unheard { rescue: if is_rescuable { Rescue::Possible } else { Rescue::Impossible }, replicas }
+    Refusal::Unheard {
+        rescue: if is_rescuable { PartialRestart::Possible } else { PartialRestart::Impossible },
+        replicas,
+    }
 }
 
 /// A refusal if more than f replicas lost their votes. Votes that were in trusted cores do not count, because
 /// the disks may contain enough to continue with new ones.
 pub(crate) fn forgotten(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Option<Refusal> {
     let is_newest = |status: &NodeStatus| Some(status.configuration) >= newest(blueprint, replicas);
-    let lost_votes = |of: &&ReplicaHealth| {
-        let waits = of.waits() && of.status().is_some_and(is_newest);
-        of.lost_store() || of.lost_directory() || waits && !counts_on_cores(blueprint)
+    let lost_votes = |health: &&ReplicaHealth| {
+        let waits = health.waits() && health.status().is_some_and(is_newest);
+        health.lost_store() || health.lost_directory() || waits && !counts_on_cores(blueprint)
     };
-    let replicas: BTreeSet<ReplicaId> = replicas.iter().filter(lost_votes).map(|of| of.replica).collect();
+    let replicas: BTreeSet<ReplicaId> =
+        replicas.iter().filter(lost_votes).map(|health| health.replica).collect();
     let are_too_many = replicas.len() > usize::from(blueprint.faults) && is_on_disk(blueprint);
     are_too_many.then_some(Refusal::Forgotten { replicas })
 }

@@ -26,9 +26,9 @@ pub(crate) fn check_change(before: &Record, now: &Record, replicas: &[ReplicaHea
             change.replaced.contains(&replica) || replica.0 >= change.blueprint.replicas
         })
     };
-    let is_new = |of: &&ReplicaHealth| {
-        let key = now.identity(of.replica);
-        !is_due(of.replica) && (key.is_none() || key != before.identity(of.replica))
+    let is_new = |health: &&ReplicaHealth| {
+        let key = now.identity(health.replica);
+        !is_due(health.replica) && (key.is_none() || key != before.identity(health.replica))
     };
     at_most(0, replicas.iter().filter(is_new))?;
     let members = &replicas[..replicas.len().min(now.blueprint.replicas.into())];
@@ -99,8 +99,9 @@ mod tests {
         let mut before = Record { replicas: (0..4).map(member).collect(), ..Record::new(blueprint("kv", 1)) };
         before.change = Some(Change { replaced: [ReplicaId(3)].into(), ..Change::to(blueprint("kv", 1)) });
         let (mut now, mut replicas) = (before.clone(), four_with(|_| {}));
-        let blocks =
-            |now: &Record, replicas: &[_]| check_change(&before, now, replicas).err().map(|of| of.replica.0);
+        let blocks = |now: &Record, replicas: &[_]| {
+            check_change(&before, now, replicas).err().map(|given_up| given_up.replica.0)
+        };
         replicas[3] = gone_of(3, Cause::Unfit);
         assert_eq!(blocks(&now, &replicas), None);
         now.change.as_mut().unwrap().replaced.clear();
@@ -118,13 +119,13 @@ mod tests {
             status.halted = (status.replica == ReplicaId(1)).then(|| "it cannot read the state".to_owned());
         });
         let reason = |spared, replicas: &[_]| at_most(spared, replicas).map_err(|error| error.to_string());
-        let halted = Err("replica 1 cannot go on: it cannot read the state".to_owned());
+        let halted = Err("replica 1 cannot continue: it cannot read the state".to_owned());
         assert_eq!((reason(0, &replicas), reason(1, &replicas)), (halted.clone(), Ok(())));
         replicas[2] = gone(2);
         assert_eq!(reason(1, &replicas), Ok(()), "a killed replica starts again");
         replicas[2] = gone_of(2, Cause::NoApplication);
         assert_eq!(reason(1, &replicas), halted);
-        let ended = "replica 2 cannot go on: its application does not start. so it says";
+        let ended = "replica 2 cannot continue: its application does not start. so it says";
         assert_eq!(reason(0, &replicas[2..]), Err(ended.to_owned()));
     }
 

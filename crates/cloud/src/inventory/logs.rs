@@ -67,7 +67,11 @@ impl Logs {
                 log => log?,
             };
             self.positions.insert(replica, position);
-            lines.extend(entries.into_iter().map(|of| Line { replica, time: of.time, text: of.text }));
+            lines.extend(entries.into_iter().map(|entry| Line {
+                replica,
+                time: entry.time,
+                text: entry.text,
+            }));
         }
         // Stable, so the lines of a replica stay in their order.
         lines.sort_by(|one, other| one.time.cmp(&other.time));

@@ -34,7 +34,7 @@ mod tests {
     use crate::state::service::tests::blueprint;
 
     #[test]
-    fn a_disk_that_is_in_memory_is_told_before_anything_is_there() {
+    fn a_disk_that_is_in_memory_is_reported_before_anything_is_there() {
         let home = |path: &str| Home::at(Path::new(path).to_owned());
         let mut blueprint = blueprint("kv", 1);
         assert_eq!(at_restart(&home("/dev/shm/not/there"), &blueprint), None, "it is in memory as it says");

@@ -64,7 +64,7 @@ pub(crate) fn shortages(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> im
     let unknown = (is_earlier && limit.is_some_and(|limit| *limit > 0)).then_some(Shortage::LimitUnknown);
     let those = |which: fn(&ReplicaState) -> bool| {
         let those: Vec<ReplicaId> =
-            replicas.iter().filter(|of| which(&of.state)).map(|of| of.replica).collect();
+            replicas.iter().filter(|health| which(&health.state)).map(|health| health.replica).collect();
         (!those.is_empty()).then_some(those)
     };
     let low = those(|state| {

@@ -17,7 +17,7 @@ use crate::inventory::replica_health::{Part, ReplicaHealth};
 pub(crate) fn wrong_clocks(replicas: &[ReplicaHealth]) -> Vec<(ReplicaId, i64)> {
     let skew_max_ms = smr_replica::Config::default().consensus.skew_max_ms;
     let all: Vec<(ReplicaId, i64)> =
-        replicas.iter().filter_map(|of| Some((of.replica, of.clock_ahead_ms?))).collect();
+        replicas.iter().filter_map(|health| Some((health.replica, health.clock_ahead_ms?))).collect();
     let near = |clock: i64| all.iter().filter(|(_, other)| other.abs_diff(clock) <= skew_max_ms).count();
     // If two times have equally many clocks, the one closer to this machine's clock wins.
     let clocks = all.iter().map(|(_, clock)| *clock);

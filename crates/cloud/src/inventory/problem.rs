@@ -68,7 +68,7 @@ pub enum Problem {
     Refreshing,
     /// The clock of the replica differs too much from the others, so it never votes.
     WrongClock { replica: ReplicaId, ahead_ms: i64 },
-    /// A rescue left out these replicas, and they do not vote again yet.
+    /// A partial restart left out these replicas, and they do not vote again yet.
     LeftOut(Vec<ReplicaId>),
     /// Mistakes of the program, each of which cost a command its reply.
     ProgramFaults(Vec<ProgramFault>),
@@ -136,11 +136,11 @@ impl Problem {
     /// Advice in complete sentences. `None` if the supervisor solves the problem.
     pub(crate) fn advice(&self, blueprint: &Blueprint, watch: Watch, verdict: Verdict) -> Option<String> {
         let (name, is_stopped) = (&blueprint.name, verdict == Verdict::Stopped);
-        let goes_on = if is_stopped { "" } else { "; the service continues without" };
+        let continues = if is_stopped { "" } else { "; the service continues without" };
         Some(match self {
             Problem::Dissent { slot, replicas, is_survived } => {
                 let names = names(replicas)?;
-                let tells = if replicas.len() == 1 { "tells" } else { "tell" };
+                let reports = if replicas.len() == 1 { "reports" } else { "report" };
                 let then = if *is_survived {
                     let look = suspects(blueprint, replicas, "that machine looked at");
                     &format!("which is a lie or a corrupted state, and no client believes it. {look}.")
@@ -149,7 +149,7 @@ impl Problem {
                      of stores were put back. Stop it with `smrcloud down` before it acknowledges more, keep all directories, and find out \
                      which history is the right one."
                 };
-                format!("{names} {tells} of another history up to slot {slot} than the others, {then}")
+                format!("{names} {reports} another history up to slot {slot} than the others, {then}")
             }
             Problem::StateLost { lost, all_ended, others } => {
                 let how = if *all_ended { "ended" } else { "ended, halted or lost their memory" };
@@ -171,13 +171,13 @@ impl Problem {
             Problem::Broken { replica, last } => {
                 // The supervisor notices a restored directory by itself. No operator can repair a log.
                 let then = match last.cause {
-                    Cause::Unfit => " Once that is mended, `smrcloud up` with its description starts it.".to_owned(),
+                    Cause::Unfit => " Once that is fixed, `smrcloud up` with its description starts it.".to_owned(),
                     Cause::DirectoryLost if blueprint.faults > 0 && !is_stopped => {
                         let minutes = REPLACE_AFTER.as_secs() / 60;
                         let by_itself = format!(", which the supervisor does after {minutes} minutes");
                         let by_itself = if watch == Watch::Kept { by_itself } else { String::new() };
                         format!(
-                            " Or `smrcloud replace {name} {replica}` has a new replica take its place{by_itself}."
+                            " Or `smrcloud replace {name} {replica}` replaces it with a new replica{by_itself}."
                         )
                     }
                     _ => String::new(),
@@ -197,7 +197,7 @@ impl Problem {
                 | Cause::System
                 | Cause::OtherProgram { .. }
                 | Cause::Panicked => {
-                    format!("Replica {replica} said last: {}.", last.as_ref()?.words.trim_end_matches('.'))
+                    format!("Replica {replica} exited with: {}.", last.as_ref()?.words.trim_end_matches('.'))
                 }
                 _ => return None,
             },
@@ -215,7 +215,7 @@ impl Problem {
                         "no supervisor can start {them} again: the `smrcloud up` that began the service has ended or was detached"
                     )
                 };
-                format!("{} {has} ended{goes_on}, and {why}.", names(replicas)?)
+                format!("{} {has} ended{continues}, and {why}.", names(replicas)?)
             }
             Problem::Memory(shortage) => shortage.advice(),
             Problem::Refused(refusal) => format!("{} {}", refusal.facts(blueprint), refusal.help(blueprint)),
@@ -226,7 +226,7 @@ impl Problem {
                 differing.facts(),
                 replay_help(blueprint)
             ),
-            Problem::Halted { replica, why } => format!("Replica {replica} has given up{goes_on}: {why}."),
+            Problem::Halted { replica, why } => format!("Replica {replica} has halted{continues}: {why}."),
             Problem::StateOftenWrong { replica } => format!(
                 "Replica {replica} keeps finding its own state wrong, and fetches the right one. {}.",
                 suspects(blueprint, &[*replica], "the memory of its machine tested")
@@ -249,13 +249,13 @@ impl Problem {
                 "Replica {replica} lost its votes and must be readmitted: `smrcloud up` with the description does that."
             ),
             Problem::CoresLost | Problem::Unadmitted(_) => return None,
-            Problem::OutOfReach(replicas) if replicas.iter().any(|of| is_away(blueprint, *of)) => format!(
-                "{} cannot be reached, and neither can the machine there: it is down or cut off. The rest follows by itself.",
+            Problem::OutOfReach(replicas) if replicas.iter().any(|replica| is_away(blueprint, *replica)) => format!(
+                "{} cannot be reached, and neither can the machine there: it is down or cut off. Check that machine and the network. No command is needed once it is back.",
                 names(replicas)?
             ),
             Problem::OutOfReach(replicas) => format!(
                 "{} can be asked only where `smrcloud up` was run: in another container, or on another machine that shares this \
-                 directory. `smrcloud status {name}` tells more there.",
+                 directory. `smrcloud status {name}` shows more there.",
                 names(replicas)?
             ),
             Problem::Silent(replicas) => {
@@ -265,7 +265,7 @@ impl Problem {
                 };
                 let then = match is_stopped {
                     true => format!("; the service continues once {it} again"),
-                    false => goes_on.to_owned(),
+                    false => continues.to_owned(),
                 };
                 format!(
                     "{} {runs}{then}: {is} paused, cut off, or very busy? `kill -CONT` wakes a paused process.",
@@ -276,7 +276,7 @@ impl Problem {
                 let pid = pid.map(|pid| pid.to_string()).unwrap_or_default();
                 let (is, help) = match stall {
                     Stall::Stopped => {
-                        ("is stopped", format!("`kill -CONT {pid}` lets it go on, and the replica with it"))
+                        ("is stopped", format!("`kill -CONT {pid}` resumes it, and the replica with it"))
                     }
                     Stall::Silent { .. } => (
                         "does not answer",
@@ -284,12 +284,12 @@ impl Problem {
                     ),
                 };
                 format!(
-                    "The trusted core of replica {replica} (process {pid}) {is}, so this replica does not vote{goes_on}: {help}."
+                    "The trusted core of replica {replica} (process {pid}) {is}, so this replica does not vote{continues}: {help}."
                 )
             }
             Problem::ProgramFaults(faults) => format!(
                 "The program has mistakes, and each cost a command its reply: {}. All replicas must compute the same, and every \
-                 command must end. Mend the program, and name the new one in the description.",
+                 command must end. Fix the program, and name the new one in the description.",
                 faults.iter().map(mistake).collect::<Vec<_>>().join("; ")
             ),
             Problem::Endless { replica } if watch == Watch::Left || blueprint.faults == 0 => format!(
@@ -309,7 +309,7 @@ impl Problem {
                 sends_again(watch)
             ),
             Problem::LacksAddresses(replicas) => format!(
-                "{} may not know the present addresses of the others. {}",
+                "{} may not know the current addresses of the others. {}",
                 names(replicas)?,
                 sends_again(watch)
             ),
@@ -317,34 +317,34 @@ impl Problem {
                 let direction = if *ahead_ms > 0 { "ahead of" } else { "behind" };
                 format!(
                     "The clock of replica {replica} is {} {direction} those of the others, so it votes for nothing. Set the clock of its \
-                     machine; `timedatectl` tells whether it is synchronised.",
+                     machine; `timedatectl` shows whether it is synchronised.",
                     span(ahead_ms.unsigned_abs())
                 )
             }
             Problem::Changing { replicas, replaced } => {
                 let replaced = names(replaced).map(|names| format!(", with new ones for {}", names.to_lowercase()));
-                let (replaced, then) = (replaced.unwrap_or_default(), goes_on_with(blueprint, watch));
+                let (replaced, then) = (replaced.unwrap_or_default(), continuation(blueprint, watch));
                 format!("Its members are being changed: it is to have {replicas} replicas{replaced}. {then}")
             }
-            Problem::Refreshing => format!("Its replicas get new shares of the service key. {}", goes_on_with(blueprint, watch)),
+            Problem::Refreshing => format!("Its replicas get new shares of the service key. {}", continuation(blueprint, watch)),
             Problem::LeftOut(replicas) => rescued_without(replicas)?,
             Problem::Stalled => "Enough replicas run, but they do not agree on anything: are they cut off from each other, or very busy? If it \
-                                 lasts, `replica.log` in the directory of each replica tells more."
+                                 lasts, `replica.log` in the directory of each replica has the details."
                 .to_owned(),
         })
     }
 }
 
-/// Explains what a rescue without these replicas means; `None` if there are none.
+/// Explains what a partial restart without these replicas means; `None` if there are none.
 pub fn rescued_without<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> Option<String> {
     let names = names(replicas)?;
     Some(format!(
-        "{names} took no part when the service was rescued. Commands that no other replica knew are lost, even \
+        "{names} took no part when `up --rescue` continued the service. Commands that no other replica knew are lost, even \
          acknowledged ones."
     ))
 }
 
-/// Who sends the clients, settings and addresses to a replica that missed them.
+/// How a replica gets the clients, settings and addresses that it has missed.
 fn sends_again(watch: Watch) -> &'static str {
     match watch {
         Watch::Kept => "The supervisor sends them again after the next answer.",
@@ -353,10 +353,10 @@ fn sends_again(watch: Watch) -> &'static str {
 }
 
 /// How an unfinished change continues.
-fn goes_on_with(blueprint: &Blueprint, watch: Watch) -> String {
+fn continuation(blueprint: &Blueprint, watch: Watch) -> String {
     match watch {
-        Watch::Kept => "The supervisor goes on with that.".to_owned(),
-        Watch::Left => format!("`smrcloud apply {}` goes on with that.", blueprint.name),
+        Watch::Kept => "The supervisor continues the change.".to_owned(),
+        Watch::Left => format!("`smrcloud apply {}` continues the change.", blueprint.name),
     }
 }
 

@@ -42,7 +42,9 @@ impl Outlook {
 impl DifferingReplay {
     /// `None` if no replica reports a difference.
     pub(crate) fn of(replicas: &[ReplicaHealth]) -> Option<DifferingReplay> {
-        let all = || statuses(replicas).filter_map(|of| Some((of.replica, of.replay_differs.as_ref()?)));
+        let all = || {
+            statuses(replicas).filter_map(|status| Some((status.replica, status.replay_differs.as_ref()?)))
+        };
         let count = |difference| all().filter(|(_, other)| *other == difference).count();
         let (_, difference) =
             all().max_by_key(|(_, difference)| (count(*difference), Reverse(difference.slot)))?;
@@ -54,7 +56,7 @@ impl DifferingReplay {
 
     /// The outlook after the replicas have been `silent` for so long.
     pub(crate) fn outlook(&self, faults: usize, replicas: &[ReplicaHealth], silent: Duration) -> Outlook {
-        let missing = replicas.iter().filter(|of| of.part() != Part::Full).count();
+        let missing = replicas.iter().filter(|health| health.part() != Part::Full).count();
         let is_lost = |replica: &&ReplicaHealth| match &replica.state {
             ReplicaState::Up { status } => {
                 status.halted.is_some() || (status.replay_differs.is_some() && status.fetched.is_none())

@@ -146,11 +146,12 @@ pub(crate) fn needed_program(cause: Cause) -> Option<Digest> {
 }
 
 /// Replicas at other places whose machines are out of reach, so that a command does without them. If they are
-/// more than the service survives, they could go on without the others. Then none is returned, unless losses
-/// are allowed.
+/// more than the service survives, they could continue without the others. Then none is returned, unless
+/// losses are allowed.
 pub(crate) fn out_of_reach(record: &Record, seen: &[Seen], losses: Losses) -> BTreeSet<ReplicaId> {
     let away = seen.iter().enumerate().filter(|(_, seen)| seen.location.is_away());
-    let away = away.map(|(index, _)| ReplicaId::at(index)).filter(|of| is_away(&record.blueprint, *of));
+    let away =
+        away.map(|(index, _)| ReplicaId::at(index)).filter(|replica| is_away(&record.blueprint, *replica));
     let away: BTreeSet<ReplicaId> = away.collect();
     let is_survived = away.len() <= record.blueprint.faults.into();
     if is_survived || losses == Losses::Allowed { away } else { BTreeSet::new() }

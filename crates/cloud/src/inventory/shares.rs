@@ -19,21 +19,24 @@ pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Probl
     let Some(present) = Present::of(replicas, &record.blueprint).filter(is_settled) else {
         return Vec::new();
     };
-    let is_current = |of: &&NodeStatus| {
-        (of.configuration, of.epoch, of.phase) == (present.configuration, present.epoch, NodePhase::Ready)
+    let is_current = |status: &&NodeStatus| {
+        (status.configuration, status.epoch, status.phase)
+            == (present.configuration, present.epoch, NodePhase::Ready)
     };
     let current: Vec<&NodeStatus> = statuses(replicas).filter(is_current).collect();
     // Earlier versions have no refresh.
-    let refreshable = || current.iter().filter(|of| of.version >= Version::V0_2_0);
+    let refreshable = || current.iter().filter(|status| status.version >= Version::V0_2_0);
     let reports = Reports::new(current.iter().copied(), present.voters.faults);
     let is_accused = |replica: &ReplicaId| reports.confirm(|status| status.accused.contains(replica));
-    let accused = replicas.iter().map(|of| of.replica).filter(is_accused);
+    let accused = replicas.iter().map(|health| health.replica).filter(is_accused);
     let those = |which: fn(&NodeStatus) -> bool| {
-        let those: Vec<ReplicaId> = refreshable().filter(|of| which(of)).map(|of| of.replica).collect();
+        let those: Vec<ReplicaId> =
+            refreshable().filter(|status| which(status)).map(|status| status.replica).collect();
         (!those.is_empty()).then_some(those)
     };
-    let lacking = those(|of| !of.share).map(Problem::NoShare);
-    let keeping = those(|of| of.share && of.old_shares != OldShares::Erased).map(Problem::OldShares);
+    let lacking = those(|status| !status.share).map(Problem::NoShare);
+    let keeping =
+        those(|status| status.share && status.old_shares != OldShares::Erased).map(Problem::OldShares);
     accused.map(|replica| Problem::Accused { replica }).chain(lacking).chain(keeping).collect()
 }
 
@@ -48,8 +51,9 @@ mod tests {
     fn one_accuser_may_lie_but_two_do_not() {
         let record = Record::new(blueprint("kv", 1));
         let by = |accusers: u16| {
-            let accuse =
-                |of: &mut NodeStatus| of.accused.extend((of.replica.0 < accusers).then_some(ReplicaId(3)));
+            let accuse = |status: &mut NodeStatus| {
+                status.accused.extend((status.replica.0 < accusers).then_some(ReplicaId(3)))
+            };
             problems(&record, &four_with(accuse))
         };
         assert_eq!(by(1), []);
@@ -59,10 +63,10 @@ mod tests {
     #[test]
     fn missing_and_kept_shares_are_problems_unless_new_ones_are_coming() {
         let mut record = Record::new(blueprint("kv", 1));
-        let replicas = four_with(|of| match of.replica.0 {
-            1 => of.share = false,
-            2 => of.old_shares = OldShares::Kept,
-            3 => (of.share, of.phase) = (false, NodePhase::CatchingUp),
+        let replicas = four_with(|status| match status.replica.0 {
+            1 => status.share = false,
+            2 => status.old_shares = OldShares::Kept,
+            3 => (status.share, status.phase) = (false, NodePhase::CatchingUp),
             _ => {}
         });
         let both = [Problem::NoShare(vec![ReplicaId(1)]), Problem::OldShares(vec![ReplicaId(2)])];

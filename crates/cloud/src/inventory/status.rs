@@ -31,7 +31,7 @@ pub struct ServiceStatus {
     /// What clients may do, according to the log. `None` if the service has an earlier version, or too few
     /// replicas answer.
     pub rights: Option<Rights>,
-    /// `None` if too few replicas tell it.
+    /// `None` if too few replicas report it.
     pub state: Option<StateUse>,
 }
 
@@ -96,8 +96,9 @@ pub const DOWN: &str = "down";
 impl ServiceStatus {
     pub fn new(diagnosis: Diagnosis, record: &Record) -> ServiceStatus {
         let seen = diagnosis.replicas.iter().zip(&record.replicas);
-        let place =
-            |of: &ReplicaHealth| record.blueprint.place_of(of.replica.index()).map(|it| it.name.clone());
+        let place = |health: &ReplicaHealth| {
+            record.blueprint.place_of(health.replica.index()).map(|it| it.name.clone())
+        };
         let replicas = seen.map(|(seen, kept)| replica(seen, kept, place(seen), diagnosis.watch)).collect();
         let reports = Reports::of(&diagnosis.replicas, diagnosis.f);
         let (programs, state) = (reports.released().map(<[_]>::to_vec), StateUse::of(&reports));
@@ -110,7 +111,7 @@ impl ServiceStatus {
         let troubled = self
             .replicas
             .iter()
-            .filter_map(|of| Some(format!("replica {}: {}", of.id, of.trouble.as_ref()?)));
+            .filter_map(|replica| Some(format!("replica {}: {}", replica.id, replica.trouble.as_ref()?)));
         let group = format!("{}: {}", self.group.name, self.group.summary);
         troubled.chain([group]).chain(self.group.advice.iter().cloned()).collect()
     }

@@ -1,4 +1,4 @@
-//! Tells Prometheus where the metrics of a service are, in a file for its `file_sd_configs`. A replica that
+//! Lists the metrics endpoints of a service in a file for Prometheus' `file_sd_configs`. A replica that
 //! is down stays in the file, so that an alert can see that it is.
 
 use std::fs::DirBuilder;
@@ -98,9 +98,9 @@ fn targets(service: &ServiceDir, replicas: &[ReplicaHealth], supervisor: Option<
         targets: [address],
         labels: Labels { service: service.name().to_string(), component, replica },
     };
-    let replicas = replicas
-        .iter()
-        .filter_map(|of| Some(target(Component::Replica, Some(of.replica.to_string()), of.metrics.clone()?)));
+    let replicas = replicas.iter().filter_map(|health| {
+        Some(target(Component::Replica, Some(health.replica.to_string()), health.metrics.clone()?))
+    });
     replicas
         .chain(supervisor.map(|at| target(Component::Supervisor, None, reachable(at).to_string())))
         .collect()

@@ -208,9 +208,12 @@ fn follows(before: Option<&Evidence>, now: Option<&Evidence>) -> bool {
 /// The positions that replicas report. A replica that lost its disk does not know how far it was, so it is
 /// left out.
 pub(super) fn standings(replicas: &[ReplicaHealth]) -> BTreeMap<ReplicaId, Standing> {
-    let known = replicas.iter().filter_map(|of| Some((of.replica, of.status().filter(|of| !of.forgot)?)));
-    let standing = known.map(|(replica, of)| {
-        let (configuration, votes, decided, sealed) = (of.configuration, of.votes, of.decided, of.sealed);
+    let known = replicas
+        .iter()
+        .filter_map(|health| Some((health.replica, health.status().filter(|status| !status.forgot)?)));
+    let standing = known.map(|(replica, status)| {
+        let (configuration, votes, decided, sealed) =
+            (status.configuration, status.votes, status.decided, status.sealed);
         (replica, Standing { configuration, votes, decided, sealed })
     });
     standing.collect()

@@ -44,7 +44,7 @@ impl LinkWatch {
         now: Duration,
     ) -> Option<Progress> {
         let since = |link| (link, self.down_since.get(&link).copied().unwrap_or(now));
-        self.down_since = replicas.iter().flat_map(|of| down(of, replicas)).map(since).collect();
+        self.down_since = replicas.iter().flat_map(|health| down(health, replicas)).map(since).collect();
         let failing = self.down_since.iter().filter(|(_, since)| now.saturating_sub(**since) >= DOWN_MAX);
         let failing: BTreeSet<Link> = failing.map(|(link, _)| *link).collect();
         let is_news = !failing.is_subset(&self.reported);
@@ -62,7 +62,7 @@ impl LinkWatch {
 /// The links that are down according to one replica. A replica that has ended has no links.
 fn down(of: &ReplicaHealth, replicas: &[ReplicaHealth]) -> Vec<Link> {
     let listens = |replica: &ReplicaId| {
-        replicas.get(replica.index()).is_some_and(|of| !of.has_ended() && of.address.is_some())
+        replicas.get(replica.index()).is_some_and(|health| !health.has_ended() && health.address.is_some())
     };
     match &of.state {
         ReplicaState::Up { status } => {

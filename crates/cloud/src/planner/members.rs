@@ -176,7 +176,7 @@ impl Round<'_> {
                 && self.reports().confirm(|status| status.version >= Version::V0_2_0)
         };
         match self.wanted.last_order.as_deref().filter(is_open).map(Stage::of) {
-            // The wish for that order was withdrawn. It is void once another order has ended the configuration.
+            // Its wish was withdrawn. The order is void once another one has ended the configuration.
             Some(open) if vacant.is_empty() && stage.as_ref() != Some(&open) => {
                 Ok(Some(Stage::refresh(here)))
             }

@@ -121,8 +121,8 @@ impl Round<'_> {
             return Ok(());
         }
         self.act(replica, Action::Wake);
-        // A replica whose store lacks votes begins a new incarnation, and fetches the state. That takes enough
-        // others. Without them, only the user can tell whether the service has run since the copy.
+        // A replica whose store lacks votes begins a new incarnation, and fetches the state. That takes
+        // enough others. Without them, only the user knows whether the service has run since the copy.
         if !self.is_zone && self.those(|health| !health.has_ended()).len() < needed(&self.record.blueprint) {
             let Some(store) = self.inventory.stores.get(&replica) else {
                 self.inventory.errors.iter().for_each(|error| self.report(News::Failed(error.clone())));
@@ -136,9 +136,9 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Accepts stores that are copies, for example from a backup, and returns their replicas. A copy lacks the
-    /// later promises of its replica, which could then break them. So the user has to vouch for copies, unless
-    /// all stores are copies, as after a move to another machine.
+    /// Accepts stores that are copies, for example from a backup, and returns their replicas. A copy lacks
+    /// the later promises of its replica, which could then break them. So the user has to vouch for copies,
+    /// unless all stores are copies, as after a move to another machine.
     pub(super) fn accept_copies(&mut self, are_trusted: bool) -> Planned<Vec<ReplicaId>> {
         let is_copy = |health: &ReplicaHealth| {
             if health.has_ended() { self.inventory.stores.get(&health.replica)?.is_copy } else { Some(false) }
@@ -152,7 +152,7 @@ impl Round<'_> {
             }
             .into());
         }
-        // All at once. Otherwise, if some replicas did not start, the next round would refuse the other copies.
+        // All at once. If some replicas did not start, the next round would refuse the other copies.
         copies.iter().for_each(|replica| self.act(*replica, Action::AcceptCopy));
         Ok(copies.into_iter().collect())
     }

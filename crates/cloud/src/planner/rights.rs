@@ -5,7 +5,7 @@
 //!     --> it holds from its slot on
 //! ```
 //!
-//! Until then, and in services of an earlier version, each replica follows the list that it was told
+//! Until then, and in services of an earlier version, each replica follows the list that it was sent
 //! ([`crate::state::local`]).
 
 use smr_replica::{Rights, Version};
@@ -38,7 +38,7 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
         Some(rights) if rights.clients == clients => Standing::InForce,
         Some(rights) => Standing::Due(Rights { order: rights.order + 1, clients }),
         None if clients.is_none() => Standing::InForce,
-        None if statuses(replicas).any(|of| of.follows < Version::V0_2_0) => Standing::Outdated,
+        None if statuses(replicas).any(|status| status.follows < Version::V0_2_0) => Standing::Outdated,
         None => Standing::Unknown,
     }
 }

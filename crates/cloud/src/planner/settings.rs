@@ -67,7 +67,8 @@ fn scheduler_standing(genesis: Option<&Genesis>, record: &Record, replicas: &[Re
 }
 
 fn settings_standing(genesis: Option<&Genesis>, record: &Record, replicas: &[ReplicaHealth]) -> Standing {
-    let distrusts = record.change.as_ref().is_some_and(|of| distrusts(&record.blueprint, &of.blueprint));
+    let distrusts =
+        record.change.as_ref().is_some_and(|change| distrusts(&record.blueprint, &change.blueprint));
     let reports = reports(replicas, record.blueprint.faults);
     let last = last_order(&reports).map(|last| last.settings.clone()).unwrap_or_default();
     let mut asked = match &record.blueprint.settings {

@@ -85,7 +85,7 @@ impl Stage {
     }
 }
 
-/// The orders that lead from the group `here` to the `wanted` one, with new members at the places in `replaced`.
+/// The orders from the group `here` to the `wanted` one, with new members at the places in `replaced`.
 /// Places are refilled one after the other. `None` if the group cannot be changed so while it runs.
 ///
 /// While clients believe single replicas, a protocol for lying machines has to wait until all replicas are
@@ -152,9 +152,13 @@ mod tests {
 
     /// The replicas that leave and join with each order.
     fn way(here: Shape, wanted: Shape, replaced: &[u16]) -> Vec<(Vec<u16>, Vec<u16>)> {
-        let numbers = |of: &BTreeSet<ReplicaId>| of.iter().map(|replica| replica.0).collect::<Vec<u16>>();
+        let numbers = |ids: &BTreeSet<ReplicaId>| ids.iter().map(|replica| replica.0).collect::<Vec<u16>>();
         let stages = stages(here, wanted, &replaced.iter().copied().map(ReplicaId).collect());
-        stages.expect("there is a way").iter().map(|of| (numbers(&of.leave), numbers(&of.join))).collect()
+        stages
+            .expect("there is a way")
+            .iter()
+            .map(|stage| (numbers(&stage.leave), numbers(&stage.join)))
+            .collect()
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Plans for `up`: starts a service, brings its program, clients and settings to those of the description, and
-//! waits until clients can use it.
+//! Plans for `up`: starts a service, brings its program, clients and settings to those of the description,
+//! and waits until clients can use it.
 //!
 //! ```text
 //!   new service:       Create -------------------------------------------+
@@ -301,7 +301,7 @@ impl Round<'_> {
     fn serve(&mut self, up: &mut Startup) -> Planned {
         up.fallback = self.fallback_to_previous();
         let diagnosis = self.observe();
-        // The operator may have put the old code back for a replica whose replay differed before this command.
+        // The operator may have put the old code back for a replica whose replay differed earlier.
         let silent = &self.those(ReplicaHealth::replay_differs) - &up.started;
         for replica in &silent {
             [Action::CheckStart, Action::Stop, Action::Start]

@@ -90,7 +90,7 @@ pub struct Seen {
     pub free_bytes: u64,
     /// The current process, or the last one.
     pub pid: u32,
-    /// The same, told apart from others with its number. `None` if that is not known.
+    /// The same, distinguished from others with its number. `None` if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<Handle>,
     /// For messages.
@@ -171,7 +171,7 @@ pub struct Beginning {
     /// With this order the replica becomes a member. `None` if the genesis names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<Box<Reconfiguration>>,
-    /// The administrator's key of now. `None` if the genesis names it.
+    /// The administrator's current key. `None` if the genesis names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub administrator: Option<PublicKey>,
     /// The state of a backup. It is not sent, because a restored service runs on this machine.

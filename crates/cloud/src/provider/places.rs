@@ -198,12 +198,12 @@ impl Provider for Places {
     ) -> Work<'a, ()> {
         Box::pin(async move {
             let Handle::Agent(away) = handle else { return Ok(()) };
-            let told = async {
+            let sent = async {
                 let mut client = Client::connect(&away.address(), away.agent, present).await?;
                 client.obey(administrators).await
             };
             *self.link(away.agent).lock().await = Link::default();
-            told.await.map_err(|error| ProviderError::Agent { place: away.place.name.clone(), error })
+            sent.await.map_err(|error| ProviderError::Agent { place: away.place.name.clone(), error })
         })
     }
 

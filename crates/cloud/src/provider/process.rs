@@ -399,10 +399,10 @@ pub(crate) mod tests {
     #[test]
     fn only_a_process_that_was_let_go_to_live_by_itself_outlives_its_parent() {
         let dir = tempfile::tempdir().unwrap();
-        let told = dir.path().join("told");
+        let mark = dir.path().join("outlived");
         // A replica does the same.
         let script =
-            format!("[ $(head -c 1 | wc -c) = 1 ] || exit; touch {}; exec sleep 600", told.display());
+            format!("[ $(head -c 1 | wc -c) = 1 ] || exit; touch {}; exec sleep 600", mark.display());
         for (lifetime, let_go, stays) in [
             (Lifetime::Detached, true, true),
             (Lifetime::Detached, false, false),
@@ -416,7 +416,7 @@ pub(crate) mod tests {
             drop(processes);
             let others = Processes::default();
             if stays {
-                wait("it goes on", || told.exists());
+                wait("it continues", || mark.exists());
                 assert!(others.is_alive(&handle));
                 others.end(&handle).unwrap();
             }

@@ -229,7 +229,7 @@ impl<'a> Administrator<'a> {
         Ok(self.service.keep(record)?)
     }
 
-    /// Gives the genesis and the order to the replicas that join, and stores the order for those that are away.
+    /// Gives the genesis and the order to the replicas that join, and stores the order for absent ones.
     async fn introduce(
         &self,
         record: &Record,
@@ -260,8 +260,8 @@ impl<'a> Administrator<'a> {
         Ok(self.service.put_replica_aside(replica.index())?)
     }
 
-    /// Returns the running replicas that may still follow earlier values. One that is not `unconfigured` has read
-    /// them at its start, so it need not answer; but its program may be too old to know them.
+    /// Returns the running replicas that may still follow earlier values. One that is not `unconfigured` has
+    /// read them at its start, so it need not answer; but its program may be too old to know them.
     async fn configure(
         &self,
         record: &mut Record,

@@ -37,7 +37,7 @@ pub(crate) struct Described {
     packing: Option<Scratch>,
 }
 
-/// What the builds of a program tell about their application.
+/// What the builds of a program report about their application.
 pub(crate) struct Answer {
     pub(crate) name: String,
     pub(crate) atomicity: Atomicity,
@@ -189,7 +189,7 @@ async fn application_name(application: &Application, program: &Path) -> Result<S
         Ok(Ok(output)) => format!("{called} ends with {}", output.status),
         Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => "there is no such file".to_owned(),
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("{called} goes on for more than {NAME_TIMEOUT:?}"),
+        Err(_) => format!("{called} runs for more than {NAME_TIMEOUT:?}"),
     };
     Err(DeployError::NotAnApplication { program: program.to_owned(), why })
 }

@@ -50,7 +50,7 @@ enum Finishing {
     Unable,
 }
 
-/// Tells all running replicas to finish, and waits for at most `time_limit`. Returns whether enough have
+/// Orders all running replicas to finish, and waits for at most `time_limit`. Returns whether enough have
 /// finished. Their directories show that once they have ended. The other replicas have to fetch the state.
 pub(crate) async fn finish(
     service: &ServiceDir,
@@ -73,44 +73,44 @@ pub(crate) async fn finish(
     }
     let (handles, members): (Vec<&Handle>, Vec<Public>) = running.into_iter().unzip();
     let needed = finished_needed(&record.blueprint);
-    let (tell, mut told) = watch::channel(vec![Finishing::Under; members.len()]);
+    let (sender, mut receiver) = watch::channel(vec![Finishing::Under; members.len()]);
     let mut following = JoinSet::new();
     for (index, member) in members.into_iter().enumerate() {
-        let (tell, finisher) = (tell.clone(), finisher.clone());
+        let (sender, finisher) = (sender.clone(), finisher.clone());
         following.spawn(async move {
-            let tell = |how| tell.send_modify(|told| told[index] = how);
-            while follow(&member, &finisher, tell).await.is_err_and(|error| !error.is_unknown()) {
+            let report = |how| sender.send_modify(|states| states[index] = how);
+            while follow(&member, &finisher, report).await.is_err_and(|error| !error.is_unknown()) {
                 // A restarted process has forgotten the order.
-                tell(Finishing::Under);
+                report(Finishing::Under);
                 sleep(LOOK).await;
             }
-            tell(Finishing::Unable);
+            report(Finishing::Unable);
         });
     }
     let (began, mut enough_since) = (Instant::now(), None);
     loop {
-        let mut told_now = told.borrow_and_update().clone();
+        let mut states = receiver.borrow_and_update().clone();
         // A replica that ends meanwhile will not finish.
-        for (how, handle) in told_now.iter_mut().zip(&handles) {
+        for (how, handle) in states.iter_mut().zip(&handles) {
             if !provider.runs(handle).await {
                 *how = Finishing::Unable;
             }
         }
-        let is_enough = done(&told_now) >= needed;
+        let is_enough = done(&states) >= needed;
         let since = is_enough.then(|| *enough_since.get_or_insert_with(Instant::now));
-        let grace = if told_now.contains(&Finishing::Under) { GRACE } else { SETTLING };
+        let grace = if states.contains(&Finishing::Under) { GRACE } else { SETTLING };
         let is_late = began.elapsed() > time_limit || since.is_some_and(|since| since.elapsed() > grace);
-        if is_over(&told_now, needed) || is_late {
+        if is_over(&states, needed) || is_late {
             return is_enough;
         }
-        let _ = timeout(LOOK, told.changed()).await;
+        let _ = timeout(LOOK, receiver.changed()).await;
     }
 }
 
 /// Whether waiting is pointless: all able replicas have finished, or too few are able.
-fn is_over(told: &[Finishing], needed: usize) -> bool {
-    let able = told.iter().filter(|how| **how != Finishing::Unable).count();
-    able < needed || done(told) == able
+fn is_over(states: &[Finishing], needed: usize) -> bool {
+    let able = states.iter().filter(|how| **how != Finishing::Unable).count();
+    able < needed || done(states) == able
 }
 
 /// Shared by the connections to all replicas.
@@ -136,13 +136,13 @@ impl Finisher {
 async fn follow(
     member: &Public,
     finisher: &Finisher,
-    tell: impl Fn(Finishing),
+    report: impl Fn(Finishing),
 ) -> Result<Infallible, OperatorError> {
     let mut client = Client::connect(&member.address, member.channel, &finisher.channel, ASK_TIMEOUT).await?;
     loop {
         client.order(Order::Finish).await?;
         let status = client.status().await?;
-        tell(match status.finished {
+        report(match status.finished {
             None if status.halted.is_some() => Finishing::Unable,
             None => Finishing::Under,
             Some(slot) if status.waiting > 0 => Finishing::Waits(slot),
@@ -167,9 +167,9 @@ pub(crate) fn checkpoint_order((key, service): &Signer, reports: Reports<'_>) ->
 }
 
 /// The largest number of replicas that have finished after the same slot.
-fn done(told: &[Finishing]) -> usize {
-    let same = |how: &Finishing| told.iter().filter(|other| *other == how).count();
-    told.iter().filter(|how| matches!(how, Finishing::Done(_))).map(same).max().unwrap_or_default()
+fn done(states: &[Finishing]) -> usize {
+    let same = |how: &Finishing| states.iter().filter(|other| *other == how).count();
+    states.iter().filter(|how| matches!(how, Finishing::Done(_))).map(same).max().unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -153,8 +153,8 @@ fn address(record: &Record, replica: ReplicaId) -> Option<&str> {
     Some(&record.replicas.get(replica.index())?.public.as_ref()?.address)
 }
 
-/// Whether a replica can listen at this address within `time_limit`. Its predecessor counts as ended before its
-/// process has closed the socket.
+/// Whether a replica can listen at this address within `time_limit`. Its predecessor counts as ended before
+/// its process has closed the socket.
 async fn becomes_free(address: &str, time_limit: Duration) -> bool {
     let (Ok(at), began) = (address.parse::<SocketAddr>(), Instant::now()) else { return false };
     loop {

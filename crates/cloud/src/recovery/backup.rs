@@ -89,9 +89,9 @@ pub async fn backup(
         None => None,
         Some(passphrase) => Some(Encrypted::collect(service, record, provider, passphrase).await?),
     };
-    let has_keys = |of: &ReplicaId| keys.as_ref().is_none_or(|keys| keys.replicas.contains_key(of));
+    let has_keys = |replica: &ReplicaId| keys.as_ref().is_none_or(|keys| keys.replicas.contains_key(replica));
     let without_keys: Vec<ReplicaId> =
-        (0..record.replicas.len()).map(ReplicaId::at).filter(|of| !has_keys(of)).collect();
+        (0..record.replicas.len()).map(ReplicaId::at).filter(|replica| !has_keys(replica)).collect();
     if without_keys.len() > faults {
         return Err(BackupError::KeysMissing { replicas: without_keys });
     }
@@ -124,7 +124,7 @@ pub async fn backup(
     })
 }
 
-/// Some services cannot go on with the keys of a backup, so keys in it would only be a danger.
+/// Some services cannot continue with the keys of a backup, so keys in it would only be a danger.
 fn check_keys_help(record: &Record) -> Result<(), BackupError> {
     if record.blueprint.durability == Durability::Memory {
         return Err(BackupError::KeysUseless { why: "it has durability = \"memory\"" });
@@ -172,7 +172,7 @@ pub enum BackupError {
     #[error("too few replicas are left with a correct copy of the state{}: try again", after(last.as_ref()))]
     NoSource { last: Option<OperatorError> },
     #[error(
-        "this service could not go on with its keys, because {why}. A backup without --with-keys restores its state under a new key"
+        "this service could not continue with its keys, because {why}. A backup without --with-keys restores its state under a new key"
     )]
     KeysUseless { why: &'static str },
     #[error(

@@ -4,8 +4,8 @@
 //!   stores of the replicas --> certificates checked (reading) --> what is proven? (judgement)
 //!     --> the program executes the log above the last checkpoint (smr_node::replay)
 //!     --> a report, for a person who decides
-//!   f+1 shares of the key are left: other members, same key (succession)
-//!   else: a new service with the state, and a signed statement about that (statement)
+//!   f+1 shares of the key are left: other members, same key (same_key)
+//!   else: a new service with the state, and a signed statement of succession (statement)
 //! ```
 //!
 //! Nothing changes before the decision. Afterwards the files of the old service are kept aside.
@@ -14,8 +14,8 @@ mod execution;
 pub mod judgement;
 mod reading;
 mod results;
+mod same_key;
 pub mod statement;
-mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -166,7 +166,8 @@ pub async fn examine(
         return Err(RescueError::Memory { name: name() });
     }
     let away: Vec<ReplicaId> = (0..record.replicas.len()).map(ReplicaId::at).collect();
-    let away: Vec<ReplicaId> = away.into_iter().filter(|of| is_away(&record.blueprint, *of)).collect();
+    let away: Vec<ReplicaId> =
+        away.into_iter().filter(|replica| is_away(&record.blueprint, *replica)).collect();
     if !away.is_empty() {
         return Err(RescueError::Elsewhere { replicas: away });
     }
@@ -183,7 +184,7 @@ pub async fn examine(
         service: stores.genesis.service(),
         faults: stores.group().faults,
         has_signed_votes: stores.group().model != FaultModel::Crash && stores.group().size() > 1,
-        replicas: stores.remains.iter().map(|(replica, of)| (*replica, Store::of(of))).collect(),
+        replicas: stores.remains.iter().map(|(replica, left)| (*replica, Store::of(left))).collect(),
         result: None,
         obstacle: None,
         key: choices.key,
@@ -200,7 +201,7 @@ pub async fn examine(
     if let Some(state) = &state {
         report.result = Some(Outcome { slot: state.last, digest: state.snapshot.digest() });
         let keys = report.judgement.keys.iter().copied();
-        let lost = succession::obstacle(service, &record, &stores.genesis, &state.snapshot, keys);
+        let lost = same_key::obstacle(service, &record, &stores.genesis, &state.snapshot, keys);
         if let Some(why) = lost.filter(|_| choices.key == Key::Kept) {
             (report.key, report.new_key_because) = (Key::New, Some(why));
         }
@@ -296,7 +297,7 @@ impl Examined {
         let new = Home::at(draft.0.clone()).service(service.name());
         {
             let _lock = lock_unchanged(&service, &record)?;
-            succession::create(&new, &service, &record, &genesis, &state)?;
+            same_key::create(&new, &service, &record, &genesis, &state)?;
             exchange(&new.path(), &service.path(), &before(aside))?;
         }
         drop((state, draft));
@@ -447,7 +448,7 @@ pub enum RescueError {
     Needless { name: ServiceName },
     /// The members have changed, but too few of them serve yet.
     #[error(
-        "{name} has its new members, and is not up yet: {why}. `smrcloud up {name} --detach` continues it. The files of before are \
+        "{name} has its new members, and is not up yet: {why}. `smrcloud up {name} --detach` continues it. The previous files are \
          in {aside}; never start them again"
     )]
     Begun { name: ServiceName, why: Box<DeployError>, aside: PathBuf },

@@ -77,7 +77,7 @@ pub async fn restore(
     create(&service, backup, blueprint, &described, passphrase).inspect_err(|_| drop(service.erase()))
 }
 
-/// Two services under one key would give different answers, and clients could not tell them apart.
+/// Two services under one key would give different answers, and clients could not distinguish them.
 async fn refuse_a_second(home: &Home, backup: &Backup, provider: &dyn Provider) -> Result<(), Unrestored> {
     for name in home.services()? {
         // Another service that is damaged is no reason to restore nothing.

@@ -90,7 +90,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     }
     // There may be more or fewer builds now.
     bare.programs.clear();
-    // Replicas are told while they run, and the log changes the scheduler.
+    // Replicas are configured while they run, and the log changes the scheduler.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
     bare.is_scheduler_planned = false;
@@ -144,9 +144,9 @@ mod tests {
     #[test]
     fn another_description_is_recognised_by_its_settings() {
         let here = blueprint("kv", 1);
-        let mut planned_anew = here.clone();
-        (planned_anew.number, planned_anew.warnings) = (7, vec!["it is late".to_owned()]);
-        assert_eq!(differences(&here, &planned_anew), [""; 0]);
+        let mut replanned = here.clone();
+        (replanned.number, replanned.warnings) = (7, vec!["it is late".to_owned()]);
+        assert_eq!(differences(&here, &replanned), [""; 0]);
         let mut asked = here.clone();
         (asked.faults, asked.limits.sessions_max) = (2, 17);
         let sessions = here.limits.sessions_max;

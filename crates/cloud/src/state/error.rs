@@ -20,15 +20,15 @@ use crate::state::refusal::Refusal;
 use crate::state::service::ServiceError;
 
 /// Help if a program cannot finish.
-const REPLACE: &str = "`smrcloud up --replace-program` has the new program take over at once. It executes again what was asked since the \
-                       last checkpoint, and may answer that otherwise than clients were told";
+const REPLACE: &str = "`smrcloud up --replace-program` starts the new program at once. It executes the commands since the \
+                       last checkpoint again, and their results may differ from those that clients received";
 
 #[derive(Debug, thiserror::Error)]
 pub enum DeployError {
-    #[error("it was interrupted before the service was ready")]
+    #[error("the command was interrupted before the service was ready")]
     Interrupted,
     #[error(
-        "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` puts them back and goes on"
+        "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` puts them back and continues"
     )]
     HalfRescued { name: ServiceName, aside: PathBuf },
     #[error(
@@ -37,15 +37,15 @@ pub enum DeployError {
     )]
     Running { name: ServiceName, alive: usize, of: usize },
     #[error(
-        "{dir} is a copy of a service that runs from another directory: its replica {replica} answers at {address}. Two that take \
-         themselves for the same replica lose what clients were told, so nothing is started here"
+        "{dir} is a copy of a service that runs from another directory: its replica {replica} answers at {address}. Two processes \
+         with the keys of one replica can lose acknowledged commands, so nothing is started here. Use the other directory"
     )]
     Elsewhere { dir: PathBuf, replica: usize, address: String },
     /// Some stores are copies, and others are not.
     #[error(
-        "the store of replica {replica} was copied or put back since the replica last used it. If the service has run since, what the replica then \
-         promised is not in it: move {dir}/store away, and the replica fetches everything from the others. If it has not, \
-         `smrcloud up --trust-copies` goes on from the copy"
+        "the store of replica {replica} was copied or put back since the replica last used it. If the service has run since, the store lacks \
+         later votes: move {dir}/store away, and the replica fetches everything from the others. If it has not, \
+         `smrcloud up --trust-copies` continues from the copy"
     )]
     Copies { replica: ReplicaId, dir: PathBuf },
     #[error(
@@ -60,15 +60,15 @@ pub enum DeployError {
     Stale { name: ServiceName },
     /// A stopped service has this name, and differs from the description.
     #[error(
-        "a service `{name}` was stopped here and can go on, but this description asks for another one:\n  {}\n\
-         Go on with the description that it was made from, or erase it with `smrcloud down {name} --erase`, which removes its \
+        "a service `{name}` was stopped here and can continue, but this description asks for another one:\n  {}\n\
+         Continue it with the description that it was made from, or erase it with `smrcloud down {name} --erase`, which removes its \
          state and its key",
         differences.join("\n  ")
     )]
     Another { name: ServiceName, differences: Vec<String> },
     /// A stopped service did not continue.
     #[error(
-        "{error}\nWhat was started is ended again; what the service has on disk stays in {dir}, with a replica.log of each replica"
+        "{error}\nThe replicas that were started are stopped again. The data of the service stay in {dir}, with a replica.log of each replica"
     )]
     NotResumed {
         #[source]
@@ -102,8 +102,8 @@ pub enum DeployError {
     Weaker { name: ServiceName, why: String },
     /// The replicas do not obey the next key of the administrator yet.
     #[error(
-        "`{name}` has not taken the administrator's new key within {} s. `smrcloud status {name}` says how it is, and the same \
-         command goes on with the same key",
+        "`{name}` has not accepted the administrator's new key within {} s. `smrcloud status {name}` shows its state, and the same \
+         command continues with the same key",
         after.as_secs()
     )]
     OldKey { name: ServiceName, after: Duration },
@@ -121,24 +121,25 @@ pub enum DeployError {
     #[error("`{name}` is stopped; `smrcloud up {name}` continues it")]
     Stopped { name: ServiceName },
     #[error(
-        "the change of `{name}` has not ended. Its supervisor goes on with it, and so does `smrcloud apply` with the same description"
+        "the change of `{name}` is not complete. Its supervisor continues it, and so does `smrcloud apply` with the same \
+         description. `smrcloud apply {name} --withdraw` withdraws it"
     )]
     ChangeInterrupted { name: ServiceName },
     /// The change needs a replica that has given up. The record keeps the change.
     #[error(
-        "the change has not ended, because {0}\nThe supervisor continues it once that is repaired, and so does the same command"
+        "the change is not complete, because {0}\nThe supervisor continues it once that is repaired, and so does the same command"
     )]
     ChangeBlocked(GivenUp),
-    /// The change has not ended, and the record says so.
+    /// The change is not complete, and the record says so.
     #[error(
-        "after {after:?} the change still waits until {waiting}. The supervisor goes on with it, and so does `smrcloud apply` with the \
+        "after {after:?} the change still waits until {waiting}. The supervisor continues it, and so does `smrcloud apply` with the \
          same description"
     )]
     Unchanged { after: Duration, waiting: String },
     #[error("the blueprint names the protocol `{protocol}`, which this program does not have")]
     UnknownProtocol { protocol: String },
     #[error(
-        "{program} does not tell its application's name ({why}). It has to be an executable whose `main` is \
+        "{program} does not report its application's name ({why}). It has to be an executable whose `main` is \
          `smr_node::main(name, make)`; build it first"
     )]
     NotAnApplication { program: PathBuf, why: String },
@@ -174,14 +175,14 @@ pub enum DeployError {
     },
     #[error("replica {replica} ended by itself: {why}")]
     ReplicaEnded { replica: usize, why: String },
-    /// A replica's public file or an order to it makes no sense.
-    #[error("replica {replica} does not say who it is: {why}")]
+    /// A replica's public file is unusable, or a request to it has failed.
+    #[error("replica {replica}: {why}")]
     ReplicaUnclear { replica: usize, why: String },
     #[error(transparent)]
     NotConfigured(#[from] NotConfigured),
     #[error("[settings] asks for what this service cannot have: {0}")]
     Settings(#[from] BadSetting),
-    #[error("the replicas do not make a service: {0}")]
+    #[error("the replicas do not form a valid genesis: {0}")]
     Genesis(#[from] BadGenesis),
     /// Too much is lost. [`DeployError::help`] contains the advice.
     #[error("{}", refusal.facts(blueprint))]
@@ -192,7 +193,7 @@ pub enum DeployError {
         "only {agreed} replicas state the same service key, but {needed} have to; do not use this service"
     )]
     NoAgreement { agreed: usize, needed: usize },
-    #[error("replica {replica} cannot go on: {why}")]
+    #[error("replica {replica} cannot continue: {why}")]
     Halted { replica: ReplicaId, why: String },
     /// Another program would execute commands again that were already answered.
     #[error("too few replicas have finished what they were asked under it. {REPLACE}")]
@@ -201,7 +202,7 @@ pub enum DeployError {
     #[error("the new one fails with a copy of the state: {why}")]
     Rehearsal { why: String },
     /// The service runs this file itself, and not a copy.
-    #[error("{program} was built anew, and the service has no copy of what was there that runs")]
+    #[error("{program} was rebuilt, and the service has no working copy of the previous build")]
     Rebuilt { program: PathBuf },
     #[error("{error}\nThat is the old program, which has to finish before the new one takes over")]
     OldProgram {
@@ -236,7 +237,7 @@ pub enum DeployError {
 
 /// A replica that runs and may follow earlier clients and settings.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, thiserror::Error)]
-#[error("replica {replica} could not be told the clients and settings of now: {why}")]
+#[error("replica {replica} did not receive the current client list and settings: {why}")]
 pub struct NotConfigured {
     pub replica: ReplicaId,
     pub why: String,
@@ -282,7 +283,7 @@ fn reach_it(device: &Device, error: &io::Error) -> String {
     match device {
         Device::Address(_) => "If it is one in software, start it".to_owned(),
         Device::File(_) if error.kind() == io::ErrorKind::PermissionDenied => {
-            format!("It is not open to you: join the group that `ls -l {device}` shows, often `tss`")
+            format!("You may not open it: join the group that `ls -l {device}` shows, often `tss`")
         }
         Device::File(_) => "If it is elsewhere, say `smrcloud up FILE --tpm PATH`".to_owned(),
     }
@@ -290,7 +291,7 @@ fn reach_it(device: &Device, error: &io::Error) -> String {
 
 /// A replica that has halted, or that would exit again after a restart.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("replica {replica} cannot go on: {why}")]
+#[error("replica {replica} cannot continue: {why}")]
 pub struct GivenUp {
     pub replica: ReplicaId,
     pub why: String,

@@ -1,8 +1,8 @@
 //! The values that replicas need not agree on, so that they change while the replicas run: the list of
 //! clients, the local settings, and how to take checkpoints.
 //!
-//! The record gets new values first, and lists all replicas as `unconfigured`. A replica leaves that list when it
-//! has received the values, or when it starts with them.
+//! The record gets new values first, and lists all replicas as `unconfigured`. A replica leaves that list
+//! when it has received the values, or when it starts with them.
 
 use smr_node::local::{Checkpoints, Local};
 use smr_plan::description::CheckpointStrategy;
@@ -17,7 +17,7 @@ pub(crate) fn local(record: &Record) -> Local {
     let blueprint = &record.blueprint;
     let settings = blueprint.settings.as_ref().map(|settings| of_kind(LOCAL, settings));
     let clients = blueprint.rights().map(|rights| rights.into_keys().collect());
-    // Replicas of the first release cannot be told.
+    // Replicas of the first release cannot be configured.
     let checkpoints = record.has_other_checkpoints.then(|| checkpoints(blueprint));
     Local { clients, settings: settings.unwrap_or_default(), checkpoints }
 }
@@ -29,7 +29,7 @@ pub(crate) fn checkpoints(blueprint: &Blueprint) -> Checkpoints {
     }
 }
 
-/// Whether replicas have to be told something before the service follows the description that is `asked` for.
+/// Whether replicas have to be configured before the service follows the description that is `asked` for.
 pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
     !record.uninformed().is_empty()
         || is_other(&record.blueprint, asked)
@@ -82,7 +82,7 @@ fn has_other_scheduler(here: &Blueprint, asked: &Blueprint) -> bool {
 }
 
 fn has_other_clients(here: &Blueprint, asked: &Blueprint) -> bool {
-    let limits = |of: &Blueprint| of.clients.clone().filter(|clients| *clients != Clients::All);
+    let limits = |blueprint: &Blueprint| blueprint.clients.clone().filter(|clients| *clients != Clients::All);
     asked.clients.is_some() && limits(asked) != limits(here)
 }
 

@@ -49,7 +49,7 @@ pub struct DeployOptions {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Losses {
     Refused,
-    /// Commands that only unreachable replicas know may be lost, and a service may go on at unreachable
+    /// Commands that only unreachable replicas know may be lost, and a service may continue at unreachable
     /// machines.
     Allowed,
 }

@@ -1,6 +1,6 @@
 //! Copies of the program that a service runs. The file that the service description names may be rebuilt at
 //! any time. A replica executes the commands above its last checkpoint again, and another program might
-//! answer them differently from what clients were told.
+//! answer them differently from what clients received.
 //!
 //! If the copy does not run like the original, the service runs the original. The program may need files
 //! beside it, or the disk of the copy may be mounted without permission to execute.
@@ -53,7 +53,7 @@ impl Programs {
     ) -> Result<PathBuf, DeployError> {
         let build = runs.build_for(replica_index, needs);
         let is_current = runs.program.digests().contains(&build.digest);
-        // The original of an earlier version has often been built anew.
+        // The original of an earlier version has often been rebuilt.
         if is_current { self.file(build) } else { Ok(self.path(build.digest)) }
     }
 

@@ -156,7 +156,7 @@ impl Record {
         Some(Voters { protocol: self.blueprint.protocol.parse().ok()?, faults: self.blueprint.faults, keys })
     }
 
-    /// How trusted cores have to be protected now, and after the change that goes on.
+    /// How trusted cores have to be protected now, and after the change under way.
     pub(crate) fn needed_core(&self) -> CoreKind {
         let wanted = self.change.as_ref().map(|change| needed_core(&change.blueprint));
         needed_core(&self.blueprint).max(wanted.unwrap_or(CoreKind::InProcess))

@@ -17,15 +17,15 @@ pub enum Refusal {
     /// More than f replicas lost their votes, so too few are left to readmit them.
     Forgotten { replicas: BTreeSet<ReplicaId> },
     /// All trusted cores are gone, so every replica has to report its last slot from disk, and some cannot.
-    Unheard { replicas: BTreeSet<ReplicaId>, rescue: Rescue },
+    Unheard { replicas: BTreeSet<ReplicaId>, rescue: PartialRestart },
     /// Too many replicas execute the log otherwise than before.
     Replay(DifferingReplay),
 }
 
-/// Whether enough replicas are left for `up --rescue`.
+/// Whether enough replicas are left for a partial restart of the trusted cores, by `up --rescue`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Rescue {
+pub enum PartialRestart {
     Possible,
     Impossible,
 }
@@ -55,8 +55,8 @@ impl Refusal {
             Refusal::Replay(differing) => differing.facts(),
             Refusal::Unheard { rescue, .. } => {
                 let rescue = match rescue {
-                    Rescue::Possible => String::new(),
-                    Rescue::Impossible => {
+                    PartialRestart::Possible => String::new(),
+                    PartialRestart::Impossible => {
                         format!(
                             " `smrcloud up --rescue` takes {} replicas at the same slot, and there are fewer.",
                             needed(blueprint)
@@ -78,7 +78,7 @@ impl Refusal {
             return replay_help(blueprint);
         }
         let (name, replicas) = (&blueprint.name, self.replicas());
-        let is_rescuable = matches!(self, Refusal::Unheard { rescue: Rescue::Possible, .. });
+        let is_rescuable = matches!(self, Refusal::Unheard { rescue: PartialRestart::Possible, .. });
         let where_to = match replicas.len().saturating_sub(blueprint.faults.into()) {
             _ if replicas.len() == 1 => "in the directory of this replica".to_owned(),
             _ if is_rescuable => "in the directories of these replicas".to_owned(),

@@ -348,7 +348,7 @@ pub enum ServiceError {
     #[error("the service `{name}` never began")]
     NotBegun { name: ServiceName },
     #[error(
-        "{path} is missing, which tells what the replicas beside it are, and where. Put it back. If that cannot be, what they know is out of reach: end their processes, and remove the directory"
+        "{path} is missing. It records the keys and places of the replicas beside it. Put it back. Without it their data cannot be used: stop their processes, and remove the directory"
     )]
     Unrecorded { path: PathBuf },
     /// The directory of the service is missing, but its replicas run.

@@ -44,7 +44,7 @@ impl Monitor {
         Monitor { endpoint: Endpoint::start(address, before, seen.clone()).await, seen }
     }
 
-    /// Shows the result of a round, and tells Prometheus if an endpoint has moved.
+    /// Shows the result of a round, and updates the targets of Prometheus if an endpoint has moved.
     pub(crate) fn show(
         &self,
         service: &ServiceDir,
@@ -132,7 +132,7 @@ mod tests {
     use crate::state::service::tests::blueprint;
 
     #[test]
-    fn the_page_tells_how_many_more_failures_are_survived() {
+    fn the_page_shows_how_many_more_failures_are_survived() {
         let mut record = Record::new(blueprint("kv", 1));
         record.replicas = vec![ReplicaRecord { restarts: 2, ..ReplicaRecord::new(this()) }; 4];
         let shown = |replicas| {

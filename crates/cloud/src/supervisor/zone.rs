@@ -75,8 +75,7 @@ pub enum ZoneError {
     #[error("this is no file of `smrcloud zone grant`: {error}")]
     NoGrant { error: String },
     #[error(
-        "the file is for the key {granted}, but this machine and user have {own}. Have `smrcloud zone grant` \
-         make a file for it"
+        "the file is for the key {granted}, but this machine and user have {own}. Make a file for that key with `smrcloud zone grant`"
     )]
     OtherKey { granted: PublicKey, own: PublicKey },
     #[error(
@@ -84,7 +83,7 @@ pub enum ZoneError {
          `smrcloud up` upgrades it once all replicas run release 0.2.0 or later; then try again"
     )]
     Early { version: Version },
-    #[error("the grant has ended. Have `smrcloud zone grant` make another file")]
+    #[error("the grant has expired. Make another file with `smrcloud zone grant`")]
     Ended,
     #[error("another supervisor of this zone runs; it uses {dir}")]
     Runs { dir: PathBuf },

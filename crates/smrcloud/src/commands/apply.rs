@@ -13,7 +13,7 @@ use crate::services;
 
 #[derive(Args)]
 pub(crate) struct Apply {
-    /// The description of a service that runs, or its name to go on with an interrupted change.
+    /// The description of a service that runs, or its name to resume an interrupted change.
     description: PathBuf,
     /// Show the steps, and change nothing.
     #[arg(long)]

@@ -39,7 +39,7 @@ impl Backup {
         let (passphrase, provider) = (passphrase.transpose()?, services::places()?);
         let mut to = Destination::open(&self.file, &target, Secrecy::Secret)?.for_binary()?;
         let bar = bar(output);
-        let tell = |step| match step {
+        let on_progress = |step| match step {
             Step::Checkpoint => bar.set_message("the service takes a checkpoint"),
             Step::Written { sections, of } => {
                 bar.set_message("parts of the state");
@@ -56,7 +56,7 @@ impl Backup {
         };
         let made = services::runtime()?.block_on(async {
             tokio::select! {
-                made = backup(&dir, &record, &provider, (&self.file, &mut to), passphrase.as_deref(), tell) => made.map_err(Trouble::new),
+                made = backup(&dir, &record, &provider, (&self.file, &mut to), passphrase.as_deref(), on_progress) => made.map_err(Trouble::new),
                 () = interrupted => Err(Trouble::new("it was interrupted, and no backup was written")),
             }
         });

@@ -1,4 +1,4 @@
-//! What `up` and `supervise` tell people about a deployment and its supervisor.
+//! The messages of `up` and `supervise` about a deployment and its supervisor.
 
 use smr_cloud::{Departure, Event, Progress, Repair};
 use smr_plan::Choice;
@@ -41,7 +41,7 @@ fn of_repair(repair: Repair) -> String {
                 pause_ms.div_ceil(1000)
             )
         }
-        Repair::Readmit(of) => format!("replica {} started without a vote log; admitting it", of.replica),
+        Repair::Readmit(new) => format!("replica {} started without a vote log; admitting it", new.replica),
         Repair::Configure { replica } => {
             format!("replica {replica} has the current clients, settings and addresses")
         }

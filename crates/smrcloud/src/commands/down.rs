@@ -15,7 +15,7 @@ use crate::output::{Output, Trouble, ask, fitted};
 use crate::services;
 
 /// Time limit for replicas to stop in order.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub(crate) struct Down {
@@ -24,7 +24,7 @@ pub(crate) struct Down {
     /// Delete everything about it: its state, its keys, its logs.
     #[arg(long)]
     erase: bool,
-    /// Give up machines that are out of reach, though the service could go on there. Use this only if
+    /// Give up machines that are out of reach, though the service could continue there. Use this only if
     /// they are lost for good.
     #[arg(long)]
     abandon: bool,
@@ -43,7 +43,7 @@ impl Down {
         if !is_answered && deletes_state() && !is_wanted(&name, output) {
             return Err(Trouble::new(format!("{name} was left as it is")));
         }
-        let removing = runtime.block_on(remove(&home, &name, &provider, PATIENCE, self.erase, losses));
+        let removing = runtime.block_on(remove(&home, &name, &provider, STOP_TIMEOUT, self.erase, losses));
         let removed = removing.map_err(|error| trouble(&error, error.help()))?;
         let written = output.result(&removed, words);
         if !self.abandon {
@@ -100,7 +100,7 @@ pub(crate) fn words(removed: &Removed) -> String {
     let data = match &removed.kept {
         None => "their data is removed".to_owned(),
         Some(dir) => format!(
-            "what it has on disk stays in {}. `smrcloud up` with its description goes on with it; `smrcloud down {} --erase` \
+            "what it has on disk stays in {}. `smrcloud up` with its description continues it; `smrcloud down {} --erase` \
              removes it",
             dir.display(),
             removed.name

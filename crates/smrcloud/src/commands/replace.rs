@@ -36,8 +36,8 @@ pub(super) fn fulfil(service: &ServiceDir, wish: Wish, output: Output) -> Result
         Wish::Shares => ("new shares of the same service key", "the replicas have new shares"),
     };
     let erases = wish == Wish::Shares;
-    let tell = |progress| log.news(&deployment_words::of_progress(&progress));
-    let renewing = apply::fulfil(service, wish, &options, &provider, tell, services::stopped());
+    let on_progress = |progress| log.news(&deployment_words::of_progress(&progress));
+    let renewing = apply::fulfil(service, wish, &options, &provider, on_progress, services::stopped());
     let renewed = services::runtime()?.block_on(renewing).map_err(Trouble::new)?;
     let written = output.result(&renewed, |renewed| format!("{} has {has}", renewed.name));
     if erases && !renewed.unerased.is_empty() {

@@ -28,13 +28,13 @@ pub(crate) struct Rescue {
     /// Continue the service without a question.
     #[arg(long)]
     yes: bool,
-    /// Count this replica as lost. If certificates contradict each other, it tells which ones to believe.
+    /// Count this replica as lost. If certificates contradict each other, it decides which ones to believe.
     #[arg(long, value_name = "REPLICA", num_args = 1..)]
     without: Vec<u16>,
     /// Give up all commands above the last checkpoint, because the program cannot execute them.
     #[arg(long)]
     from_checkpoint: bool,
-    /// Continue though the commands above the last checkpoint get other results than clients were told.
+    /// Continue though the commands above the last checkpoint get other results than clients received.
     #[arg(long, conflicts_with = "from_checkpoint")]
     accept_replay: bool,
     /// Make a new service key, though enough shares of the old one are left.
@@ -90,9 +90,9 @@ impl Rescue {
             }
         }
         let mut log = Log::new(output);
-        let tell = |progress| log.news(&deployment_words::of_progress(&progress));
+        let on_progress = |progress| log.news(&deployment_words::of_progress(&progress));
         let rescued = runtime
-            .block_on(examined.continue_service(&home, &provider, &options, tell, services::stopped()))
+            .block_on(examined.continue_service(&home, &provider, &options, on_progress, services::stopped()))
             .map_err(trouble)?;
         let kept = rescued.aside.join("report.txt");
         // The report was printed, too, so a full disk does not matter here.

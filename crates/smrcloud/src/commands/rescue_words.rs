@@ -129,7 +129,7 @@ fn outlook(report: &Report) -> Vec<String> {
     let Judgement { keys, keys_needed, .. } = &report.judgement;
     match (report.key, &report.new_key_because) {
         (Key::Kept, _) => {
-            lines.push("It keeps its service key, and clients go on with their descriptor.".to_owned());
+            lines.push("It keeps its service key, and clients keep their descriptor.".to_owned());
             if report.replicas.len() - keys.len() >= *keys_needed {
                 lines.push(format!(
                     "The lost disks have {keys_needed} shares of that key or more, which are enough to sign for the service. Destroy \
@@ -151,7 +151,7 @@ pub(crate) fn done(rescued: &Rescued) -> String {
     let name = &rescued.deployed.name;
     let key = match &rescued.statement {
         None if rescued.key == Key::Kept => {
-            "It has its old service key, so clients go on with their descriptor.".to_owned()
+            "It has its old service key, so clients keep their descriptor.".to_owned()
         }
         None => format!(
             "It has a new service key: clients need {}. Give it to them in a way that they trust. There is no signed statement, \
@@ -165,7 +165,7 @@ pub(crate) fn done(rescued: &Rescued) -> String {
         ),
     };
     fitted(&format!(
-        "\n{name} is up again.\n{key}\nThe files of before and the report are in {}. Never start these replicas again.",
+        "\n{name} is up again.\n{key}\nThe previous files and the report are in {}. Never start these replicas again.",
         rescued.aside.display()
     ))
 }

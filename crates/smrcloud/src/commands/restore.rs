@@ -26,7 +26,7 @@ pub(crate) struct Restore {
     /// Another name for the service.
     #[arg(long, value_name = "NEW")]
     name: Option<String>,
-    /// Make a service with keys of its own, though the file has keys. The old one may go on beside it.
+    /// Make a service with keys of its own, though the file has keys. The old one may run beside it.
     #[arg(long)]
     new_key: bool,
     /// Read the passphrase of the keys from this file instead of the terminal.
@@ -82,7 +82,7 @@ impl Restore {
         let code = services::runtime()?.block_on(up::run(&blueprint, &options, false, output))?;
         output.note(&if keeps_key {
             format!(
-                "\n{name} has its old service key: clients go on with their descriptor, if they reach an address in it."
+                "\n{name} has its old service key: clients keep their descriptor, if they reach an address in it."
             )
         } else {
             let descriptor = home.service(&name).path().join("descriptor.json");

@@ -27,7 +27,7 @@ const LOG_FILE: &str = "supervisor.log";
 const STANDBY: Duration = Duration::from_secs(1);
 
 /// How long a new supervisor may take to begin.
-const START_PATIENCE: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
 pub(crate) struct Supervise {
@@ -59,7 +59,7 @@ impl Supervise {
             }
             tokio::select! {
                 () = keeper.supervise() => {}
-                // The replicas go on. The next supervisor finds them.
+                // The replicas continue. The next supervisor finds them.
                 () = services::stopped() => {}
             }
             Ok(())
@@ -76,7 +76,7 @@ pub(super) async fn depart(
     stop: &Stop,
 ) -> Result<Option<Departure>, Trouble> {
     match service.record().map_err(Trouble::new)?.filter(|_| stop.is_shutdown()) {
-        Some(record) => leave(&record, provider, down::PATIENCE).await.map_err(Trouble::new),
+        Some(record) => leave(&record, provider, down::STOP_TIMEOUT).await.map_err(Trouble::new),
         None => Ok(None),
     }
 }
@@ -96,8 +96,10 @@ impl Keeper {
     async fn run(&self) -> Result<(), Trouble> {
         let Some(record) = self.first_in_line().await? else { return Ok(()) };
         let stop = Stop::listen();
-        let tell = |progress| self.say(&deployment_words::of_progress(&progress));
-        match deploy(&self.home, &record.blueprint, &self.options, &self.provider, tell, stop.asked()).await {
+        let on_progress = |progress| self.say(&deployment_words::of_progress(&progress));
+        match deploy(&self.home, &record.blueprint, &self.options, &self.provider, on_progress, stop.asked())
+            .await
+        {
             Ok(deployed) => deployed.shortfalls().iter().for_each(|shortfall| self.say(shortfall)),
             Err(DeployError::Running { .. }) => {}
             Err(_) if stop.is_asked() => return Ok(()),
@@ -113,14 +115,15 @@ impl Keeper {
             return Ok(());
         }
         let name = self.service.name();
-        let removed = remove(&self.home, name, &self.provider, down::PATIENCE, false, Losses::Refused).await;
+        let removed =
+            remove(&self.home, name, &self.provider, down::STOP_TIMEOUT, false, Losses::Refused).await;
         self.say(&down::words(&removed.map_err(Trouble::new)?));
         Ok(())
     }
 
     async fn supervise(&self) {
-        let told = Vec::new();
-        let mut supervision = Supervision::new(self.service.clone(), &self.options, &self.provider, told);
+        let reported = Vec::new();
+        let mut supervision = Supervision::new(self.service.clone(), &self.options, &self.provider, reported);
         supervision.run(&mut |event| self.event(&event)).await;
     }
 
@@ -171,7 +174,7 @@ pub(crate) fn start(service: &ServiceDir, home: &Path, tpm: &Device) -> Result<(
     // It ends at once if another one has just begun.
     while !runs(service)? {
         let path = service.path().join(LOG_FILE);
-        if (has_ended(&mut started) && !runs(service)?) || began.elapsed() > START_PATIENCE {
+        if (has_ended(&mut started) && !runs(service)?) || began.elapsed() > START_TIMEOUT {
             return Err(Trouble::new("the service runs, but its supervisor does not start")
                 .help(format!("{} says why; `smrcloud up` tries again", path.display())));
         }

@@ -28,7 +28,7 @@ use crate::services::{self, Stop};
 pub(crate) struct Up {
     /// The service description, or the name of a service that exists.
     description: PathBuf,
-    /// Return when the service is ready. A supervisor goes on in the background.
+    /// Return when the service is ready. A supervisor continues in the background.
     #[arg(long)]
     detach: bool,
     /// With --detach: start no supervisor. Ended replicas stay down until the next `up`.
@@ -43,7 +43,7 @@ pub(crate) struct Up {
     #[arg(long)]
     trust_copies: bool,
     /// Change the program at once, though the old one cannot finish. The new one executes the commands since
-    /// the last checkpoint again, and may answer them differently from what clients were told.
+    /// the last checkpoint again, and may answer them differently from what clients received.
     #[arg(long)]
     replace_program: bool,
     /// Continue though replicas execute the log otherwise than before their restart. Answers that clients
@@ -97,7 +97,7 @@ impl Up {
 }
 
 /// The service that an argument asks for: the one in a description, or an existing one as it is. Then the
-/// record is the first result, and a change that was interrupted goes on.
+/// record is the first result, and a change that was interrupted resumes.
 pub(super) fn asked(argument: &Path) -> Result<(Option<Record>, Blueprint), Trouble> {
     let known = services::known(argument)?;
     let blueprint = match &known {
@@ -118,14 +118,14 @@ pub(super) async fn run(
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
     super::older_supervisor::replace(&home, &home.service(&blueprint.name), &options.tpm, output)?;
     let mut log = Log::new(output);
-    let tell = |progress: Progress| log.news(&deployment_words::of_progress(&progress));
+    let on_progress = |progress: Progress| log.news(&deployment_words::of_progress(&progress));
     let stop = Stop::listen();
     let ends = async {
         stop.asked().await;
         // A lost message must not keep the service from ending.
         let _ = output.progress("\nending; if the program is being changed, that is completed first");
     };
-    let deployed = apply(&home, blueprint, options, &provider, allows_less, tell, ends).await;
+    let deployed = apply(&home, blueprint, options, &provider, allows_less, on_progress, ends).await;
     let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
     if options.is_supervised && !supervise::runs(&home.service(&blueprint.name))? {
         supervise::start(&home.service(&blueprint.name), home.path(), &options.tpm)?;
@@ -136,7 +136,7 @@ pub(super) async fn run(
     let ready = Ready { deployed: &deployed, verified: self_test.is_verified() };
     // A service that ran before does not end with this command.
     if options.lifetime == Lifetime::Detached || deployed.started == 0 {
-        let runs = || format!("{0} is up; `smrcloud status {0}` tells how it is", blueprint.name);
+        let runs = || format!("{0} is up; `smrcloud status {0}` shows its state", blueprint.name);
         let steps = || next_steps(&deployed, self_test, blueprint, true);
         let written = match options.lifetime {
             Lifetime::Detached => output.result(&ready, |_| steps()),
@@ -159,14 +159,14 @@ pub(super) async fn run(
     log.event(&Change::Ready(&ready), |_| next_steps(&deployed, self_test, blueprint, false));
     deployed.shortfalls().iter().for_each(|shortfall| output.warning(shortfall));
     // The progress messages already contained the loss of a rescue.
-    let told = rescued_without(&deployed.left_out).into_iter().collect();
-    let mut supervision = Supervision::new(home.service(&blueprint.name), options, &provider, told);
-    let mut tell = |event| log.event(&event, deployment_words::of_event);
+    let reported = rescued_without(&deployed.left_out).into_iter().collect();
+    let mut supervision = Supervision::new(home.service(&blueprint.name), options, &provider, reported);
+    let mut on_event = |event| log.event(&event, deployment_words::of_event);
     tokio::select! {
         biased;
         // Ctrl-C may have come while the program was changed.
         () = stop.asked() => {}
-        () = supervision.run(&mut tell) => {
+        () = supervision.run(&mut on_event) => {
             return finish(log, &deployed);
         }
     }
@@ -180,7 +180,7 @@ pub(super) async fn run(
         return outcome(&deployed);
     }
     log.progress(&format!("\nending {}", blueprint.name));
-    let removed = remove(&home, &blueprint.name, &provider, down::PATIENCE, false, Losses::Refused)
+    let removed = remove(&home, &blueprint.name, &provider, down::STOP_TIMEOUT, false, Losses::Refused)
         .await
         .map_err(Trouble::new)?;
     log.event(&Change::Ended(&removed), |_| down::words(&removed));
@@ -191,7 +191,7 @@ pub(super) async fn run(
 fn finish(log: Log, deployed: &Deployed) -> Result<ExitCode, Trouble> {
     let name = &deployed.name;
     log.finish()
-        .map_err(|lost| lost.but(format!("{name} was up, and is down now; some of what was told is lost")))?;
+        .map_err(|lost| lost.but(format!("{name} was up, and is down now; some of its output is lost")))?;
     outcome(deployed)
 }
 

@@ -130,7 +130,7 @@ fn read(path: &Path) -> Result<ZoneFile, Trouble> {
 fn supervise(path: &Path, output: Output) -> Result<(), Trouble> {
     let mut supervision = ZoneSupervision::begin(&services::home()?, read(path)?).map_err(Trouble::new)?;
     let mut log = Log::new(output);
-    log.progress("supervising; Ctrl-C ends that, and the replicas go on");
+    log.progress("supervising; Ctrl-C stops the supervisor, and the replicas continue");
     let has_ended = services::runtime()?.block_on(async {
         tokio::select! {
             () = supervision.run(|event| log.event(&event, deployment_words::of_event)) => true,

@@ -59,7 +59,7 @@ async fn a_revoked_client_is_refused_by_all_that_answer_and_by_the_others_later(
     list(LISTED);
     let up = deployed.try_up();
     let said = String::from_utf8(up.stderr).expect("text");
-    assert!(!up.status.success() && said.contains("replica 2 could not be told"), "{said}");
+    assert!(!up.status.success() && said.contains("replica 2 did not receive the current"), "{said}");
     for replica in [0, 1] {
         assert!(!lets_in(&descriptor, replica, REVOKED).await, "replica {replica}");
         assert!(lets_in(&descriptor, replica, LISTED).await, "replica {replica}");

@@ -208,26 +208,26 @@ fn the_advice_for_a_stopped_service_fits_its_losses() {
 #[test]
 fn advice_follows_if_more_replicas_lost_their_votes_than_the_service_survives() {
     let rejoining = |replica| changed(up(replica), |status| status.votes = false);
-    let told = |durability, replicas| {
+    let advise = |durability, replicas| {
         let mut blueprint = blueprint("kv", 1);
         blueprint.durability = durability;
         Diagnosis::of(&Record::new(blueprint), Watch::Kept, replicas).advice
     };
-    let advice = told(Durability::Disk, vec![up(0), rejoining(1), rejoining(2), up(3)]);
+    let advice = advise(Durability::Disk, vec![up(0), rejoining(1), rejoining(2), up(3)]);
     assert!(advice[0].starts_with("Replicas 1 and 2 lost their votes"), "{advice:?}");
     assert!(
-        told(Durability::Disk, vec![up(0), rejoining(1), up(2), up(3)]).is_empty(),
+        advise(Durability::Disk, vec![up(0), rejoining(1), up(2), up(3)]).is_empty(),
         "the others readmit it"
     );
     // Replica 0 will start with an empty store, so it cannot help to readmit replica 1.
-    let advice = told(Durability::Disk, vec![gone_of(0, Cause::LogLost), rejoining(1), up(2), up(3)]);
+    let advice = advise(Durability::Disk, vec![gone_of(0, Cause::LogLost), rejoining(1), up(2), up(3)]);
     assert!(advice[0].starts_with("Replicas 0 and 1 lost their votes"), "{advice:?}");
     assert!(advice[0].contains("in the directory of one of them"), "{advice:?}");
-    let advice = told(Durability::Disk, vec![gone(0), rejoining(1), up(2), up(3)]);
+    let advice = advise(Durability::Disk, vec![gone(0), rejoining(1), up(2), up(3)]);
     assert!(advice.is_empty(), "replica 0 has its votes on disk: {advice:?}");
     let behind = changed(rejoining(2), |status| status.configuration = ConfigurationNumber(0));
     let later = |replica| changed(replica, |status| status.configuration = ConfigurationNumber(1));
-    let advice = told(Durability::Disk, vec![later(up(0)), later(rejoining(1)), behind, later(up(3))]);
+    let advice = advise(Durability::Disk, vec![later(up(0)), later(rejoining(1)), behind, later(up(3))]);
     assert!(advice.is_empty(), "it may vote in the current configuration: {advice:?}");
 }
 
@@ -261,15 +261,15 @@ fn the_advice_names_a_rescue_if_all_cores_and_a_disk_are_gone() {
     let mut blueprint = blueprint("kv", 1);
     (blueprint.protocol, blueprint.replicas) = ("ebawa".to_owned(), 3);
     blueprint.durability = Durability::Disk;
-    let told = |replicas| Diagnosis::of(&Record::new(blueprint.clone()), Watch::Kept, replicas).advice;
-    let advice = told(vec![replaced(0, false), replaced(1, true), replaced(2, false)]);
+    let advise = |replicas| Diagnosis::of(&Record::new(blueprint.clone()), Watch::Kept, replicas).advice;
+    let advice = advise(vec![replaced(0, false), replaced(1, true), replaced(2, false)]);
     assert!(advice[0].contains("Replica 1 does not") && advice[0].contains("--rescue"), "{advice:?}");
-    let advice = told(vec![replaced(0, false), replaced(1, true), replaced(2, true)]);
+    let advice = advise(vec![replaced(0, false), replaced(1, true), replaced(2, true)]);
     assert!(
         advice[0].contains("--rescue` takes 2 replicas") && advice[0].contains("smrcloud rescue kv"),
         "{advice:?}"
     );
-    assert!(told(vec![up(0), replaced(1, true), up(2)]).is_empty(), "the others readmit it");
+    assert!(advise(vec![up(0), replaced(1, true), up(2)]).is_empty(), "the others readmit it");
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn a_replica_whose_trusted_core_does_not_answer_does_not_count() {
         health.advice,
         [
             "The trusted core of replica 1 (process 77) is stopped, so this replica does not vote; the service \
-             continues without: `kill -CONT 77` lets it go on, and the replica with it."
+             continues without: `kill -CONT 77` resumes it, and the replica with it."
         ]
     );
     let rejoining = changed(up(1), |status| status.votes = false);
@@ -328,14 +328,14 @@ fn a_halted_replica_does_not_count_and_one_with_another_history_is_named() {
     });
     let health = judged(vec![up(0), up(1), up(2), halted]);
     assert_eq!((health.up, health.verdict), (3, Verdict::Degraded));
-    let said = "Replica 3 has given up; the service continues without: its state differs.";
+    let said = "Replica 3 has halted; the service continues without: its state differs.";
     assert_eq!(health.advice, [said]);
     let other = |replica| changed(up(replica), |status| status.digest = Digest::of("TEST", &[]));
     let health = judged(vec![up(0), other(1), other(2), up(3)]);
     assert_eq!(health.verdict, Verdict::Split, "more than it survives");
     let health = judged(vec![up(0), other(1), up(2), up(3)]);
     assert_eq!(health.verdict, Verdict::Degraded);
-    assert!(health.advice[0].starts_with("Replica 1 tells of another history"), "{:?}", health.advice);
+    assert!(health.advice[0].starts_with("Replica 1 reports another history"), "{:?}", health.advice);
 }
 
 #[test]
@@ -428,8 +428,8 @@ fn advice_about_ended_replicas_depends_on_the_supervisor_and_the_cause() {
     assert_eq!(
         lacking(Watch::Kept, gone_of(3, Cause::DirectoryLost)),
         [
-            "Replica 3 is not started again: its directory is gone. so it says. Or `smrcloud replace kv 3` has a new \
-             replica take its place, which the supervisor does after 10 minutes."
+            "Replica 3 is not started again: its directory is gone. so it says. Or `smrcloud replace kv 3` replaces it \
+         with a new replica, which the supervisor does after 10 minutes."
         ]
     );
     assert_eq!(lacking(Watch::Kept, gone_of(3, Cause::LogDamaged)), [""; 0], "the others readmit it");
@@ -461,7 +461,10 @@ fn a_replica_left_out_of_a_rescue_is_named_until_it_votes_again() {
     record.left_out = [ReplicaId(3)].into();
     let with = |last| Diagnosis::of(&record, Watch::Kept, vec![up(0), up(1), up(2), last]).advice;
     let away = with(changed(up(3), |status| status.votes = false));
-    assert!(away[0].starts_with("Replica 3 took no part when the service was rescued"), "{away:?}");
+    assert!(
+        away[0].starts_with("Replica 3 took no part when `up --rescue` continued the service"),
+        "{away:?}"
+    );
     assert_eq!(with(up(3)), [""; 0]);
 }
 

@@ -149,11 +149,11 @@ fn a_replica_without_its_keys_is_replaced_after_a_while() {
     assert_eq!(supervisor.decide(&lost, at(601)), []);
     assert_eq!(supervisor.decide(&lost, at(1201)), replace);
     let stopped = seen(&blueprint, vec![up(0), gone_of(1, Cause::DirectoryLost), ended(2)]);
-    assert_eq!(supervisor.decide(&stopped, at(1202)), [], "the others could not go on");
+    assert_eq!(supervisor.decide(&stopped, at(1202)), [], "the others could not continue");
 }
 
 #[test]
-fn a_replica_that_missed_the_list_of_clients_is_told_once_it_answers() {
+fn a_replica_that_missed_the_list_of_clients_is_configured_once_it_answers() {
     let mut record = Record::new(hybrid());
     record.unconfigured = [ReplicaId(1)].into();
     let decided = |replica| {

@@ -61,7 +61,7 @@ pub const LISTENS: &str = "listening\n";
 /// Exit code of an agent whose port is in use.
 pub const PORT_TAKEN: u8 = 98;
 
-/// The administrator's keys of now, unless the command line names it.
+/// The administrator's current keys, unless the command line names it.
 const ADMINISTRATORS_FILE: &str = "administrators.json";
 
 const LAST_FILE: &str = "replica.json";
@@ -105,7 +105,8 @@ struct Last {
     start: Start,
     handle: Handle,
     /// Whether the replica starts again with the agent.
-    goes_on: bool,
+    #[serde(rename = "goes_on")]
+    resumes: bool,
 }
 
 impl Agent {
@@ -149,7 +150,7 @@ impl Agent {
     /// # Errors
     /// The replica cannot be ended.
     pub async fn serve(self, stopped: impl Future<Output = ()>) -> Result<(), ServeError> {
-        self.shared.go_on().await;
+        self.shared.resume().await;
         let config = server_config(&self.key, &[ALPN]);
         let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
         let accepting = async {
@@ -268,9 +269,9 @@ impl Shared {
     }
 
     /// Starts the replica again if it ran when the agent ended.
-    async fn go_on(&self) {
-        let goes_on = self.last.lock().await.as_ref().is_some_and(|last| last.goes_on);
-        if goes_on && let Err(error) = self.start_again().await {
+    async fn resume(&self) {
+        let resumes = self.last.lock().await.as_ref().is_some_and(|last| last.resumes);
+        if resumes && let Err(error) = self.start_again().await {
             warn!(%error, "cannot start the replica; a supervisor tries again");
         }
     }
@@ -279,10 +280,10 @@ impl Shared {
     pub(super) async fn start_again(&self) -> Result<Handle, Failure> {
         let mut last = self.last.lock().await;
         let before = last.as_ref().ok_or("the administrator has not started the replica yet")?;
-        if !before.goes_on {
+        if !before.resumes {
             return Err("the administrator has stopped the replica".into());
         }
-        // The administrator may have told the replica other clients and settings since.
+        // The administrator may have sent the replica other clients and settings since.
         let start = Start { local: Local::read(&self.replica())?, ..before.start.clone() };
         self.start_as(&mut last, start)
     }
@@ -320,20 +321,20 @@ impl Shared {
         info!(pid = handle.pid(), "the replica starts");
         // A program that stays only takes up space.
         let _ = self.programs.keep_only(start.program);
-        self.keep(last.insert(Last { start, handle: handle.clone(), goes_on: true }))?;
+        self.keep(last.insert(Last { start, handle: handle.clone(), resumes: true }))?;
         Ok(handle)
     }
 
     pub(super) async fn perform(&self, request: Request) -> Result<Reply, Failure> {
         let mut last = self.last.lock().await;
         if matches!(request, Request::AskToEnd | Request::Kill)
-            && let Some(last) = last.as_mut().filter(|last| last.goes_on)
+            && let Some(last) = last.as_mut().filter(|last| last.resumes)
         {
-            last.goes_on = false;
+            last.resumes = false;
             self.keep(last)?;
         }
         let handle = last.as_ref().map_or_else(no_process, |last| last.handle.clone());
-        // A request may take long, and others go on meanwhile.
+        // A request may take long, and others continue meanwhile.
         drop(last);
         let request = match request {
             Request::Rehearse { program, patience_ms } => {

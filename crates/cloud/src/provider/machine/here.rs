@@ -47,10 +47,10 @@ pub(crate) async fn perform(
             let entries = position.read(&dir.join(LOG_FILE), lines_max)?;
             return Ok(Reply::Log { entries, position });
         }
-        Request::Addresses(addresses) => match addresses::tell(dir, &addresses) {
+        Request::Addresses(addresses) => match addresses::write(dir, &addresses) {
             // A replica whose disk is gone has no use for them.
             Err(FileError::Io { error, .. }) if is_gone(&error) => {}
-            told => told?,
+            written => written?,
         },
         Request::Begin(beginning) => begin(dir, &beginning)?,
         Request::Adopt => adopt(dir)?,

@@ -18,7 +18,7 @@ const ABORTED: Cause = Cause::Killed { signal: Signal::ABORT.as_raw() };
 
 const KILLED: Cause = Cause::Killed { signal: Signal::KILL.as_raw() };
 
-/// The report of the ended process `pid`. The log in `dir` may tell more than its parent, if it had one.
+/// The report of the ended process `pid`. The log in `dir` may say more than its parent, if it had one.
 pub(super) fn with_cause_from_log(report: Option<ExitReport>, dir: &Path, pid: u32) -> Option<ExitReport> {
     let may_have_aborted = report.as_ref().is_none_or(|report| report.cause == ABORTED);
     if may_have_aborted && tail(&dir.join(LOG_FILE)).is_some_and(|tail| ends_with_failed_allocation(&tail)) {

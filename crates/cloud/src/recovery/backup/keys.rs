@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_passphrase_is_told_as_such_and_a_key_that_a_machine_spoilt_is_left_out() {
+    fn a_wrong_passphrase_is_reported_as_such_and_a_key_that_a_machine_spoilt_is_left_out() {
         let key = OpeningKey::random();
         let sealed = |secret| key.sealing().seal(secret).unwrap();
         let encrypted = Encrypted {

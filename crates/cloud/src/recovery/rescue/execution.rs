@@ -80,7 +80,7 @@ fn undisputed(judgement: &Judgement) -> Result<&Proven, String> {
         let sides = conflict.sides.iter().filter_map(|side| Some(names(side)?.to_lowercase()));
         return Err(format!(
             "valid certificates contradict each other at slot {}, so more replicas were faulty than the service survives. Find \
-             out which told the truth, and leave out the others with `--without`: {}",
+             out which ones are correct, and leave out the others with `--without`: {}",
             conflict.slot,
             sides.collect::<Vec<_>>().join(" or ")
         ));

@@ -14,7 +14,7 @@
 //!   continued like decided ones.
 //!
 //! Two proofs for different contents show that more than f replicas were faulty. Then only the slots before
-//! are undisputed, and only a person can decide which replicas told the truth.
+//! are undisputed, and only a person can decide which replicas are correct.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -149,7 +149,7 @@ pub fn judge(size: Size, remains: &BTreeMap<ReplicaId, Remains>) -> Judgement {
     let lost: BTreeSet<ReplicaId> = remains.iter().filter(is_lost).map(|(replica, _)| *replica).collect();
     let conflicts = conflicts(remains);
     let first = conflicts.iter().map(|conflict| conflict.slot).min();
-    let keys = remains.iter().filter(|(_, of)| of.has_keys).map(|(replica, _)| *replica).collect();
+    let keys = remains.iter().filter(|(_, store)| store.has_keys).map(|(replica, _)| *replica).collect();
     Judgement {
         is_needed: lost.len() > size.faults,
         may_lack_commands: lost.len() >= size.quorum,
@@ -179,9 +179,9 @@ fn sides<'a, V: 'a, T: Ord>(
 }
 
 fn conflicts(remains: &BTreeMap<ReplicaId, Remains>) -> Vec<Conflict> {
-    let states = sides(remains, |of| &of.states, |state| (state.digest, state.history));
-    let decisions = sides(remains, |of| &of.decided, |digest| *digest);
-    let claims = sides(remains, |of| &of.claimed, |claim| *claim);
+    let states = sides(remains, |store| &store.states, |state| (state.digest, state.history));
+    let decisions = sides(remains, |store| &store.decided, |digest| *digest);
+    let claims = sides(remains, |store| &store.claimed, |claim| *claim);
     let mut found = Vec::new();
     let mut differ = |about, slot: &Slot, sides: Vec<&BTreeSet<ReplicaId>>| {
         if sides.len() > 1 {
@@ -208,7 +208,7 @@ fn conflicts(remains: &BTreeMap<ReplicaId, Remains>) -> Vec<Conflict> {
             .up_to(*after)
             .try_fold(*from, |history, slot| batch(slot).map(|batch| history_after(&history, slot, batch)));
         if follows.is_some_and(|history| history != *to) {
-            let has_log = remains.iter().filter(|(_, of)| of.decided.contains_key(after));
+            let has_log = remains.iter().filter(|(_, store)| store.decided.contains_key(after));
             let others = has_log.map(|(replica, _)| *replica).collect();
             differ(About::History, after, vec![holders, &others]);
         }
@@ -219,20 +219,20 @@ fn conflicts(remains: &BTreeMap<ReplicaId, Remains>) -> Vec<Conflict> {
 /// The newest state for which there is evidence, all of it before the slot `end`.
 fn proven(remains: &BTreeMap<ReplicaId, Remains>, end: Option<Slot>) -> Option<Proven> {
     let is_undisputed = |slot: Slot| end.is_none_or(|end| slot < end);
-    let mut states = sides(remains, |of| &of.states, |state| state.digest);
+    let mut states = sides(remains, |store| &store.states, |state| state.digest);
     states.retain(|slot, _| is_undisputed(*slot));
     let certified = states.pop_last().and_then(|(slot, mut sides)| {
         let (digest, replicas) = sides.pop_first()?;
         Some(Certified { slot, digest, replicas })
     });
     let before = certified.as_ref().map(|certified| certified.slot).unwrap_or_default();
-    let decisions = sides(remains, |of| &of.decided, |digest| *digest);
+    let decisions = sides(remains, |store| &store.decided, |digest| *digest);
     let mut log = Vec::new();
     let (mut decided, mut known_by) = (before, Vec::<Span>::new());
     while let Some((digest, replicas)) = decisions
         .get(&decided.next())
         .filter(|_| is_undisputed(decided.next()))
-        .and_then(|of| of.first_key_value())
+        .and_then(|sides| sides.first_key_value())
     {
         decided = decided.next();
         log.push((decided, Some(*digest)));
@@ -241,7 +241,7 @@ fn proven(remains: &BTreeMap<ReplicaId, Remains>, end: Option<Slot>) -> Option<P
             None => known_by.push(Span { first: decided, last: decided, replicas: replicas.clone() }),
         }
     }
-    // Otherwise a service whose checkpoints are all destroyed would begin anew.
+    // Otherwise a service whose checkpoints are all destroyed would start empty.
     if certified.is_none() && decided == Slot(0) {
         return None;
     }
@@ -254,8 +254,8 @@ fn proven(remains: &BTreeMap<ReplicaId, Remains>, end: Option<Slot>) -> Option<P
 
 /// Adds the slots above the decided prefix that may have been decided.
 fn follow_claims(proven: &mut Proven, remains: &BTreeMap<ReplicaId, Remains>, decisions: &Sides<Digest>) {
-    let claims = sides(remains, |of| &of.claimed, |claim| *claim);
-    let destroyed = remains.values().filter_map(|of| of.destroyed.last());
+    let claims = sides(remains, |store| &store.claimed, |claim| *claim);
+    let destroyed = remains.values().filter_map(|store| store.destroyed.last());
     let last_decided = decisions.keys().chain(destroyed).max().copied().unwrap_or_default();
     let last_claimed = claims.last_key_value().map(|(slot, _)| *slot).unwrap_or_default();
     for slot in proven.decided.up_to(last_decided.max(last_claimed)) {
@@ -330,7 +330,8 @@ mod tests {
         let certified = state.certified.as_ref().expect("certified");
         assert_eq!((certified.slot, &certified.replicas), (Slot(8), &replicas(&[0])));
         assert_eq!(state.decided, Slot(13));
-        let spans: Vec<_> = state.known_by.iter().map(|of| (of.first.0, of.last.0, &of.replicas)).collect();
+        let spans: Vec<_> =
+            state.known_by.iter().map(|span| (span.first.0, span.last.0, &span.replicas)).collect();
         assert_eq!(spans, [(9, 11, &replicas(&[0, 2])), (12, 13, &replicas(&[2]))]);
         assert_eq!(state.log.len(), 5);
     }
@@ -404,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_whose_checkpoints_are_destroyed_does_not_begin_anew() {
+    fn a_service_whose_checkpoints_are_destroyed_does_not_start_empty() {
         let mut late = whole(&[4], 9);
         late.states.clear();
         assert_eq!(judged([late, gone(), gone(), gone()]).state, None);

@@ -46,7 +46,7 @@ impl Expected {
         let sides: Vec<String> = sides.iter().filter_map(|side| Some(names(side)?.to_lowercase())).collect();
         Some(format!(
             "The stores also contradict each other on the results of slot {slot}. Find out which have what clients \
-             were told, and leave out the others with `--without`: {}",
+             received, and leave out the others with `--without`: {}",
             sides.join(" or ")
         ))
     }
@@ -55,7 +55,7 @@ impl Expected {
     fn add(&mut self, stored: &[(ReplicaId, Results)]) {
         let Some((_, first)) = stored.first() else { return };
         let mut sides: BTreeMap<&[u64], Vec<ReplicaId>> = BTreeMap::new();
-        stored.iter().for_each(|(replica, of)| sides.entry(&of.commands).or_default().push(*replica));
+        stored.iter().for_each(|(replica, result)| sides.entry(&result.commands).or_default().push(*replica));
         let mut results = first.clone();
         if sides.len() > 1 {
             // Only the replay learns which slots are void. So it gets a hash that no execution yields, at the

@@ -106,7 +106,7 @@ pub async fn grant(
         return Err(ZoneError::Early { version });
     }
     let (signer, id) = service.signer(record)?;
-    let identities = replicas.values().map(|of| of.known.public.identity).collect();
+    let identities = replicas.values().map(|replica| replica.known.public.identity).collect();
     let grant = ZoneGrant::sign(&signer, id, key, identities, until);
     Ok(ZoneFile { service: id, zone: zone.clone(), grant, blueprint: bare(&record.blueprint), replicas })
 }

@@ -130,7 +130,7 @@ async fn each_checkpoint_that_comes_too_early_is_followed_by_another_order_until
     let voters = Voters { protocol: genesis.protocol, faults: 0, keys: Vec::new() };
     let mut sources = Sources { sources: vec![(ReplicaId(0), client)], faults: 0, last: None };
     let error = sources.agree(&(administrator, genesis.service()), &genesis, &voters).await.unwrap_err();
-    assert!(error.to_string().ends_with("replica 0 cannot go on: its state is wrong"), "{error}");
+    assert!(error.to_string().ends_with("replica 0 cannot continue: its state is wrong"), "{error}");
     drop(sources);
     assert_eq!(replica.await.unwrap(), [8, 9, 10].map(Slot));
 }
