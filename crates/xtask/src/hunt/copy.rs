@@ -14,18 +14,19 @@ use super::bugs::{Bug, with_bugs};
 use super::search::Programs;
 use crate::{process, root, target};
 
-/// The programs that find bugs: `runs`, tests of the simulator, and the unit tests of two crates.
-const PROGRAMS: [&str; 4] = ["runs", "sim_suite", "app", "uds"];
+/// The programs that find bugs: `runs`, tests of the simulator, and the unit tests of three crates.
+const PROGRAMS: [&str; 5] = ["runs", "sim_suite", "app", "cloud", "uds"];
 
 /// The root of `sim_suite`.
 const SUITE: &str = "crates/sim/tests/main.rs";
 
-/// Targets that the product does not have. For the two crates these are their unit tests. As targets of their
+/// Targets that the product does not have. For the three crates these are their unit tests. As targets of their
 /// own, they are built without the tests of other crates, but with the same features, so compiled
 /// dependencies are reused.
-const TARGETS: [(&str, &str); 3] = [
+const TARGETS: [(&str, &str); 4] = [
     ("crates/sim/Cargo.toml", "name = \"runs\"\npath = \"../../bugs/runs.rs\"\nharness = false\n"),
     ("crates/app/Cargo.toml", "name = \"app\"\npath = \"src/lib.rs\"\n"),
+    ("crates/cloud/Cargo.toml", "name = \"cloud\"\npath = \"src/lib.rs\"\n"),
     ("crates/uds/Cargo.toml", "name = \"uds\"\npath = \"src/lib.rs\"\n"),
 ];
 
