@@ -36,6 +36,9 @@ const TURNS_WITH_FAULTS: u32 = 200;
 /// Turns after that, in which the wanted state has to be reached.
 const CALM_TURNS_MAX: u32 = 3000;
 
+/// A search ends after this many seeds have failed.
+const FAILURES_MAX: usize = 3;
+
 /// A command or a supervisor. Dropping it kills its process.
 type Actor = Pin<Box<dyn Future<Output = ()>>>;
 
@@ -109,10 +112,9 @@ fn run_all(seeds: std::ops::Range<u64>) {
     if let Ok(seed) = std::env::var("SEED") {
         return run(seed.parse().expect("SEED is a number"), true);
     }
-    for seed in seeds {
-        let ran = std::panic::catch_unwind(|| run(seed, false));
-        assert!(ran.is_ok(), "repeat it with: SEED={seed} cargo test --workspace --lib simulator::");
-    }
+    let failed = seeds.filter(|seed| std::panic::catch_unwind(|| run(*seed, false)).is_err());
+    let failed: Vec<u64> = failed.take(FAILURES_MAX).collect();
+    assert!(failed.is_empty(), "these seeds fail; `SEED=n` repeats one: {failed:?}");
 }
 
 #[test]

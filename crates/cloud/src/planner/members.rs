@@ -71,7 +71,10 @@ impl Round<'_> {
 
     /// Takes the members that f+1 replicas report into the record.
     pub(super) fn adopt_members(&mut self) {
-        self.present = Present::of(self.replicas, &self.record.blueprint);
+        // Replicas without a state may agree on a configuration that has ended.
+        let reached = self.wanted.last_order.as_ref().map(|order| order.configuration);
+        self.present = Present::of(self.replicas, &self.record.blueprint)
+            .filter(|present| Some(present.configuration) >= reached);
         let (Some(present), Some(service)) = (self.present.clone(), self.record.service) else { return };
         let protocol = present.voters.protocol.to_string();
         if self.record.blueprint.protocol != protocol {

@@ -33,7 +33,12 @@ impl Round<'_> {
 
     /// Has the log name the version and the builds that the replicas run. Returns whether an order was due.
     pub(super) fn order_program(&mut self) -> Planned<bool> {
-        let version = due(statuses(self.replicas), self.replicas.len(), self.record.blueprint.faults);
+        let blueprint = &self.record.blueprint;
+        let version = due(
+            statuses(self.replicas),
+            self.replicas.len().max(blueprint.replicas.into()),
+            blueprint.faults,
+        );
         if let Some(version) = version {
             let (signer, service) = self.signer()?;
             self.send("the upgrade", Order::Upgrade(Upgrade::sign(signer, service, version)));

@@ -74,11 +74,14 @@ impl World {
         let (index, fault) = (self.random.below(self.machines.len()), self.random.below(12));
         let is_whole = self.record.change.is_none() && self.voting() == self.machines.len();
         let may_crash = is_whole || !counts_on_cores(&self.record.blueprint);
+        // A release stops all trusted cores, and their restart needs every disk.
+        let releases = self.runs.before.is_some() || self.machines.iter().any(|machine| machine.has_finished);
+        let may_lose_disk = is_whole && !(releases && counts_on_cores(&self.record.blueprint));
         let machine = &mut self.machines[index];
         match fault {
             0 | 1 if may_crash => machine.runs = false,
             2 if may_crash => self.machines.iter_mut().for_each(|machine| machine.runs = false),
-            3 if is_whole => {
+            3 if may_lose_disk => {
                 (machine.runs, machine.has_directory, machine.has_genesis) = (false, false, false);
             }
             4 => machine.is_cut_off = true,

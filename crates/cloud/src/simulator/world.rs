@@ -42,6 +42,8 @@ pub(super) struct World {
     /// Numbers of replicas whose place can start none at the moment.
     pub(super) broken_places: BTreeSet<ReplicaId>,
     pub(super) log: Log,
+    /// The members of the genesis, which a replica without a state reports.
+    first: Voters,
     /// Orders that replicas have received, and may still propose.
     pub(super) proposals: Vec<Proposal>,
     /// The groups that the administrator may ask for. The service begins with the first one.
@@ -162,6 +164,7 @@ impl World {
             last_order: None,
             machines: Vec::new(),
             broken_places: BTreeSet::new(),
+            first: voters.clone(),
             log: Log {
                 configuration: ConfigurationNumber(0),
                 voters,
@@ -189,6 +192,7 @@ impl World {
             world.record.created(replica, handle);
             world.record.replicas[replica.index()].public = Some(public);
         }
+        world.first = world.log.voters.clone();
         for machine in &mut world.machines {
             (machine.has_genesis, machine.known) = (true, Some(world.log.clone()));
         }
@@ -319,6 +323,9 @@ impl World {
                 share: false,
                 certified: false,
                 epoch: Epoch(0),
+                protocol: self.first.protocol.to_string(),
+                faults: self.first.faults,
+                members: self.first.keys.clone(),
                 ..status
             });
         };

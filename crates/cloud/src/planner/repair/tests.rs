@@ -92,6 +92,10 @@ impl Supervisor {
         let published = |health: &ReplicaHealth| {
             machine(health.status().map_or(0, |status| status.incarnation.0[0]), None)
         };
+        // A replica that runs was started by another planner.
+        for health in facts.replicas.iter().filter(|health| !health.has_ended()) {
+            self.replicas[health.replica.index()].again_at = None;
+        }
         let inventory = Inventory {
             replicas: facts.replicas.clone(),
             machines: facts.replicas.iter().map(published).collect(),
