@@ -29,10 +29,6 @@ impl<M: Verify> Verified<M> {
 }
 
 impl<M> Verified<M> {
-    pub fn from(&self) -> ReplicaId {
-        self.from
-    }
-
     /// The configuration for which the message was checked.
     pub fn configuration(&self) -> ConfigurationNumber {
         self.configuration

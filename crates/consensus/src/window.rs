@@ -56,11 +56,6 @@ impl<T: Default> Window<T> {
         self.slots.iter().zip(1u64..).map(|(state, after)| (self.decided.plus(after), state))
     }
 
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (Slot, &mut T)> {
-        let decided = self.decided;
-        self.slots.iter_mut().zip(1u64..).map(move |(state, after)| (decided.plus(after), state))
-    }
-
     /// Moves the decided prefix by one slot, and returns the state of that slot.
     pub fn advance(&mut self) -> T {
         self.decided = self.decided.next();

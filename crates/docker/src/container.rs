@@ -44,8 +44,6 @@ pub struct Container {
     pub millicores: Option<NonZeroU32>,
     /// Most memory. A program that needs more is killed.
     pub memory_bytes: Option<NonZeroU64>,
-    /// Further labels.
-    pub labels: BTreeMap<String, String>,
     /// A command with its arguments that succeeds while the container is healthy. `docker ps` shows the
     /// result.
     pub health: Vec<String>,
@@ -67,10 +65,7 @@ pub enum State {
     Missing,
     /// Made, and never started.
     Created,
-    Running {
-        /// In UTC, as in RFC 3339.
-        since: String,
-    },
+    Running,
     /// The program ended, and the engine starts it again.
     Restarting(Exit),
     Exited(Exit),
@@ -97,7 +92,7 @@ impl Container {
             cmd: Some(self.command.clone()),
             env: Some(self.env.iter().map(|(name, value)| format!("{name}={value}")).collect()),
             exposed_ports: Some(self.published().map(|(port, _)| format!("{port}/tcp")).collect()),
-            labels: Some(self.labels.clone().into_iter().chain(self.ownership()).collect()),
+            labels: Some(self.ownership().collect()),
             healthcheck: (!self.health.is_empty()).then(|| HealthConfig {
                 test: Some(std::iter::once("CMD".to_owned()).chain(self.health.clone()).collect()),
                 interval: Some(HEALTH_EVERY_NS),
@@ -179,9 +174,7 @@ impl From<ContainerState> for State {
         match state.status {
             Some(ContainerStateStatusEnum::CREATED) => State::Created,
             Some(ContainerStateStatusEnum::RESTARTING) => State::Restarting(exit),
-            _ if state.running == Some(true) => {
-                State::Running { since: state.started_at.unwrap_or_default() }
-            }
+            _ if state.running == Some(true) => State::Running,
             _ => State::Exited(exit),
         }
     }
@@ -213,7 +206,6 @@ mod tests {
             network: Network::Bridge([(80, 8080), (81, 8081)].into()),
             millicores: None,
             memory_bytes: None,
-            labels: [(SERVICE_LABEL.to_owned(), "other".to_owned())].into(),
             health: Vec::new(),
         }
     }
@@ -239,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn no_further_label_takes_a_container_from_its_service() {
+    fn a_container_has_the_label_of_its_service() {
         let labels = container().body().labels.unwrap();
         assert_eq!(labels[SERVICE_LABEL], "kv");
     }

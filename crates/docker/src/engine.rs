@@ -71,11 +71,6 @@ impl Engine {
         Ok(!is_desktop && !pairs.any(|pair| matches!(pair, "name=rootless" | "name=userns")))
     }
 
-    #[must_use]
-    pub fn address(&self) -> &Address {
-        &self.address
-    }
-
     /// Waits for an answer, but not for ever. `what` completes "when asked to".
     async fn call<T>(
         &self,

@@ -38,7 +38,6 @@ fn container(name: &str, image: &ImageId, command: &[&str]) -> Container {
         network: Bridge(BTreeMap::new()),
         millicores: 500.try_into().ok(),
         memory_bytes: (32 << 20).try_into().ok(),
-        labels: BTreeMap::new(),
         health: Vec::new(),
     }
 }
@@ -118,7 +117,7 @@ async fn static_and_dynamic_programs_run_without_privileges_and_survive_a_power_
 
     dockerd.restart();
     for name in ["static", "dynamic"] {
-        until(&engine, name, |state| matches!(state, State::Running { .. })).await;
+        until(&engine, name, |state| matches!(state, State::Running)).await;
         engine.stop(name, DEADLINE).await.expect("it stops");
         assert!(matches!(engine.state(name).await, Ok(State::Exited(exit)) if exit.code == 0));
         let greetings = docker(&dockerd, &["cp", &format!("{name}:/data/greeting"), "-"]);
@@ -127,7 +126,7 @@ async fn static_and_dynamic_programs_run_without_privileges_and_survive_a_power_
     dockerd.restart();
     assert!(matches!(engine.state("static").await, Ok(State::Exited(_))), "it was stopped on purpose");
     engine.start("static").await.expect("it starts");
-    until(&engine, "static", |state| matches!(state, State::Running { .. })).await;
+    until(&engine, "static", |state| matches!(state, State::Running)).await;
 }
 
 #[tokio::test]
@@ -147,7 +146,7 @@ async fn what_others_made_is_left_alone() {
     assert!(matches!(engine.run(&greedy).await, Err(EngineError::Foreign { .. })));
     let same = engine.run(&Container { volume: "ours".to_owned(), ..container("theirs", &image, &[]) }).await;
     assert!(matches!(same, Err(EngineError::NameTaken { .. })), "{same:?}");
-    assert!(matches!(engine.state("theirs").await, Ok(State::Running { .. })));
+    assert!(matches!(engine.state("theirs").await, Ok(State::Running)));
 
     engine.remove("ours").await.expect("it is removed");
     engine.remove_volume("ours").await.expect("it is removed");

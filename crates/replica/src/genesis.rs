@@ -14,9 +14,9 @@ use smr_consensus::ProtocolName;
 use smr_consensus::config::BadConfig;
 use smr_crypto::dkg::{BadSetup, EncryptionKey};
 use smr_crypto::{Digest, PublicKey};
+use smr_wire::ServiceId;
 use smr_wire::client::Contact;
 use smr_wire::codec::CodecError;
-use smr_wire::{ReplicaId, ServiceId};
 
 use crate::parameters::config::Config;
 use crate::parameters::scheduling::{BadScheduling, Scheduling};
@@ -178,11 +178,6 @@ impl Genesis {
 
     pub fn service(&self) -> ServiceId {
         self.service
-    }
-
-    /// The member with this channel key, if there is one.
-    pub fn member_with_channel(&self, channel: &PublicKey) -> Option<ReplicaId> {
-        self.members.iter().position(|member| member.channel == *channel).map(ReplicaId::at)
     }
 }
 

@@ -5,7 +5,6 @@
 //! A container has a network of its own, and publishes its ports. But at a place with a loopback address it
 //! shares the network of its machine, because the other replicas are not at its own 127.0.0.1.
 
-use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::path::Path;
 use std::time::Duration;
@@ -48,7 +47,7 @@ impl Containers {
             State::Missing => {}
             // A deployment that was interrupted left it. Nothing is lost, because no record knows it.
             _ if agent.token.is_some() => self.remove(agent, Remains::Nothing).await?,
-            State::Running { .. } => return Ok(true),
+            State::Running => return Ok(true),
             _ => return Ok(self.engine.start(&name).await.map(|()| true)?),
         }
         // The file of this process, even if its name belongs to a later build by now.
@@ -76,7 +75,6 @@ impl Containers {
             network,
             millicores: self.place.cores.and_then(|cores| NonZeroU32::new(u32::from(cores) * 1000)),
             memory_bytes: self.place.memory_bytes.and_then(NonZeroU64::new),
-            labels: BTreeMap::new(),
             health: if has_metrics() { health.into() } else { Vec::new() },
         };
         match self.engine.run(&container).await {
@@ -97,7 +95,7 @@ impl Containers {
                     self.engine.remove(name).await?;
                     return Ok(false);
                 }
-                State::Running { .. } | State::Created => sleep(POLL).await,
+                State::Running | State::Created => sleep(POLL).await,
                 _ => break,
             }
         }
@@ -106,7 +104,7 @@ impl Containers {
 
     pub(super) async fn state(&self, agent: &NewAgent) -> AgentState {
         match self.engine.state(&agent.name()).await {
-            Ok(State::Running { .. } | State::Restarting(_)) => AgentState::Runs,
+            Ok(State::Running | State::Restarting(_)) => AgentState::Runs,
             Ok(_) => AgentState::Ended,
             Err(_) => AgentState::Unknown,
         }

@@ -14,10 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_consensus::Group;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
-
-use crate::interface::status::Status;
 
 /// The position that a replica reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,15 +27,6 @@ pub struct Standing {
     pub sealed: Option<Slot>,
 }
 
-impl Standing {
-    /// The position from a replica's status. `is_on_disk` says whether all its promises are on disk.
-    pub fn of(status: &Status, is_on_disk: bool) -> Standing {
-        let Status { votes, decided, sealed, .. } = *status;
-        let configuration = status.voters.configuration;
-        Standing { configuration, votes, decided, sealed: sealed.filter(|_| is_on_disk) }
-    }
-}
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Size {
     /// Number of replicas (n).
@@ -48,10 +36,6 @@ pub struct Size {
 }
 
 impl Size {
-    pub fn of(group: &Group) -> Size {
-        Size { replicas: group.size(), faults: group.faults.into() }
-    }
-
     fn available(self) -> usize {
         self.replicas - self.faults
     }

@@ -45,10 +45,6 @@ impl Parked {
         self.keys.contains(key)
     }
 
-    pub fn len(&self) -> usize {
-        self.places.len()
-    }
-
     pub fn is_empty(&self) -> bool {
         self.places.is_empty()
     }

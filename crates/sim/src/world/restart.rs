@@ -39,7 +39,8 @@ impl World {
             .filter(|(_, machine)| !self.is_correct(**machine) || !self.machines[**machine].remembers)
             .map(|(replica, _)| replica)
             .collect();
-        let size = Size::of(self.replica(self.foremost()).group());
+        let group = self.replica(self.foremost()).group();
+        let size = Size { replicas: group.size(), faults: group.faults.into() };
         match restart::next(&said, size, &faulty) {
             Step::Needless | Step::Wait(_) => {}
             Step::Seal { whom, configuration, slot } => {
@@ -83,7 +84,14 @@ impl World {
 
     fn standing(&self, machine: usize) -> Standing {
         let disk = self.machines[machine].disk.as_ref();
-        Standing::of(&self.status(machine), disk.is_none_or(|disk| disk.is_settled()))
+        let is_on_disk = disk.is_none_or(|disk| disk.is_settled());
+        let status = self.status(machine);
+        Standing {
+            configuration: status.voters.configuration,
+            votes: status.votes,
+            decided: status.decided,
+            sealed: status.sealed.filter(|_| is_on_disk),
+        }
     }
 
     /// A restart certificate that ends `configuration` with `slot`, and names the current trusted cores.
