@@ -269,17 +269,9 @@ async fn first_running<'a>(provider: &dyn Provider, handles: &'a [Handle]) -> Op
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
     #[error("cannot start {program}: {error}")]
-    Start {
-        program: PathBuf,
-        #[source]
-        error: io::Error,
-    },
+    Start { program: PathBuf, error: io::Error },
     #[error("cannot signal process {pid}: {error}")]
-    Signal {
-        pid: u32,
-        #[source]
-        error: io::Error,
-    },
+    Signal { pid: u32, error: io::Error },
     /// The process still exists after it was killed.
     #[error("process {pid} does not exit")]
     Undying { pid: u32 },
@@ -290,11 +282,7 @@ pub enum ProviderError {
     #[error("the machine of the replica answered another question")]
     OtherReply,
     #[error("the place `{place}`: {error}")]
-    Agent {
-        place: PlaceName,
-        #[source]
-        error: AgentError,
-    },
+    Agent { place: PlaceName, error: AgentError },
     #[error("the place `{place}`: {why}")]
     Site { place: PlaceName, why: String },
     #[error(transparent)]

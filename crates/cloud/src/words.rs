@@ -12,10 +12,6 @@ pub(crate) fn names<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> Op
     }
 }
 
-pub(crate) fn counted(count: usize, thing: &str) -> String {
-    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
-}
-
 pub fn span(ms: u64) -> String {
     let seconds = ms / 1000;
     match seconds {

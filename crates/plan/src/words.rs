@@ -52,6 +52,12 @@ pub fn quoted(value: &str) -> String {
     }
 }
 
+/// `1 place`, `2 places`.
+#[must_use]
+pub fn counted(count: usize, thing: &str) -> String {
+    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
+}
+
 /// A list for a sentence: `a, b or c`.
 #[must_use]
 pub fn alternatives<S: AsRef<str>>(words: &[S]) -> String {

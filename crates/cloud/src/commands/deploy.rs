@@ -166,7 +166,7 @@ pub async fn deploy(
         }
         Err(error) => Box::new(error),
     };
-    let has_given_up = matches!(*error, DeployError::Halted { .. } | DeployError::ReplicaEnded { .. });
+    let has_given_up = matches!(*error, DeployError::Halted(_) | DeployError::ReplicaEnded { .. });
     let resumes = known.is_some() && !(options.is_restored && has_given_up);
     Err(match clean(&service, provider, &started, resumes, &error).await {
         Ok(None) => *error,

@@ -32,7 +32,7 @@ pub async fn leave(
 ) -> Result<Option<Departure>, ProviderError> {
     let handles = record.handles();
     let (untouched, stopped): (Vec<ReplicaId>, Vec<ReplicaId>) =
-        (0..handles.len()).map(ReplicaId::at).partition(|replica| handles[replica.index()].is_agent());
+        record.replica_ids().partition(|replica| handles[replica.index()].is_agent());
     if untouched.is_empty() {
         return Ok(None);
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use smr_crypto::threshold::ServiceKey;
 use smr_node::{Cause, NodeStatus, ProgramFault};
+use smr_plan::words::counted;
 use smr_plan::{Blueprint, FaultModel, ServiceName};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
@@ -18,7 +19,6 @@ use crate::inventory::shares;
 use crate::state::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
 use crate::state::record::Record;
 use crate::state::refusal::{DifferingReplay, PartialRestart, Refusal};
-use crate::words::counted;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Diagnosis {

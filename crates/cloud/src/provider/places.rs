@@ -62,6 +62,10 @@ impl Away {
         let (service, replica, port) = (self.service.clone(), self.replica, self.port);
         NewAgent { service, replica, administrator, port, token: None }
     }
+
+    fn failed(&self, error: AgentError) -> ProviderError {
+        ProviderError::Agent { place: self.place.name.clone(), error }
+    }
 }
 
 /// What stays of a replica that is given up.
@@ -136,10 +140,7 @@ impl Link {
         match self.silence().filter(|silence| silence.is_cut_off) {
             Some(_) => {
                 let error = io::Error::new(io::ErrorKind::TimedOut, "the machine does not answer");
-                Err(ProviderError::Agent {
-                    place: away.place.name.clone(),
-                    error: AgentError::Unreachable(error),
-                })
+                Err(away.failed(AgentError::Unreachable(error)))
             }
             None => Ok(()),
         }
@@ -203,7 +204,7 @@ impl Provider for Places {
                 client.obey(administrators).await
             };
             *self.link(away.agent).lock().await = Link::default();
-            sent.await.map_err(|error| ProviderError::Agent { place: away.place.name.clone(), error })
+            sent.await.map_err(|error| away.failed(error))
         })
     }
 
@@ -303,7 +304,7 @@ impl Places {
             client.send_program(program, name).await
         };
         let sent = sent.await;
-        sent.map_err(|error| ProviderError::Agent { place: away.place.name.clone(), error })?;
+        sent.map_err(|error| away.failed(error))?;
         Ok(name)
     }
 
@@ -345,7 +346,7 @@ impl Places {
                 });
                 Ok(Reply::Seen(seen))
             }
-            (Err(error), _) => Err(ProviderError::Agent { place: away.place.name.clone(), error }),
+            (Err(error), _) => Err(away.failed(error)),
         }
     }
 }

@@ -90,8 +90,7 @@ pub async fn backup(
         Some(passphrase) => Some(Encrypted::collect(service, record, provider, passphrase).await?),
     };
     let has_keys = |replica: &ReplicaId| keys.as_ref().is_none_or(|keys| keys.replicas.contains_key(replica));
-    let without_keys: Vec<ReplicaId> =
-        (0..record.replicas.len()).map(ReplicaId::at).filter(|replica| !has_keys(replica)).collect();
+    let without_keys: Vec<ReplicaId> = record.replica_ids().filter(|replica| !has_keys(replica)).collect();
     if without_keys.len() > faults {
         return Err(BackupError::KeysMissing { replicas: without_keys });
     }

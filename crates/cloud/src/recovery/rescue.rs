@@ -165,9 +165,8 @@ pub async fn examine(
     if record.blueprint.durability == Durability::Memory {
         return Err(RescueError::Memory { name: name() });
     }
-    let away: Vec<ReplicaId> = (0..record.replicas.len()).map(ReplicaId::at).collect();
     let away: Vec<ReplicaId> =
-        away.into_iter().filter(|replica| is_away(&record.blueprint, *replica)).collect();
+        record.replica_ids().filter(|replica| is_away(&record.blueprint, *replica)).collect();
     if !away.is_empty() {
         return Err(RescueError::Elsewhere { replicas: away });
     }

@@ -70,11 +70,7 @@ pub enum DeployError {
     #[error(
         "{error}\nThe replicas that were started are stopped again. The data of the service stay in {dir}, with a replica.log of each replica"
     )]
-    NotResumed {
-        #[source]
-        error: Box<DeployError>,
-        dir: PathBuf,
-    },
+    NotResumed { error: Box<DeployError>, dir: PathBuf },
     /// No order leads to the wanted group.
     #[error(
         "the members of `{name}` cannot be changed while it runs: at most f replicas are exchanged at a time, and it was made to survive \
@@ -168,11 +164,7 @@ pub enum DeployError {
          started. {}; to do without a TPM, say trusted_hardware = \"software\" in [wish]",
         reach_it(device, error)
     )]
-    NoTpm {
-        device: Device,
-        #[source]
-        error: io::Error,
-    },
+    NoTpm { device: Device, error: io::Error },
     #[error("replica {replica} ended by itself: {why}")]
     ReplicaEnded { replica: usize, why: String },
     /// A replica's public file is unusable, or a request to it has failed.
@@ -193,8 +185,8 @@ pub enum DeployError {
         "only {agreed} replicas state the same service key, but {needed} have to; do not use this service"
     )]
     NoAgreement { agreed: usize, needed: usize },
-    #[error("replica {replica} cannot continue: {why}")]
-    Halted { replica: ReplicaId, why: String },
+    #[error(transparent)]
+    Halted(#[from] GivenUp),
     /// Another program would execute commands again that were already answered.
     #[error("too few replicas have finished what they were asked under it. {REPLACE}")]
     Unfinished,
@@ -205,10 +197,7 @@ pub enum DeployError {
     #[error("{program} was rebuilt, and the service has no working copy of the previous build")]
     Rebuilt { program: PathBuf },
     #[error("{error}\nThat is the old program, which has to finish before the new one takes over")]
-    OldProgram {
-        #[source]
-        error: Box<DeployError>,
-    },
+    OldProgram { error: Box<DeployError> },
     #[error(
         "the copy of the program that `{name}` runs is gone; `smrcloud down {name}` and `smrcloud up` make another one"
     )]
@@ -221,18 +210,9 @@ pub enum DeployError {
     File(#[from] FileError),
     /// A new service failed, and its replicas were stopped.
     #[error("{error}\nNothing is left running; logs are kept in {kept}")]
-    Failed {
-        #[source]
-        error: Box<DeployError>,
-        kept: PathBuf,
-    },
+    Failed { error: Box<DeployError>, kept: PathBuf },
     #[error("{error}\nCleaning up failed as well ({cleaning}); try `smrcloud down {name}`")]
-    NotUndone {
-        #[source]
-        error: Box<DeployError>,
-        cleaning: Box<DeployError>,
-        name: ServiceName,
-    },
+    NotUndone { error: Box<DeployError>, cleaning: Box<DeployError>, name: ServiceName },
 }
 
 /// A replica that runs and may follow earlier clients and settings.
@@ -241,12 +221,6 @@ pub enum DeployError {
 pub struct NotConfigured {
     pub replica: ReplicaId,
     pub why: String,
-}
-
-impl From<GivenUp> for DeployError {
-    fn from(GivenUp { replica, why }: GivenUp) -> DeployError {
-        DeployError::Halted { replica, why }
-    }
 }
 
 impl DeployError {
@@ -259,7 +233,7 @@ impl DeployError {
         match self {
             DeployError::Refused { refusal, blueprint } => Some(refusal.help(blueprint)),
             DeployError::NotResumed { error, .. } => error.help(),
-            DeployError::Failed { error, .. } if matches!(**error, DeployError::Halted { .. }) => Some(
+            DeployError::Failed { error, .. } if matches!(**error, DeployError::Halted(_)) => Some(
                 "a state from a backup needs a program that can read it: `smrcloud restore --program FILE` names one".to_owned(),
             ),
             DeployError::OldProgram { .. } => Some(REPLACE.to_owned()),
@@ -271,7 +245,7 @@ impl DeployError {
     pub(crate) fn under_the_old_program(self) -> DeployError {
         match self {
             DeployError::ReplicaEnded { .. }
-            | DeployError::Halted { .. }
+            | DeployError::Halted(_)
             | DeployError::TooSlow { .. }
             | DeployError::Rebuilt { .. } => DeployError::OldProgram { error: Box::new(self) },
             _ => self,

@@ -6,7 +6,7 @@ use super::{Facts, Refusal, choice};
 use crate::blueprint::{Blueprint, Choice};
 use crate::description::{Description, FaultModel};
 use crate::place::{Host, Place, PlaceName, ZoneName};
-use crate::words::alternatives;
+use crate::words::{alternatives, counted};
 
 /// The place of each replica, by its number. Empty if the description names no places.
 ///
@@ -179,10 +179,6 @@ fn shared_machines(blueprint: &Blueprint) -> Vec<String> {
 /// A list of names for a sentence: `a, b and c`.
 fn and<S: AsRef<str>>(names: &[S]) -> String {
     alternatives(names).replace(" or ", " and ")
-}
-
-fn counted(count: usize, what: &str) -> String {
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
 #[cfg(test)]

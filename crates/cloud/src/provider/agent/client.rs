@@ -190,9 +190,9 @@ impl AgentError {
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     #[error("cannot reach the agent: {0}")]
-    Unreachable(#[source] io::Error),
+    Unreachable(io::Error),
     #[error("the connection to the agent broke: {0}")]
-    Broken(#[source] io::Error),
+    Broken(io::Error),
     #[error("another program answers there, which does not know the token of the agent")]
     Stranger,
     #[error("the agent refuses: {0}")]

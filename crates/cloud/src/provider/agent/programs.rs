@@ -104,7 +104,7 @@ pub(super) enum ReceiveError {
     #[error("the program ended too early")]
     Short,
     #[error("the connection broke: {0}")]
-    Broken(#[source] io::Error),
+    Broken(io::Error),
     #[error("the program that arrived is another one, {received}")]
     Other { received: Digest },
     #[error(transparent)]

@@ -375,11 +375,7 @@ pub enum ServeError {
     #[error("port {port} is in use")]
     Taken { port: u16 },
     #[error("cannot listen at port {port}: {error}")]
-    Bind {
-        port: u16,
-        #[source]
-        error: io::Error,
-    },
+    Bind { port: u16, error: io::Error },
     #[error(transparent)]
     File(#[from] FileError),
     #[error(transparent)]

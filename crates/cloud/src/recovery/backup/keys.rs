@@ -74,11 +74,11 @@ impl Encrypted {
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     #[error("cannot encrypt the keys: {0}")]
-    Encrypt(#[source] Unsealable),
+    Encrypt(Unsealable),
     #[error("the passphrase is wrong")]
     Passphrase,
     #[error("cannot decrypt the keys: {0}")]
-    Decrypt(#[source] Unsealable),
+    Decrypt(Unsealable),
 }
 
 #[cfg(test)]
