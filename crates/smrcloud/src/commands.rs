@@ -1,4 +1,5 @@
 //! The verbs. Each one has a file with its arguments and its code, a `mod` line, and a line in the list.
+//! Those that only pass their arguments on share `entry_points`.
 
 mod administrator;
 mod agent;
@@ -14,6 +15,7 @@ mod completion;
 mod deployment_words;
 mod descriptor;
 mod down;
+mod entry_points;
 mod gateway;
 mod image;
 mod init;
@@ -23,11 +25,8 @@ mod older_supervisor;
 mod plan;
 mod probe;
 mod refresh;
-mod rehearse;
 mod rejuvenate;
 mod replace;
-mod replay;
-mod replica;
 mod rescue;
 mod rescue_words;
 mod restore;
@@ -37,7 +36,6 @@ mod simulate;
 mod status;
 mod supervise;
 mod trial;
-mod trusted_core;
 mod up;
 mod zone;
 
@@ -183,15 +181,15 @@ verbs! {
         Probe: probe;
         /// Run one replica; `up` does this.
         #[command(hide = true)]
-        Replica: replica;
+        Replica: entry_points;
         /// Try this program on the state of a service; `up` does this.
         #[command(hide = true)]
-        Rehearse: rehearse;
+        Rehearse: entry_points;
         /// Execute the log of a stopped service; `rescue` does this.
         #[command(hide = true)]
-        Replay: replay;
+        Replay: entry_points;
         /// Run the trusted core of a replica; the replica does this.
         #[command(hide = true)]
-        TrustedCore: trusted_core;
+        TrustedCore: entry_points;
     }
 }

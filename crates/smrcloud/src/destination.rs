@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use smr_node::files::{FileError, Secrecy};
 
-use crate::input::is_dash;
+use crate::input::{directory_of, is_dash};
 use crate::output::{Channel, Trouble};
 
 /// Most symbolic links in a row, as for Linux.
@@ -114,8 +114,7 @@ impl Destination {
             }
             let Some((draft, path)) = &self.draft else { return Ok(()) };
             fs::rename(draft, path)?;
-            let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-            File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+            File::open(directory_of(path))?.sync_all()
         };
         finish().map_err(|error| failed(&self.name, error))
     }

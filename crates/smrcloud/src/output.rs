@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::io::{ErrorKind, IsTerminal, Write, stderr, stdout};
+use std::io::{ErrorKind, IsTerminal, Write, stderr, stdin, stdout};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
 use smr_plan::words::{WIDTH, wrap};
 use smr_plan::{Problem, Problems};
@@ -83,9 +84,17 @@ impl Output {
         to_stderr(&text);
     }
 
-    /// Whether a progress bar makes sense.
-    pub(crate) fn is_lively(self) -> bool {
-        !self.json && stderr().is_terminal()
+    /// A progress bar in this template, which only people at a terminal see.
+    pub(crate) fn bar(self, length: Option<u64>, template: &str) -> ProgressBar {
+        let is_shown = !self.json && stderr().is_terminal();
+        let target = if is_shown { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
+        let style = ProgressStyle::with_template(template).expect("a valid template");
+        ProgressBar::with_draw_target(length, target).with_style(style)
+    }
+
+    /// Whether a person can answer questions.
+    pub(crate) fn is_interactive(self) -> bool {
+        !self.json && stdin().is_terminal() && stdout().is_terminal() && stderr().is_terminal()
     }
 
     /// Prints an error and returns its exit code.
@@ -154,9 +163,11 @@ pub(crate) fn complain(text: &str) {
     if stderr().is_terminal() { to_stderr(&fitted(text)) } else { to_stderr(text) }
 }
 
-/// Prints a question to standard error. The user types the answer after it.
-pub(crate) fn ask(question: &str) -> std::io::Result<()> {
-    write(stderr(), question, " ")
+/// Prints a question to standard error. Returns the line that the user types after it.
+pub(crate) fn ask(question: &str) -> std::io::Result<String> {
+    write(stderr(), question, " ")?;
+    let mut answer = String::new();
+    stdin().read_line(&mut answer).map(|_| answer)
 }
 
 /// All output passes through here, because it may contain untrusted text. Pipes and files get the bytes as

@@ -1,10 +1,10 @@
 //! Shared parts of several commands: services by name, clients, a runtime.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use smr_client::{Client, Config};
-use smr_cloud::{Home, Places, Record, RecordStore, ServiceDir};
+use smr_cloud::{DeployOptions, Home, Places, Record, RecordStore, ServiceDir};
 use smr_plan::ServiceName;
 use smr_wire::Descriptor;
 use tokio::signal::unix::{SignalKind, signal};
@@ -26,6 +26,11 @@ pub(crate) fn home() -> Result<Home, Trouble> {
 /// The machines on which services of this user run.
 pub(crate) fn places() -> Result<Places, Trouble> {
     home().map(Places::new)
+}
+
+/// The usual options. The paths of a description are relative to `base`.
+pub(crate) fn options(base: impl Into<PathBuf>) -> Result<DeployOptions, Trouble> {
+    Ok(DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, base.into()))
 }
 
 pub(crate) fn name(text: &str) -> Result<ServiceName, Trouble> {

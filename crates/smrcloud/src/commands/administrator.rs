@@ -5,7 +5,6 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use smr_cloud::DeployOptions;
 use smr_cloud::key_shares::{join, split};
 use smr_cloud::rekey::rekey;
 use smr_crypto::PublicKey;
@@ -62,7 +61,7 @@ impl Administrator {
             Verb::Rekey { service } => {
                 let ((service, _), places) = (services::service(&service)?, services::places()?);
                 output.progress("the replicas get the new key of the administrator")?;
-                let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, ".".into());
+                let options = services::options(".")?;
                 let rekeyed = services::runtime()?
                     .block_on(rekey(&service, &options, &places))
                     .map_err(Trouble::new)?;

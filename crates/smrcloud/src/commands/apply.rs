@@ -1,6 +1,6 @@
 //! `smrcloud apply`: changes a service while it runs.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -8,6 +8,7 @@ use smr_cloud::apply::{change_plan, dry_run};
 use smr_cloud::{DeployOptions, Wish};
 
 use super::{atomicity, change_words, replace, up};
+use crate::input::directory_of;
 use crate::output::{Output, Trouble};
 use crate::services;
 
@@ -38,11 +39,8 @@ impl Apply {
         if self.withdraw {
             return replace::fulfil(&service, Wish::Withdrawal, output);
         }
-        let binary = std::env::current_exe().map_err(Trouble::new)?;
-        let parent = self.description.parent().filter(|parent| *parent != Path::new(""));
-        let base = parent.unwrap_or(Path::new(".")).to_owned();
-        let keeps_program = known.is_some();
-        let options = DeployOptions { keeps_program, may_run: true, ..DeployOptions::new(binary, base) };
+        let options = services::options(directory_of(&self.description))?;
+        let options = DeployOptions { keeps_program: known.is_some(), may_run: true, ..options };
         if self.dry_run {
             let places = services::places()?;
             let changes = services::runtime()?.block_on(dry_run(&service, &blueprint, &options, &places));

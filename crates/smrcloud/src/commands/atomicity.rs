@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use smr_cloud::scheduler::{described_atomicity, running_atomicity};
-use smr_cloud::{DeployError, DeployOptions, health};
+use smr_cloud::{DeployError, health};
 use smr_plan::{Application, Atomicity, Blueprint, ServiceName};
 use smr_transport::untrusted::one_line;
 
+use crate::input::directory_of;
 use crate::output::Trouble;
 use crate::services;
 
@@ -23,9 +24,7 @@ pub(super) fn described(
     let (Ok(home), Ok(scratch)) = (services::home(), tempfile::tempdir()) else {
         return unknown("it needs a home directory and a temporary one to start.".to_owned());
     };
-    let binary = std::env::current_exe().map_err(Trouble::new)?;
-    let base = description.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-    let options = DeployOptions::new(binary, base.to_owned());
+    let options = services::options(directory_of(description))?;
     match services::runtime()?.block_on(described_atomicity(&home, blueprint, &options, scratch.path())) {
         Ok(program) => Ok(Ok(program)),
         Err(error @ DeployError::AtomicWithOwnSnapshot { .. }) => Err(Trouble::new(error)),

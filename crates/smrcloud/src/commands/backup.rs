@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
 use smr_node::files::Secrecy;
 
+use super::deployment_words::listed;
 use crate::destination::{Destination, Target};
 use crate::output::{Output, Trouble, fitted};
 use crate::passphrase::Passphrase;
@@ -38,7 +38,7 @@ impl Backup {
         let passphrase = self.with_keys.then(|| Passphrase::New.read(self.passphrase_file.as_deref()));
         let (passphrase, provider) = (passphrase.transpose()?, services::places()?);
         let mut to = Destination::open(&self.file, &target, Secrecy::Secret)?.for_binary()?;
-        let bar = bar(output);
+        let bar = output.bar(None, "{bar:30} {pos}/{len} {msg}");
         let on_progress = |step| match step {
             Step::Checkpoint => bar.set_message("the service takes a checkpoint"),
             Step::Written { sections, of } => {
@@ -69,14 +69,6 @@ impl Backup {
     }
 }
 
-fn bar(output: Output) -> ProgressBar {
-    if !output.is_lively() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg}").expect("a valid template");
-    ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_style(style)
-}
-
 fn words(made: &BackedUp, target: &Target) -> String {
     let (subject, file) = match target {
         Target::File(_) => (made.file.display().to_string(), made.file.display().to_string()),
@@ -87,11 +79,10 @@ fn words(made: &BackedUp, target: &Target) -> String {
     } else {
         "It has no keys, so a restored service gets a new service key."
     };
-    let without: Vec<String> = made.without_keys.iter().map(ToString::to_string).collect();
-    let without = match &without[..] {
+    let without = match &made.without_keys[..] {
         [] => String::new(),
         replicas => {
-            format!("\nThe keys of replica {} are missing, because it did not answer.", replicas.join(", "))
+            format!("\nThe keys of replica {} are missing, because it did not answer.", listed(replicas))
         }
     };
     fitted(&format!(

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
-use indicatif::{ProgressBar, ProgressStyle};
 use smr_bench::{
     COMMANDS_BYTES_MAX, Clients, CommandFile, CommandReport, CommandRun, Counted, Counts, Errors, Fit,
     Length, Report, Run, WORKLOAD_BYTES_MAX, Workload, standard,
@@ -93,7 +92,7 @@ impl Bench {
         })?;
         let (deployed, time) = (services::service(&self.service).ok(), self.seconds.unwrap_or(COMMANDS_TIME));
         let before = counted(deployed.as_ref());
-        let bar = bar(output, time.as_secs(), "measuring {bar:40} {pos}/{len} s");
+        let bar = output.bar(Some(time.as_secs()), "measuring {bar:40} {pos}/{len} s");
         let report = run.measure(&name, time, &|| bar.set_position(bar.elapsed().as_secs()));
         bar.finish_and_clear();
         let report = report.with_cost(before.as_ref(), counted(deployed.as_ref()).as_ref());
@@ -180,11 +179,10 @@ impl Bench {
         let before = counted(deployed.as_ref());
         let bar = match length.operations {
             Some(operations) => {
-                bar(output, operations, "measuring {bar:40} {pos}/{len} operations, {eta} left")
+                output.bar(Some(operations), "measuring {bar:40} {pos}/{len} operations, {eta} left")
             }
-            None => {
-                bar(output, length.time.unwrap_or_default().as_secs(), "measuring {bar:40} {pos}/{len} s")
-            }
+            None => output
+                .bar(Some(length.time.unwrap_or_default().as_secs()), "measuring {bar:40} {pos}/{len} s"),
         };
         let progress = |begun| {
             bar.set_position(if length.operations.is_some() { begun } else { bar.elapsed().as_secs() });
@@ -196,7 +194,7 @@ impl Bench {
 }
 
 fn load(run: &Run, records: u64, service: &str, output: Output) -> Result<(), Trouble> {
-    let bar = bar(output, records, "loading  {bar:40} {pos}/{len} records, {eta} left");
+    let bar = output.bar(Some(records), "loading  {bar:40} {pos}/{len} records, {eta} left");
     let began = Instant::now();
     let loaded = run.load(&|begun| bar.set_position(begun));
     bar.finish_and_clear();
@@ -223,12 +221,6 @@ fn counted(deployed: Option<&(ServiceDir, Record)>) -> Option<Counted> {
         cpu_us: status.cpu_us,
     };
     Some(Counted(seen.replicas.iter().map(|replica| replica.status().map(counts)).collect()))
-}
-
-fn bar(output: Output, length: u64, template: &str) -> ProgressBar {
-    let bar = if output.is_lively() { ProgressBar::new(length) } else { ProgressBar::hidden() };
-    bar.set_style(ProgressStyle::with_template(template).expect("a valid template"));
-    bar
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! `smrcloud down`: stops a service, or deletes it.
 
 use std::fmt::Display;
-use std::io::{IsTerminal, stderr, stdin, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -83,15 +82,12 @@ async fn deletes_state(home: &Home, name: &ServiceName, provider: &dyn Provider)
 /// Warns that the state is about to be deleted. On a terminal, the user decides.
 fn is_wanted(name: &ServiceName, output: Output) -> bool {
     let warning = format!("{name} keeps its state in memory only: what it stores is deleted when it stops.");
-    let is_interactive = stdin().is_terminal() && stdout().is_terminal() && stderr().is_terminal();
-    if output.json || !is_interactive {
+    if !output.is_interactive() {
         output.note(&warning);
         return true;
     }
     let question = fitted(&format!("{warning}\nStop it (`--yes` answers this beforehand)? [y/N]"));
-    let mut answer = String::new();
-    let answered = ask(&question).and_then(|()| stdin().read_line(&mut answer));
-    answered.is_ok() && matches!(answer.trim(), "y" | "Y" | "yes")
+    ask(&question).is_ok_and(|answer| matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
 pub(crate) fn words(removed: &Removed) -> String {

@@ -24,11 +24,9 @@ pub(crate) struct Rejuvenate {
     every: Option<Interval>,
 }
 
+/// `None`: never.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Interval {
-    Never,
-    Every(Duration),
-}
+struct Interval(Option<Duration>);
 
 #[derive(Serialize)]
 struct Planned {
@@ -39,13 +37,9 @@ struct Planned {
 impl Rejuvenate {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (service, record) = services::service(&self.service)?;
-        let Some(every) = self.every else {
+        let Some(Interval(every)) = self.every else {
             let all = (0..record.blueprint.replicas).map(ReplicaId).collect();
             return fulfil(&service, Wish::Replicas(all), output);
-        };
-        let every = match every {
-            Interval::Never => None,
-            Interval::Every(every) => Some(every),
         };
         services::runtime()?.block_on(rejuvenate_every(&service, every)).map_err(Trouble::new)?;
         let planned =
@@ -64,10 +58,10 @@ const EVERY: Quantity =
 
 fn interval(text: &str) -> Result<Interval, String> {
     if text.trim().eq_ignore_ascii_case("never") {
-        return Ok(Interval::Never);
+        return Ok(Interval(None));
     }
     let every_ms = EVERY.read(text).map_err(|bad| format!("{bad}, or \"never\""))?;
-    Ok(Interval::Every(Duration::from_millis(every_ms)))
+    Ok(Interval(Some(Duration::from_millis(every_ms))))
 }
 
 #[cfg(test)]
@@ -76,7 +70,7 @@ mod tests {
 
     #[test]
     fn intervals_are_read_as_people_write_them() {
-        let every = |seconds| Ok(Interval::Every(Duration::from_secs(seconds)));
+        let every = |seconds| Ok(Interval(Some(Duration::from_secs(seconds))));
         for (text, read) in [
             ("1h", every(3600)),
             (" 30 min", every(1800)),
@@ -86,7 +80,7 @@ mod tests {
         ] {
             assert_eq!(interval(text), read, "{text}");
         }
-        assert_eq!(interval("Never"), Ok(Interval::Never));
+        assert_eq!(interval("Never"), Ok(Interval(None)));
         for bad in ["", "1", "0h", "30s", "-1h", "366d", "99999999999999999999d"] {
             assert!(interval(bad).is_err(), "{bad}");
         }

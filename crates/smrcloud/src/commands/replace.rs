@@ -1,10 +1,9 @@
 //! `smrcloud replace`: a new replica takes the place of another one.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::{DeployOptions, ServiceDir, Wish, apply};
+use smr_cloud::{ServiceDir, Wish, apply};
 use smr_wire::ReplicaId;
 
 use super::deployment_words;
@@ -29,7 +28,7 @@ impl Replace {
 
 pub(super) fn fulfil(service: &ServiceDir, wish: Wish, output: Output) -> Result<ExitCode, Trouble> {
     let (provider, mut log) = (services::places()?, Log::new(output));
-    let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, PathBuf::from("."));
+    let options = services::options(".")?;
     let (has, done) = match wish {
         Wish::Replicas(_) => ("new replicas, and the same service key", "the replicas are replaced"),
         Wish::Group(_) | Wish::Withdrawal => ("no change under way", "the change is withdrawn"),

@@ -1,7 +1,6 @@
 //! `smrcloud rescue`: reports what is left of a service that lost more replicas than it survives, and
 //! continues it after a confirmation.
 
-use std::io::{IsTerminal, stderr, stdin, stdout};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -61,8 +60,7 @@ impl Rescue {
         let (service, _) = services::service(&self.service)?;
         let (home, provider, runtime) = (services::home()?, services::places()?, services::runtime()?);
         let base = std::env::current_dir().map_err(Trouble::new)?;
-        let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, base);
-        let options = DeployOptions { is_supervised: true, ..options };
+        let options = DeployOptions { is_supervised: true, ..services::options(base)? };
         let choices = Choices {
             without: self.without.iter().copied().map(ReplicaId).collect(),
             log: match (self.from_checkpoint, self.accept_replay) {
@@ -112,8 +110,7 @@ fn trouble(error: RescueError) -> Trouble {
 
 /// Whether the user confirms the rescue on a terminal.
 fn is_wanted(report: &Report, output: Output) -> bool {
-    let is_interactive = stdin().is_terminal() && stdout().is_terminal() && stderr().is_terminal();
-    if output.json || !is_interactive {
+    if !output.is_interactive() {
         output.note(&format!(
             "\nNothing was changed. `smrcloud rescue {} --yes` continues the service.",
             report.name
@@ -122,9 +119,7 @@ fn is_wanted(report: &Report, output: Output) -> bool {
     }
     let question =
         "\nType the name of the service to continue it with this state, or anything else to leave it:";
-    let mut answer = String::new();
-    let answered = ask(&fitted(question)).and_then(|()| stdin().read_line(&mut answer));
-    answered.is_ok() && answer.trim() == report.name.as_str()
+    ask(&fitted(question)).is_ok_and(|answer| answer.trim() == report.name.as_str())
 }
 
 /// Checks a statement for a client that knows the old service.

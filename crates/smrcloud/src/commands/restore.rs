@@ -63,8 +63,7 @@ impl Restore {
             *path = program.display().to_string();
             blueprint.programs.clear();
         }
-        let base = std::env::current_dir().map_err(Trouble::new)?;
-        let options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, base);
+        let options = services::options(std::env::current_dir().map_err(Trouble::new)?)?;
         let packs = Vec::from_iter(program.filter(|_| blueprint.application.is_separate()));
         let options = DeployOptions { is_supervised: true, packs, ..options };
         let keeps_key = backup.has_keys() && !self.new_key;

@@ -1,6 +1,6 @@
 //! `smrcloud supervise`: keeps a service running without a terminal. `up --detach` and systemd start it.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
@@ -47,8 +47,7 @@ impl Supervise {
         let _ = rustix::process::setsid();
         let (service, _) = services::service(&self.service)?;
         log::begin(&service.path().join(LOG_FILE));
-        let binary = std::env::current_exe().map_err(Trouble::new)?;
-        let options = DeployOptions::new(binary, PathBuf::from("/"));
+        let options = services::options("/")?;
         let tpm = self.tpm.unwrap_or(options.tpm);
         let options = DeployOptions { tpm, lifetime: Lifetime::Detached, keeps_program: true, ..options };
         let keeper =

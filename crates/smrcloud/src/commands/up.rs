@@ -21,6 +21,7 @@ use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 use super::self_test::SelfTest;
 use super::{atomicity, deployment_words, down, plan, supervise};
 use crate::arguments::own_name;
+use crate::input::directory_of;
 use crate::output::{Log, Output, Trouble, Unwritten, fitted};
 use crate::services::{self, Stop};
 
@@ -72,11 +73,8 @@ impl Up {
         if known.is_none() {
             output.progress(&format!("{}\n", plan::short(&blueprint, &self.description)))?;
         }
-        let binary = std::env::current_exe().map_err(Trouble::new)?;
-        let parent = self.description.parent().filter(|parent| *parent != Path::new(""));
-        let base = parent.unwrap_or(Path::new(".")).to_owned();
         let lifetime = if self.detach { Lifetime::Detached } else { Lifetime::WithParent };
-        let options = DeployOptions::new(binary, base);
+        let options = services::options(directory_of(&self.description))?;
         let tpm = self.tpm.unwrap_or(options.tpm);
         let losses = if self.rescue { Losses::Allowed } else { Losses::Refused };
         let (trusts_copies, replaces_program) = (self.trust_copies, self.replace_program);

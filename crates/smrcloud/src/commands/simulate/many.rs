@@ -3,7 +3,6 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use smr_sim::Summary;
 
@@ -22,9 +21,8 @@ pub(super) fn run_all<Make, Run, Outcome>(
     Make: Fn() -> Run + Sync,
     Run: FnMut(u64) -> Outcome,
 {
-    let bar = if output.is_lively() { ProgressBar::new(count) } else { ProgressBar::hidden() };
     let style = format!("{{bar:40}} {{pos}}/{{len}} {of_what}, {{per_sec}}, {{eta}} left");
-    bar.set_style(ProgressStyle::with_template(&style).expect("a valid template"));
+    let bar = output.bar(Some(count), &style);
     let numbers = Mutex::new(numbers);
     let tally = Mutex::new(&mut tally);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
