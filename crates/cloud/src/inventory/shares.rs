@@ -52,7 +52,7 @@ mod tests {
         let record = Record::new(blueprint("kv", 1));
         let by = |accusers: u16| {
             let accuse = |status: &mut NodeStatus| {
-                status.accused.extend((status.replica.0 < accusers).then_some(ReplicaId(3)))
+                status.accused.extend((status.replica.0 < accusers).then_some(ReplicaId(3)));
             };
             problems(&record, &four_with(accuse))
         };

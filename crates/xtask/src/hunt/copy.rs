@@ -20,8 +20,8 @@ const PROGRAMS: [&str; 5] = ["runs", "sim_suite", "app", "cloud", "uds"];
 /// The root of `sim_suite`.
 const SUITE: &str = "crates/sim/tests/main.rs";
 
-/// Targets that the product does not have. For the three crates these are their unit tests. As targets of their
-/// own, they are built without the tests of other crates, but with the same features, so compiled
+/// Targets that the product does not have. For the three crates these are their unit tests. As targets of
+/// their own, they are built without the tests of other crates, but with the same features, so compiled
 /// dependencies are reused.
 const TARGETS: [(&str, &str); 4] = [
     ("crates/sim/Cargo.toml", "name = \"runs\"\npath = \"../../bugs/runs.rs\"\nharness = false\n"),
