@@ -1,4 +1,4 @@
-//! Starts and stops replicas. A new provider needs a module here and a variant of [`Handle`].
+//! Starts and stops replicas. A new kind of place needs a module here and a variant of `Site`.
 
 pub mod agent;
 mod docker;

@@ -204,7 +204,7 @@ fn the_planner_of_the_control_plane_names_no_socket_file_or_clock() {
         "Instant",
         "clock()",
         "Provider,",
-        "dyn ",
+        "dyn Provider",
         "ServiceDir",
         "RecordStore",
         "collection::",

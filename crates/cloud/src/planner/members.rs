@@ -148,7 +148,11 @@ impl Round<'_> {
                 && replica.0 < change.blueprint.replicas
         };
         let staying = self.replicas.iter().filter(stays);
-        let coming = staying.clone().find(|health| comes(health));
+        // Without a further order, a member that hangs only delays the end, also that of a withdrawal.
+        let is_last = change.replaced.is_empty()
+            && change.refresh.is_none()
+            && change.blueprint.replicas == self.record.blueprint.replicas;
+        let coming = staying.clone().find(|health| comes(health) && !(is_last && health.status().is_none()));
         let is_fetching = coming.is_some_and(|health| health.status().is_some())
             && !change.only_refreshes(&self.record.blueprint);
         let coming = coming.map(|health| Wait::CaughtUp { replica: health.replica });
@@ -244,7 +248,7 @@ impl Round<'_> {
             let seen = self.inventory.machines.get(replica.index());
             match seen {
                 Some(_) if change.replaced.contains(&replica) => {
-                    self.take_away(replica, Absence::Replacement)?
+                    self.take_away(replica, Absence::Replacement)?;
                 }
                 Some(seen) if seen.location.runs() => {
                     if let Some(file) = seen.current() {
@@ -302,8 +306,8 @@ impl Round<'_> {
         let Some((model, file)) = other.zip(seen.current()) else { return Ok(public.member()) };
         let incarnation = match file.incarnations {
             Some(incarnations) => incarnations.under(model),
-            // A replica that waits for its genesis has only one.
-            None if !seen.has_genesis => file.replica.incarnation,
+            // A new replica has only one until it has read its genesis.
+            None if !self.is_member(replica) => file.replica.incarnation,
             None => {
                 let why = "its program or its agent is of an earlier release; `smrcloud up` replaces them";
                 return Err(DeployError::unclear(replica, why));

@@ -111,7 +111,12 @@ impl Membership {
         if keys.len() != 3 * count {
             return Err(Misfit::SameKey);
         }
-        match (0..).zip(&self.members).find(|(_, member)| !member.encryption.is_valid()) {
+        // A check takes as long as a signature, and the stand-ins of a plan all have the same key.
+        let mut last = None;
+        let mut others = (0..)
+            .zip(&self.members)
+            .filter(|(_, member)| last.replace(member.encryption) != Some(member.encryption));
+        match others.find(|(_, member)| !member.encryption.is_valid()) {
             Some((replica, _)) => Err(Misfit::Encryption(ReplicaId(replica))),
             None => Ok(()),
         }
