@@ -173,10 +173,18 @@ impl Round<'_> {
         let failing = &change.replaced & &self.those(|health| health.part() == Part::None);
         // The service lacks these replicas already, and cannot spare another one before they are replaced.
         let first = [&vacant, &failing].into_iter().find(|replicas| !replicas.is_empty());
-        let stages = stages(here, wanted, first.unwrap_or(&change.replaced));
-        let stages =
-            stages.ok_or_else(|| DeployError::Unchangeable { name: change.blueprint.name.clone() })?;
-        let stage = stages.into_iter().next().or_else(|| self.refresh(present).then(|| Stage::refresh(here)));
+        let unchangeable = || DeployError::Unchangeable { name: change.blueprint.name.clone() };
+        let mut planned = stages(here, wanted, first.unwrap_or(&change.replaced)).ok_or_else(unchangeable)?;
+        // A group shrinks at its end, and needs the replicas that leave later until then.
+        let leaves_later = |replica: &ReplicaId| {
+            replica.index() >= wanted.replicas
+                && planned.first().is_some_and(|stage| !stage.leave.contains(replica))
+        };
+        if let Some(first) = first.filter(|first| first.iter().any(leaves_later)) {
+            planned = stages(here, here, first).ok_or_else(unchangeable)?;
+        }
+        let stage =
+            planned.into_iter().next().or_else(|| self.refresh(present).then(|| Stage::refresh(here)));
         // Earlier releases accept no order for members.
         let is_open = |order: &&Reconfiguration| {
             (order.configuration, &order.before) == (present.configuration, &present.voters)

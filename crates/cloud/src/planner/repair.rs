@@ -71,6 +71,7 @@ impl Round<'_> {
 
     pub(super) fn repair(&mut self, diagnosis: &Diagnosis) {
         self.memory.restarts.now = self.now.elapsed;
+        self.memory.restarts.attempts.retain(|replica, _| replica.index() < diagnosis.n);
         for status in statuses(self.replicas).filter(|status| status.votes) {
             if self.outlasts(Condition::Votes(status.replica), WELL_AFTER) {
                 self.memory.restarts.attempts.remove(&status.replica);
@@ -229,13 +230,12 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Whether the change in the record replaces or removes this replica, or is about to let it join.
+    /// Whether the change in the record replaces this replica, or is about to let it join.
     fn is_replaced(&self, replica: ReplicaId) -> bool {
-        self.record.change.as_ref().is_some_and(|change| {
-            change.replaced.contains(&replica)
-                || replica.0 >= change.blueprint.replicas
-                || !self.is_member(replica)
-        })
+        self.record
+            .change
+            .as_ref()
+            .is_some_and(|change| change.replaced.contains(&replica) || !self.is_member(replica))
     }
 
     fn ask_for(&mut self, wish: Wish, repair: Repair) -> Planned {

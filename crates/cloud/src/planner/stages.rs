@@ -11,7 +11,6 @@ use smr_crypto::dkg::{DecryptionKey, EncryptionKey};
 use smr_plan::Blueprint;
 use smr_replica::{Member, Membership, Reconfiguration, Voters};
 use smr_wire::ReplicaId;
-use smr_wire::client::FaultModel;
 
 use crate::state::error::DeployError;
 
@@ -88,14 +87,11 @@ impl Stage {
 /// The orders from the group `here` to the `wanted` one, with new members at the places in `replaced`.
 /// Places are refilled one after the other. `None` if the group cannot be changed so while it runs.
 ///
-/// While clients believe single replicas, a protocol for lying machines has to wait until all replicas are
-/// new; see [`crate::planner::preparation`].
+/// Replacements come first. An order that also shrinks the group would need more members to work, and a
+/// protocol for lying machines needs replicas that clients never trusted; see [`crate::planner::preparation`].
 pub(crate) fn stages(here: Shape, wanted: Shape, replaced: &BTreeSet<ReplicaId>) -> Option<Vec<Stage>> {
-    let [now, then] = [here, wanted].map(|shape| shape.protocol.profile().model);
-    if now != FaultModel::Crash || then == now {
-        return stages_at_once(here, wanted, replaced);
-    }
-    let mut stages = stages_at_once(here, here, replaced)?;
+    let staying = replaced.iter().copied().filter(|replica| replica.index() < wanted.replicas).collect();
+    let mut stages = stages_at_once(here, here, &staying)?;
     stages.extend(stages_at_once(here, wanted, &BTreeSet::new())?);
     Some(stages)
 }

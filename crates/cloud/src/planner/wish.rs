@@ -38,7 +38,7 @@ impl Wish {
         let due = record.change.as_ref().map(|change| &change.replaced & erased).unwrap_or_default();
         self.note(record)?;
         if let Some(change) = &mut record.change {
-            change.replaced.extend(due.into_iter().filter(|replica| replica.0 < change.blueprint.replicas));
+            change.replaced.extend(due);
         }
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Wish {
                 change.blueprint.spread.truncate(here.replicas.into());
             }
         }
-        change.replaced.retain(|replica| replica.0 < change.blueprint.replicas);
+
         record.change = Some(Change { waits: None, ..change });
         Ok(())
     }

@@ -26,7 +26,7 @@ use crate::provider::machine::{Location, Seen, Store};
 use crate::provider::rehearsal::Rehearsal;
 use crate::reconciler::Executor;
 use crate::state::Wanted;
-use crate::state::blueprint::finished_needed;
+use crate::state::blueprint::{counts_on_cores, finished_needed};
 use crate::state::error::DeployError;
 use crate::state::record::Record;
 use crate::state::record_store::{Lock, RecordStore};
@@ -140,11 +140,10 @@ impl Executor for Model {
             };
             let state = match world.status(replica).filter(|_| detail != Detail::Stores) {
                 Some(mut status) => {
-                    world
-                        .lie
-                        .iter()
-                        .filter(|_| world.liars.contains(&replica))
-                        .for_each(|lie| lie(&mut status));
+                    // A liar that hides its lost trusted core during a replacement makes a rescue necessary.
+                    let may_lie = world.liars.contains(&replica)
+                        && (world.votes(replica.index()) || !counts_on_cores(&record.blueprint));
+                    world.lie.iter().filter(|_| may_lie).for_each(|lie| lie(&mut status));
                     ReplicaState::answered(replica, status)
                 }
                 None if seen.location.runs() => {
@@ -213,6 +212,8 @@ impl World {
             }
             Step::Retire(count) => {
                 assert!(self.log.voters.keys.len() <= *count, "a member is retired");
+                let adds = |proposal: &Proposal| self.log.next_size(proposal) > Some(*count);
+                assert!(!self.proposals.iter().any(adds), "a replica is retired that the log may still add");
                 self.machines.truncate(*count);
                 record.truncate(*count);
             }
@@ -272,7 +273,10 @@ impl World {
             // A replica that is erased while it is out of reach is no member any more when it returns.
             Action::Stop | Action::Erase if !is_cut_off || *action == Action::Erase => {
                 // The planner has to believe that a liar works, as long as it says so.
-                let works = |other: &usize| self.votes(*other) || self.liars.contains(&ReplicaId::at(*other));
+                let works = |other: &usize| {
+                    self.votes(*other)
+                        || (self.liars.contains(&ReplicaId::at(*other)) && self.machines[*other].answers())
+                };
                 let others =
                     (0..self.log.voters.keys.len()).filter(|other| *other != index).filter(works).count();
                 assert!(

@@ -1,5 +1,7 @@
 //! The faults of a run, and what its administrator asks for.
 
+use std::sync::Arc;
+
 use smr_crypto::{Digest, PublicKey};
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
@@ -74,9 +76,12 @@ impl World {
         let (index, fault) = (self.random.below(self.machines.len()), self.random.below(12));
         let is_whole = self.record.change.is_none() && self.voting() == self.machines.len();
         let may_crash = is_whole || !counts_on_cores(&self.record.blueprint);
-        // A release stops all trusted cores, and their restart needs every disk.
-        let releases = self.runs.before.is_some() || self.machines.iter().any(|machine| machine.has_finished);
-        let may_lose_disk = is_whole && !(releases && counts_on_cores(&self.record.blueprint));
+        // The restart of all trusted cores needs every disk. A release stops them all, and a plan that is under
+        // way may stop the last one that the service can spare.
+        let may_stop_cores = Arc::strong_count(&self.lock) > 1
+            || self.runs.before.is_some()
+            || self.machines.iter().any(|machine| machine.has_finished);
+        let may_lose_disk = is_whole && !(may_stop_cores && counts_on_cores(&self.record.blueprint));
         let machine = &mut self.machines[index];
         match fault {
             0 | 1 if may_crash => machine.runs = false,

@@ -377,7 +377,10 @@ impl World {
             ),
             (blueprint.rights() != log.rights.clients, "other clients"),
             (!record.uninformed().is_empty(), "a replica lacks clients or addresses"),
-            (self.proposals.iter().any(|proposal| log.changes_members(proposal)), "an order may still count"),
+            (
+                self.proposals.iter().any(|proposal| log.next_size(proposal).is_some()),
+                "an order may still count",
+            ),
         ];
         differences.into_iter().find(|(differs, _)| *differs).map(|(_, what)| what)
     }
@@ -400,8 +403,10 @@ impl Log {
         self.programs.last().is_some_and(|released| released.builds.contains(&program))
     }
 
-    fn changes_members(&self, proposal: &Proposal) -> bool {
-        matches!(proposal, Proposal::Order(Order::Reconfigure(order)) if order.configuration == self.configuration)
+    /// The size of the group if the log accepted this order for members now.
+    pub(super) fn next_size(&self, proposal: &Proposal) -> Option<usize> {
+        let Proposal::Order(Order::Reconfigure(order)) = proposal else { return None };
+        (order.configuration == self.configuration).then_some(order.next.members.len())
     }
 
     /// An obsolete order has no effect.

@@ -219,7 +219,11 @@ impl Record {
     /// Forgets all replicas but the first `count`.
     pub(crate) fn truncate(&mut self, count: usize) {
         self.replicas.truncate(count);
-        for replicas in [&mut self.unconfigured, &mut self.lacks_addresses, &mut self.left_out] {
+        let replaced = self.change.as_mut().map(|change| &mut change.replaced);
+        for replicas in [&mut self.unconfigured, &mut self.lacks_addresses, &mut self.left_out]
+            .into_iter()
+            .chain(replaced)
+        {
             replicas.retain(|replica| replica.index() < count);
         }
     }
