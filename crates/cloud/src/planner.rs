@@ -24,6 +24,7 @@ pub(crate) mod repair;
 mod rights;
 mod round;
 mod rules;
+mod serving;
 mod settings;
 pub(crate) mod stages;
 pub(crate) mod startup;

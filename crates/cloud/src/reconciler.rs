@@ -9,6 +9,8 @@
 //! no step follows from facts that another planner has changed meanwhile.
 
 pub(crate) mod administrator;
+mod candidate;
+mod configuration;
 pub(crate) mod described;
 pub(crate) mod finish;
 pub(crate) mod start;

@@ -88,7 +88,7 @@ impl Stage {
 /// Places are refilled one after the other. `None` if the group cannot be changed so while it runs.
 ///
 /// Replacements come first. An order that also shrinks the group would need more members to work, and a
-/// protocol for lying machines needs replicas that clients never trusted; see [`crate::planner::preparation`].
+/// protocol for lying machines needs replicas that clients never trusted; see [`super::preparation`].
 pub(crate) fn stages(here: Shape, wanted: Shape, replaced: &BTreeSet<ReplicaId>) -> Option<Vec<Stage>> {
     let staying = replaced.iter().copied().filter(|replica| replica.index() < wanted.replicas).collect();
     let mut stages = stages_at_once(here, here, &staying)?;

@@ -14,30 +14,20 @@ use smr_node::files::FileError;
 use smr_node::local::Local;
 use smr_plan::Blueprint;
 use smr_replica::Version;
-use smr_replica::restart::left_out;
 use smr_wire::ReplicaId;
 
-use super::certificates::{Restart, size, standings};
 use super::news::{News, Progress};
 use super::release::{Candidate, Fallback};
 use super::round::{Condition, Halt, Planned, Round};
 use super::step::{Action, Outcome, Step};
 use super::wait::Wait;
 use super::{Recovery, rights, settings};
-use crate::inventory::diagnosis::{Diagnosis, forgotten, has_voters, lost_disks, statuses, unheard};
-use crate::inventory::replays::Outlook;
-use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::{Detail, given_up};
-use crate::provider::rehearsal::READ_BYTES_PER_SECOND;
 use crate::state::blueprint::is_on_disk;
 use crate::state::error::{DeployError, NotConfigured};
 use crate::state::local::{self, local};
-use crate::state::options::{DeployOptions, Losses};
+use crate::state::options::DeployOptions;
 use crate::state::record::Record;
-use crate::state::refusal::{DifferingReplay, Refusal};
-
-/// Once enough replicas serve, how long to wait for the others.
-const GRACE: Duration = Duration::from_secs(10);
 
 /// How long `up` waits until the log has its orders.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -56,12 +46,12 @@ pub(crate) struct Startup {
     /// Whether the description asks for `auto`, which the record gets only after the release.
     holds_back_auto: bool,
     /// Whether the service and its stores are known to be no copies.
-    is_checked: bool,
+    pub(super) is_checked: bool,
     /// Time that the replicas may need to read their stores.
-    reading: Duration,
-    started: BTreeSet<ReplicaId>,
+    pub(super) reading: Duration,
+    pub(super) started: BTreeSet<ReplicaId>,
     /// Why the last replica that could not be started was not.
-    not_started: Option<DeployError>,
+    pub(super) not_started: Option<DeployError>,
     is_configured: bool,
     pub(crate) shortfalls: Shortfalls,
 }
@@ -268,151 +258,6 @@ impl Round<'_> {
         up.enter(Phase::Compare)
     }
 
-    /// Starts all replicas that have exited, each with its own store and keys.
-    pub(super) fn start_all(&mut self, up: &mut Startup) -> Planned {
-        up.fallback = self.fallback_to_previous();
-        if up.candidate.is_none() && up.fallback == Fallback::Fail {
-            self.push(Step::DeletePrograms);
-        }
-        let exited = self.those(ReplicaHealth::has_ended);
-        let bytes: u64 = self.inventory.stores.values().map(|store| store.bytes).sum();
-        up.reading = up.reading.max(Duration::from_secs(bytes / READ_BYTES_PER_SECOND));
-        // Only once, because clients wait during a release.
-        if !up.is_checked {
-            self.push(Step::RefuseCopy(exited.clone()));
-            let replicas = self.accept_copies(up.options.trusts_copies)?;
-            if !replicas.is_empty() {
-                self.report(Progress::Copies { replicas });
-            }
-            // A replica that was restored from a backup may have old addresses.
-            self.push(Step::SendAddresses);
-        }
-        (self.record.stopped, self.record.refused, up.not_started) = (false, None, None);
-        // Without its directory, a replica would make new keys and wait for a genesis that does not come.
-        for replica in
-            exited.into_iter().filter(|replica| self.inventory.machines[replica.index()].has_genesis)
-        {
-            self.act(replica, Action::Start);
-        }
-        up.enter(Phase::Serve)
-    }
-
-    /// Waits until the replicas serve. Up to f may exit or stay unready.
-    fn serve(&mut self, up: &mut Startup) -> Planned {
-        up.fallback = self.fallback_to_previous();
-        let diagnosis = self.observe();
-        // The operator may have put the old code back for a replica whose replay differed earlier.
-        let silent = &self.those(ReplicaHealth::replay_differs) - &up.started;
-        for replica in &silent {
-            [Action::CheckStart, Action::Stop, Action::Start]
-                .into_iter()
-                .for_each(|action| self.act(*replica, action));
-        }
-        if !silent.is_empty() {
-            up.started.extend(silent);
-            return Err(Wait::Performed.into());
-        }
-        let (of, faults, members) = (diagnosis.n, usize::from(diagnosis.f), &diagnosis.replicas);
-        let (exited, running): (Vec<_>, Vec<_>) = members.iter().partition(|health| health.has_ended());
-        let refusal = forgotten(&self.record.blueprint, members);
-        if exited.len() > faults {
-            return Err(match (refusal, up.not_started.take()) {
-                (Some(refusal), _) => self.refuse(refusal),
-                (None, Some(error)) => error.into(),
-                (None, None) => self.report_exit(exited[0].replica),
-            });
-        }
-        let is_overdue = self.outlasts(Condition::Waits(Wait::Ready), GRACE);
-        self.judge_replay(members, &up.options)?;
-        self.let_in(&diagnosis, up, is_overdue)?;
-        // An upgrade has to wait until the program serves: the previous one may not know the version.
-        if members.iter().any(ReplicaHealth::is_unreleased) {
-            self.order_builds()?;
-        }
-        // A replica that lags first executes earlier slots with the program of that time.
-        let lagging = exited.iter().filter_map(|health| Some((health.replica, health.needed_program()?)));
-        for (replica, needs) in lagging.clone() {
-            if self
-                .wanted
-                .runs
-                .iter()
-                .flat_map(|runs| runs.versions())
-                .any(|builds| builds.digests().contains(&needs))
-            {
-                self.act(replica, Action::Start);
-            }
-        }
-        given_up::at_most(faults + lagging.count() - exited.len(), running)?;
-        // Before that, the next configuration may be about to begin, and readmit some of them.
-        if let Some(refusal) = refusal.filter(|_| is_overdue) {
-            return Err(self.refuse(refusal));
-        }
-        let ready = members.iter().filter(|health| health.serves()).count();
-        self.report(Progress::Returning { ready, of });
-        let halted = statuses(members).filter(|status| status.halted.is_some()).count();
-        if ready >= diagnosis.needed
-            && (self.outlasts(Condition::Serves, GRACE) || ready + exited.len() + halted >= of)
-        {
-            return self.served(up);
-        }
-        self.wait_in_time(Wait::Ready, up)
-    }
-
-    /// Reports replicas whose replay differs, and has them continue if the operator accepts that.
-    fn judge_replay(&mut self, members: &[ReplicaHealth], options: &DeployOptions) -> Planned {
-        let Some(differing) = DifferingReplay::of(members) else { return Ok(()) };
-        let silent = self.lasts(Condition::ReplayDiffers);
-        if silent.is_none() {
-            self.report(Progress::ReplayDiffers { difference: differing.difference.clone() });
-        }
-        let outlook =
-            differing.outlook(self.record.blueprint.faults.into(), members, silent.unwrap_or_default());
-        let accepts = options.accepts_replay || options.replaces_program;
-        if !accepts && outlook == Outlook::Stopped {
-            return Err(self.refuse(Refusal::Replay(differing)));
-        }
-        for status in statuses(members).filter(|_| accepts) {
-            if let Some((difference, accepted)) = status.replay_differs.as_ref().zip(outlook.accepted()) {
-                self.act(status.replica, Action::AcceptReplay(difference.slot, accepted));
-            }
-        }
-        Ok(())
-    }
-
-    /// Readmits replicas, or restarts all trusted cores. Replicas that lost their disks will never report
-    /// their last slot for that, and those that have exited will not before their next start. The others are
-    /// waited for, or left out if the user allows a rescue.
-    fn let_in(&mut self, diagnosis: &Diagnosis, up: &mut Startup, is_overdue: bool) -> Planned {
-        let (blueprint, members) = (&self.wanted.record.blueprint, &diagnosis.replicas);
-        let silent = match self.restart_cores(&up.shortfalls.left_out)? {
-            Restart::Waits(silent) if !has_voters(blueprint, members) => silent,
-            // A liar can claim a later configuration, for which the others seem to lag.
-            Restart::Needless | Restart::Waits(_) => {
-                self.readmit_all(diagnosis);
-                return Ok(());
-            }
-            Restart::Proceeds => return Ok(()),
-        };
-        let (lost, losses) = (lost_disks(members), up.options.losses);
-        let (is_refused, rescues) = match losses {
-            Losses::Refused => (!silent.is_disjoint(&lost), false),
-            Losses::Allowed => (lost.len() > usize::from(blueprint.faults), is_overdue),
-        };
-        if is_refused {
-            return Err(self.refuse(unheard(blueprint, lost)));
-        }
-        if let Some(replicas) = left_out(&standings(members), size(blueprint)).filter(|_| rescues) {
-            self.record.left_out.clone_from(&replicas);
-            up.shortfalls.left_out.clone_from(&replicas);
-            self.report(Progress::Without { replicas });
-            return Ok(());
-        }
-        match members.iter().find(|health| health.has_ended() && silent.contains(&health.replica)) {
-            Some(health) if losses == Losses::Refused || rescues => Err(self.report_exit(health.replica)),
-            _ => Ok(()),
-        }
-    }
-
     fn observe_orders(&mut self, up: &mut Startup) -> Planned {
         self.observe();
         self.await_orders(up)
@@ -462,27 +307,6 @@ impl Round<'_> {
         }
         is_due
     }
-
-    /// Waits for a reason, and fails if that lasts too long.
-    pub(super) fn wait_in_time(&mut self, wait: Wait, up: &Startup) -> Planned {
-        self.watch_links();
-        let after = up.options.timeout + up.reading;
-        if !self.outlasts(Condition::Waits(wait.clone()), after) {
-            return Err(wait.into());
-        }
-        let waiting =
-            if wait == Wait::Ready { phases(self.replicas) } else { format!("it still waits until {wait}") };
-        Err(DeployError::TooSlow { after, waiting: self.memory.links.explain(&waiting) }.into())
-    }
-
-    pub(super) fn report_exit(&mut self, replica: ReplicaId) -> Halt {
-        self.act(replica, Action::ReportExit);
-        Wait::Performed.into()
-    }
-
-    fn refuse(&self, refusal: Refusal) -> Halt {
-        DeployError::Refused { refusal, blueprint: Box::new(self.record.blueprint.clone()) }.into()
-    }
 }
 
 impl Startup {
@@ -491,16 +315,4 @@ impl Startup {
         self.phase = phase;
         Err(Wait::Performed.into())
     }
-}
-
-/// Describes the replicas that are waited for.
-fn phases(replicas: &[ReplicaHealth]) -> String {
-    let phase = |health: &ReplicaHealth| match health.status() {
-        Some(status) => format!(" replica {} is {};", health.replica, status.phase),
-        None => format!(" replica {} does not answer;", health.replica),
-    };
-    format!(
-        "not all replicas are ready:{} is the machine very busy?",
-        replicas.iter().map(phase).collect::<String>()
-    )
 }

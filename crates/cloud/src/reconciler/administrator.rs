@@ -8,27 +8,23 @@ use std::time::Duration;
 use smr_crypto::IdentityKey;
 use smr_node::operator::{Client, OperatorError, Order};
 use smr_node::{ExitReport, administrator, clock, members};
-use smr_plan::{Application, Blueprint};
-use smr_remote::limits::ANSWER_TIMEOUT as START_TIMEOUT;
 use smr_replica::{Genesis, Reconfiguration};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
 
 use super::Executor;
-use super::described::Described;
 use super::finish::finish;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, collect, exit_report, running};
 use crate::inventory::{Detail, Inventory};
 use crate::planner::Now;
 use crate::planner::step::{Action, Outcome, Step};
 use crate::provider::machine::{Beginning, Position, Request};
-use crate::provider::rehearsal::Rehearsal;
-use crate::provider::{Handle, Provider, ProviderError, Remains, stop_all};
+use crate::provider::{Handle, Provider, Remains, stop_all};
 use crate::state::Wanted;
-use crate::state::blueprint::{counts_on_tpms, is_away, is_on_disk};
-use crate::state::builds::{Before, Builds, Runs};
-use crate::state::error::{DeployError, NotConfigured};
+use crate::state::blueprint::counts_on_tpms;
+use crate::state::builds::{Before, Runs};
+use crate::state::error::DeployError;
 use crate::state::local::local;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -260,78 +256,6 @@ impl<'a> Administrator<'a> {
         Ok(self.service.put_replica_aside(replica.index())?)
     }
 
-    /// Returns the running replicas that may still follow earlier values. One that is not `unconfigured` has
-    /// read them at its start, so it need not answer; but its program may be too old to know them.
-    async fn configure(
-        &self,
-        record: &mut Record,
-        replicas: &BTreeSet<ReplicaId>,
-    ) -> Result<Vec<NotConfigured>, DeployError> {
-        let (before, asked) = (record.clone(), replicas & &running(self.provider, record).await);
-        let (values, addresses) = (local(record), record.addresses());
-        let send = move |mut client: Client| async move {
-            client.adapt(values).await?;
-            let Some(addresses) = addresses else { return Ok(false) };
-            match client.addresses(addresses).await {
-                // Earlier releases read them in a file.
-                Err(error) if error.is_unknown() => Ok(true),
-                sent => sent.map(|()| true),
-            }
-        };
-        let mut not_configured = Vec::new();
-        for (replica, sent) in
-            ask_all(self.service, record, ASK_TIMEOUT, |replica| asked.contains(&replica), send).await?
-        {
-            match sent {
-                Ok(has_addresses) => {
-                    record.unconfigured.remove(&replica);
-                    record.lacks_addresses.retain(|other| *other != replica || !has_addresses);
-                }
-                Err(error) if error.is_unknown() || record.unconfigured.contains(&replica) => {
-                    record.unconfigured.insert(replica);
-                    not_configured.push(NotConfigured { replica, why: why(&error, &record.blueprint) });
-                }
-                Err(_) => {}
-            }
-        }
-        // A replica that has exited meanwhile reads them at its next start. An agent may start it before that
-        // with the earlier ones.
-        let running = running(self.provider, record).await;
-        record
-            .unconfigured
-            .retain(|replica| running.contains(replica) || is_away(&before.blueprint, *replica));
-        not_configured.retain(|not_configured| record.unconfigured.contains(&not_configured.replica));
-        self.keep_if_changed(&before, record);
-        Ok(not_configured)
-    }
-
-    async fn send_addresses(&self, record: &mut Record) -> Result<(), DeployError> {
-        let Some(addresses) = record.addresses() else { return Ok(()) };
-        let (before, running, request) =
-            (record.clone(), running(self.provider, record).await, Request::Addresses(addresses.clone()));
-        let send = move |mut client: Client| async move { client.addresses(addresses).await };
-        let sent =
-            ask_all(self.service, record, ASK_TIMEOUT, |replica| running.contains(&replica), send).await?;
-        for (replica, kept) in before.replica_ids().zip(&before.replicas) {
-            let has_them = sent.iter().any(|(other, sent)| *other == replica && sent.is_ok());
-            // Its disk may be full, or its machine out of reach.
-            if has_them || self.provider.request(&kept.handle, request.clone()).await.is_ok() {
-                record.lacks_addresses.remove(&replica);
-            } else {
-                record.lacks_addresses.insert(replica);
-            }
-        }
-        self.keep_if_changed(&before, record);
-        Ok(())
-    }
-
-    /// After a failure, some replicas receive the same values again, which does no harm.
-    fn keep_if_changed(&self, before: &Record, record: &Record) {
-        if record != before {
-            let _ = self.service.keep(record);
-        }
-    }
-
     /// Two processes with the same keys would contradict each other's votes.
     async fn refuse_a_copy(&self, record: &Record, exited: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
         let answers = ask_all(
@@ -347,48 +271,6 @@ impl<'a> Administrator<'a> {
         let address =
             record.replicas[replica.index()].public.iter().map(|public| public.address.as_str()).collect();
         Err(DeployError::Elsewhere { dir: self.service.path(), replica: replica.index(), address })
-    }
-
-    /// Stores copies of the described builds, which must contain the application of the service.
-    async fn copy_program(&self, asked: &Blueprint) -> Result<Builds, DeployError> {
-        let described = Described::of(self.service, asked, self.options).await?;
-        let name = described.ask().await?.name;
-        match self.service.genesis().filter(|genesis| genesis.application != name) {
-            Some(genesis) => {
-                let differences = vec![format!("application is {}, not {name}", genesis.application)];
-                Err(DeployError::Another { name: asked.name.clone(), differences })
-            }
-            None => described.keep(&Programs::of(self.service), &name).await,
-        }
-    }
-
-    /// Each new build tries the state of the first replica that has one on disk.
-    async fn rehearse(
-        &self,
-        record: &Record,
-        builds: &Builds,
-        current: &Builds,
-        files: &[String],
-    ) -> Result<Rehearsal, DeployError> {
-        let start = if record.blueprint.application.is_separate() { START_TIMEOUT } else { Duration::ZERO };
-        let (mut rehearsal, known) = (Rehearsal::Passed, current.digests());
-        for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
-            let program = Programs::of(self.service).file(build)?;
-            rehearsal = Rehearsal::NoState;
-            for kept in &record.replicas {
-                match self.provider.rehearse(&kept.handle, &program, start + self.options.rehearsal).await {
-                    // Another machine may be in reach.
-                    Err(ProviderError::Agent { .. }) | Ok(Rehearsal::NoState) => continue,
-                    tried => rehearsal = tried?,
-                }
-                break;
-            }
-            if let Rehearsal::Failed { why } = rehearsal {
-                let file = files.get(index).map(|file| format!("{file}: ")).unwrap_or_default();
-                return Err(DeployError::Rehearsal { why: file + &why });
-            }
-        }
-        Ok(rehearsal)
     }
 
     async fn add_key(&self, record: &Record) -> Result<(), DeployError> {
@@ -436,29 +318,6 @@ impl<'a> Administrator<'a> {
 fn beginning(record: &Record, genesis: &Genesis) -> Beginning {
     let (genesis, local) = (genesis.bytes().to_vec(), local(record));
     Beginning { genesis, local, boots: None, order: None, administrator: None, initial: None }
-}
-
-fn why(error: &OperatorError, blueprint: &Blueprint) -> String {
-    if !error.is_unknown() {
-        return error.to_string();
-    }
-    let help = match &blueprint.application {
-        _ if !is_on_disk(blueprint) => {
-            "A service in memory keeps its program until `smrcloud down`, which deletes its state"
-        }
-        Application::Builtin(_) | Application::Command(_) | Application::Image(_) => {
-            "`smrcloud up` has it run this release"
-        }
-        Application::Program(_) => {
-            "Build its program with this release, then `smrcloud up` has the service run it"
-        }
-    };
-    let lacks = if error.to_string().contains("`settings`,") {
-        "[settings] and keeps the service's own"
-    } else {
-        "[access] and lets in all clients"
-    };
-    format!("it runs an earlier release, which does not know {lacks}. {help}")
 }
 
 #[cfg(test)]

@@ -76,8 +76,8 @@ impl World {
         let (index, fault) = (self.random.below(self.machines.len()), self.random.below(12));
         let is_whole = self.record.change.is_none() && self.voting() == self.machines.len();
         let may_crash = is_whole || !counts_on_cores(&self.record.blueprint);
-        // The restart of all trusted cores needs every disk. A release stops them all, and a plan that is under
-        // way may stop the last one that the service can spare.
+        // The restart of all trusted cores needs every disk. A release stops them all, and a plan that is
+        // under way may stop the last one that the service can spare.
         let may_stop_cores = Arc::strong_count(&self.lock) > 1
             || self.runs.before.is_some()
             || self.machines.iter().any(|machine| machine.has_finished);

@@ -6,13 +6,13 @@ use crate::provider::process::Processes;
 use crate::provider::process::tests::process_in;
 use crate::provider::{Launch, Work};
 use crate::reconciler::Reconciler;
+use crate::state::builds::Builds;
 use crate::state::record::ReplicaRecord;
 use crate::state::service::Home;
 use crate::state::service::tests::blueprint;
 use smr_crypto::PublicKey;
 use smr_crypto::dkg::DecryptionKey;
 use smr_node::Public;
-use smr_plan::Clients;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -95,21 +95,4 @@ async fn a_replica_that_cannot_be_recorded_is_not_left_running() {
     assert!(again().await.is_err() && !provider.runs.load(Relaxed));
     std::fs::remove_dir(service.path().join("service.json")).unwrap();
     assert!(again().await.is_ok() && provider.runs.load(Relaxed));
-}
-
-#[test]
-fn only_an_unknown_question_is_taken_for_an_earlier_release() {
-    let listed = |seed| {
-        let mut listed = blueprint("kv", 1);
-        listed.clients = Some(Clients::Listed([PublicKey([seed; 32])].into()));
-        listed
-    };
-    let why = |refused: &str, blueprint| why(&OperatorError::Refused(refused.to_owned()), &blueprint);
-    let unknown = "unknown variant `access`, expected one of `status`, `service`";
-    assert!(why(unknown, listed(1)).contains("until `smrcloud down`, which deletes its state"));
-    let mut on_disk = listed(1);
-    on_disk.durability = smr_plan::Durability::Disk;
-    assert!(why(unknown, on_disk).contains("`smrcloud up` has it run this release"));
-    let busy = "too many administrators are connected; try again later";
-    assert!(why(busy, listed(1)).ends_with(busy));
 }
