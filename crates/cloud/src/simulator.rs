@@ -6,7 +6,7 @@
 //! and f replicas report anything. [`executor`] checks the [rules](crate::planner) at each step. Once the
 //! faults end, the service has to reach the wanted state.
 //!
-//! `SEED=n cargo test --workspace --lib simulator::` repeats one run, and prints its steps.
+//! A failed run prints the line that repeats it with a trace of its steps.
 
 mod executor;
 mod faults;
@@ -35,9 +35,6 @@ const TURNS_WITH_FAULTS: u32 = 200;
 
 /// Turns after that, in which the wanted state has to be reached.
 const CALM_TURNS_MAX: u32 = 3000;
-
-/// A search ends after this many seeds have failed.
-const FAILURES_MAX: usize = 3;
 
 /// A command or a supervisor. Dropping it kills its process.
 type Actor = Pin<Box<dyn Future<Output = ()>>>;
@@ -112,9 +109,10 @@ fn run_all(seeds: std::ops::Range<u64>) {
     if let Ok(seed) = std::env::var("SEED") {
         return run(seed.parse().expect("SEED is a number"), true);
     }
-    let failed = seeds.filter(|seed| std::panic::catch_unwind(|| run(*seed, false)).is_err());
-    let failed: Vec<u64> = failed.take(FAILURES_MAX).collect();
-    assert!(failed.is_empty(), "these seeds fail; `SEED=n` repeats one: {failed:?}");
+    for seed in seeds {
+        let has_passed = std::panic::catch_unwind(|| run(seed, false)).is_ok();
+        assert!(has_passed, "repeat it: SEED={seed} cargo test --workspace --lib simulator:: -- --nocapture");
+    }
 }
 
 #[test]

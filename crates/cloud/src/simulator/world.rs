@@ -414,7 +414,8 @@ impl Log {
         let (current, next) = (self.configuration, self.configuration.next());
         match proposal {
             Proposal::Readmission(certificate) if certificate.configuration == current => {
-                self.incarnations[certificate.replica.index()] = certificate.incarnation;
+                let member = self.incarnations.get_mut(certificate.replica.index());
+                *member.expect("the record has a member that the log has removed") = certificate.incarnation;
                 self.configuration = next;
             }
             Proposal::Order(Order::Reconfigure(order)) if order.configuration == current => {
