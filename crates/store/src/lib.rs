@@ -57,6 +57,6 @@ pub use checkpoint::{CheckpointWriter, ChunkName, Chunks, FoundCheckpoint, Kept}
 pub use config::StoreConfig;
 pub use disk::{Disk, FileEntry};
 pub use error::{Damage, Fault, OpenError, StoreError, Torn};
-pub use recovery::{Salvaged, last_record, newest_checkpoint, salvage};
+pub use recovery::{Salvaged, is_damaged, last_record, newest_checkpoint, salvage};
 pub use segment::make_spare;
 pub use store::{Found, Store};

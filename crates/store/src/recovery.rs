@@ -110,9 +110,7 @@ fn open<D: Disk>(
 /// # Errors
 /// There is no log, the newest segment is damaged, or the disk fails.
 pub fn last_record<D: Disk>(disk: D) -> Result<u64, OpenError> {
-    let files = segment::list(&disk)?.into_iter().map(|file| (file.name, file.bytes)).collect();
-    let mut opening = Opening { disk, config: StoreConfig::with_salt(0), owner: [0; 32], files };
-    opening.owner = opening.read_sheet::<Owner>(names::OWNER)?.owner;
+    let opening = reading(disk)?;
     let number = opening.files.keys().filter_map(|name| names::segment_number(name)).max().unwrap_or(1);
     let newest = opening.read_header(number)?;
     Ok(opening.read_segment(&newest, None)?.next - 1)
@@ -124,15 +122,27 @@ pub fn last_record<D: Disk>(disk: D) -> Result<u64, OpenError> {
 /// # Errors
 /// There is no store, or the disk fails.
 pub fn newest_checkpoint<D: Disk>(disk: D) -> Result<Option<FoundCheckpoint>, OpenError> {
-    let files = segment::list(&disk)?.into_iter().map(|file| (file.name, file.bytes)).collect();
-    let mut opening = Opening { disk, config: StoreConfig::with_salt(0), owner: [0; 32], files };
-    opening.owner = opening.read_sheet::<Owner>(names::OWNER)?.owner;
+    let opening = reading(disk)?;
     for slot in opening.files.keys().rev().filter_map(|name| names::checkpoint_slot(name)) {
         if let Ok(found) = checkpoint::find(&opening.disk, &opening.config, opening.owner, slot)? {
             return Ok(Some(found));
         }
     }
     Ok(None)
+}
+
+/// Whether the log on `disk` is damaged, so that the store does not open. Reads all segments, and changes
+/// nothing.
+pub fn is_damaged<D: Disk>(disk: D) -> bool {
+    reading(disk).is_ok_and(|opening| matches!(opening.read_log(), Err(OpenError::Damaged(_))))
+}
+
+/// Prepares to read a store, whichever owner it has.
+fn reading<D: Disk>(disk: D) -> Result<Opening<D>, OpenError> {
+    let files = segment::list(&disk)?.into_iter().map(|file| (file.name, file.bytes)).collect();
+    let mut opening = Opening { disk, config: StoreConfig::with_salt(0), owner: [0; 32], files };
+    opening.owner = opening.read_sheet::<Owner>(names::OWNER)?.owner;
+    Ok(opening)
 }
 
 struct Opening<D> {

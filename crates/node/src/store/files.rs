@@ -12,7 +12,7 @@ use std::time::UNIX_EPOCH;
 
 use rustix::fs::{AtFlags, renameat, statat};
 use smr_crypto::Digest;
-use smr_store::{Disk, FileEntry, last_record};
+use smr_store::{Disk, FileEntry, is_damaged, last_record};
 
 use crate::dir::files::{FileError, private_dir};
 use crate::dir::locks;
@@ -189,7 +189,8 @@ fn is_old(files: &Files) -> bool {
     };
     let named = marks.iter().map(|mark| mark.record).max();
     let lacks = |record| last_record(files.clone()).is_ok_and(|last| last < record);
-    marks.iter().any(is_recreated) || named.is_some_and(lacks)
+    // Damage can destroy the last records as well. Such a store does not open, and the replica discards it.
+    marks.iter().any(is_recreated) || (named.is_some_and(lacks) && !is_damaged(files.clone()))
 }
 
 /// A digest that changes with every write to the store at `path`, and differs for every copy. It covers all
@@ -416,6 +417,29 @@ mod tests {
         assert_eq!(is_copy(&path), Some(true), "the mark was created at another time than it says");
         Files::open(&path).unwrap().adopt().unwrap();
         assert_eq!(is_copy(&path), Some(false));
+    }
+
+    #[test]
+    fn a_damaged_log_that_has_lost_its_last_records_is_no_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, mut slots) = (dir.path().join("store"), 1..);
+        let (mut store, _) = open(&path).unwrap();
+        while store.segments() < 2 {
+            store.append(slots.next().unwrap(), &[1; 1000]).unwrap();
+            store.sync().unwrap();
+        }
+        store.close().unwrap();
+        let destroy_records = |segment: u64| {
+            let file = path.join(format!("log-{segment:016x}"));
+            let mut bytes = fs::read(&file).unwrap();
+            bytes[4096..].fill(0);
+            fs::write(file, bytes).unwrap();
+        };
+        destroy_records(2);
+        assert_eq!(is_copy(&path), Some(true), "it would open without its last votes");
+        destroy_records(1);
+        assert_eq!(is_copy(&path), Some(false));
+        assert!(matches!(open(&path), Err(OpenError::Damaged(_))));
     }
 
     #[test]
