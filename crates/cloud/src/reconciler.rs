@@ -1,5 +1,5 @@
-//! The one loop of the control plane. Every command and every supervisor runs it, each with its own
-//! [`Goal`](crate::planner::Goal).
+//! The one loop of the control plane. Supervisors run it, and so do the commands that start or change a
+//! service. Each has its own [`Goal`](crate::planner::Goal).
 //!
 //! ```text
 //!   lock --> read the record --> observe --> plan --> store the record --> perform the steps --> pause

@@ -103,10 +103,9 @@ pub async fn dry_run(
     let before = running_record(service)?;
     let (mut plan, mut record) = (change_plan(&before, asked)?, before.clone());
     let asked = with_present_places(asked, &before.blueprint);
-    // Packing needs the lock.
-    if let Some(_lock) = service.try_lock()? {
-        plan.others.extend(is_another(service, &asked, options).await.then_some("the program"));
-    }
+    // A dry run takes no lock, so it packs in a directory of its own.
+    let packing = service.packing().with_extension(std::process::id().to_string());
+    plan.others.extend(is_another(service, &packing, &asked, options).await.then_some("the program"));
     local::change(&mut record, &asked.with_group_of(&before.blueprint));
     if due(Some(&before), &asked)?.is_some() {
         Wish::Group(Box::new(asked)).note(&mut record)?;
@@ -119,7 +118,10 @@ pub async fn dry_run(
         executor.now(),
     );
     plan.steps = first.steps.iter().map(ToString::to_string).collect();
-    Ok(ChangePlan { waits: first.outlook?, ..plan })
+    Ok(match first.outlook {
+        Ok(waits) => ChangePlan { waits, ..plan },
+        Err(error) => ChangePlan { fails: Some(error.to_string()), ..plan },
+    })
 }
 
 /// Stores a wish, and runs the loop until the service has the wanted members.

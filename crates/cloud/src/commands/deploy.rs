@@ -215,7 +215,7 @@ async fn resume(
     let mut startup = Startup::resuming(asked, options);
     if is_on_disk(&record.blueprint) {
         on_progress(Progress::Found { dir: service.path() });
-    } else if is_another(service, asked, options).await {
+    } else if is_another(service, &service.packing(), asked, options).await {
         let why = "its state is in memory only, and would be lost with the replicas that run";
         startup.shortfalls.unchanged = Some(why.to_owned());
     }
@@ -252,7 +252,9 @@ async fn resumable(
     if is_same
         && (has_news
             || is_on_disk
-                && (alive < of || is_another(service, asked, options).await || has_orders().await?))
+                && (alive < of
+                    || is_another(service, &service.packing(), asked, options).await
+                    || has_orders().await?))
     {
         return Ok(Some(record));
     }

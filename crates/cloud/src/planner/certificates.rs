@@ -118,7 +118,7 @@ impl Round<'_> {
             |configuration| signed.iter().find(|restart| restart.configuration == configuration);
         for (replica, standing) in reported.iter().filter(|(_, standing)| !standing.votes) {
             if let Some(restart) = certificate(standing.configuration) {
-                self.push(Step::Send {
+                self.push(Step::RestartCores {
                     what: "the restart",
                     order: Order::Restart(restart.clone()),
                     to: [*replica].into(),
@@ -135,7 +135,7 @@ impl Round<'_> {
             restart::Step::Wait(silent) => return Ok(Restart::Waits(silent)),
             restart::Step::Seal { whom, configuration, slot } => {
                 self.report(Progress::Asking { of: size.replicas });
-                self.push(Step::Send {
+                self.push(Step::RestartCores {
                     what: "the seal",
                     order: Order::Seal { configuration, slot },
                     to: whom,

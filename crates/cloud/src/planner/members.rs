@@ -37,8 +37,9 @@ use crate::state::record::{CoreKind, Record};
 /// A command fails if it waits for the same reason for this time.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Longest wait in each configuration for an erasure or an answer, and in a refresh also for a member that
-/// catches up. A faulty member could claim that for ever. Other changes wait, since a transfer may take long.
+/// Longest wait in each configuration for a member that hangs or erases its share: a faulty one could do that
+/// for ever. It also limits the wait of a refresh for a member that catches up. Other changes wait for such a
+/// member without this limit, because a transfer may take long.
 const STRAGGLER_TIMEOUT_MS: u64 = 30_000;
 
 impl Round<'_> {
@@ -147,20 +148,21 @@ impl Round<'_> {
                 && !change.replaced.contains(&replica)
                 && replica.0 < change.blueprint.replicas
         };
-        let staying = self.replicas.iter().filter(stays);
-        // Without a further order, a member that hangs only delays the end, also that of a withdrawal.
-        let is_last = change.replaced.is_empty()
-            && change.refresh.is_none()
-            && change.blueprint.replicas == self.record.blueprint.replicas;
-        let coming = staying.clone().find(|health| comes(health) && !(is_last && health.status().is_none()));
-        let is_fetching = coming.is_some_and(|health| health.status().is_some())
-            && !change.only_refreshes(&self.record.blueprint);
-        let coming = coming.map(|health| Wait::CaughtUp { replica: health.replica });
-        if let Some(wait) = coming.clone().filter(|_| is_fetching) {
-            return Err(wait.into());
+        let first = |which: &dyn Fn(&ReplicaHealth) -> bool| {
+            self.replicas.iter().filter(stays).find(|health| which(health)).map(|health| health.replica)
+        };
+        let fetching = first(&catches_up);
+        if let Some(replica) = fetching.filter(|_| !change.only_refreshes(&self.record.blueprint)) {
+            return Err(Wait::CaughtUp { replica }.into());
         }
-        let erasing = staying.clone().find(|health| erases(health, present));
-        let wait = coming.or(erasing.map(|health| Wait::Erased { replica: health.replica }));
+        // A member that hangs matters only to a further order. So it does not hold up a withdrawal.
+        let has_orders = !change.replaced.is_empty()
+            || change.refresh.is_some()
+            || change.blueprint.replicas != self.record.blueprint.replicas;
+        let behind =
+            fetching.or(first(&hangs).filter(|_| has_orders)).map(|replica| Wait::CaughtUp { replica });
+        let wait =
+            behind.or(first(&|health| erases(health, present)).map(|replica| Wait::Erased { replica }));
         let Some((wait, change)) = wait.zip(self.record.change.as_mut()) else { return Ok(()) };
         if change.still_waits(present.configuration, self.now.clock) { Err(wait.into()) } else { Ok(()) }
     }
@@ -219,8 +221,7 @@ impl Round<'_> {
     fn check_stage(&mut self, change: &Change, present: &Present, stage: &Stage) -> Planned {
         let (members, faults) = (present.voters.keys.len(), usize::from(present.voters.faults));
         let needed = (members - faults).max(stage.replicas - usize::from(stage.faults));
-        // More members may join than stay idle meanwhile. Then all that stay have to work.
-        let working = self.working_without(&stage.leave, needed.min(members - stage.leave.len()))?;
+        let working = self.working_without(&stage.leave, needed)?;
         // Only members that stay can give the next ones shares of the service key.
         let status = |replica: &ReplicaId| self.replicas[replica.index()].status();
         if working.iter().filter_map(status).filter(|status| status.share).count() <= faults {
@@ -331,6 +332,7 @@ impl Round<'_> {
         blueprint.number += 1;
         (blueprint.choices, blueprint.warnings) = (change.blueprint.choices, change.blueprint.warnings);
         self.record.change = None;
+        // The endpoints in the descriptor become those of the new group.
         self.record.follow(&[]);
         // Clients that have asked for the signature of the service continue to get it.
         if let Some(descriptor) =
@@ -359,16 +361,15 @@ impl Change {
     }
 }
 
-/// Whether a member runs, and will soon take part fully.
-fn comes(replica: &ReplicaHealth) -> bool {
-    match &replica.state {
-        // Without its certificate, it serves no clients.
-        ReplicaState::Up { status } => {
-            status.halted.is_none() && (replica.part() != Part::Full || !status.certified)
-        }
-        ReplicaState::Down { is_away, .. } => !is_away,
-        ReplicaState::Ended { .. } => false,
-    }
+/// Whether a member answers, and will soon take part fully. Without its certificate, it serves no clients.
+fn catches_up(replica: &ReplicaHealth) -> bool {
+    let status = replica.status().filter(|status| status.halted.is_none());
+    status.is_some_and(|status| replica.part() != Part::Full || !status.certified)
+}
+
+/// Whether a member runs on a machine that answers, but does not answer itself.
+fn hangs(replica: &ReplicaHealth) -> bool {
+    matches!(replica.state, ReplicaState::Down { is_away: false, .. })
 }
 
 /// Whether a member runs, and will soon erase its previous share.
@@ -387,7 +388,36 @@ fn has_erased(replica: &ReplicaHealth, present: &Present) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inventory::Inventory;
+    use crate::inventory::diagnosis::tests::four_with;
+    use crate::planner::repair::tests::{machine, public, round};
+    use crate::planner::wish::Wish;
+    use crate::planner::{Goal, Planner};
+    use crate::provider::process::no_process;
+    use crate::state::record::ReplicaRecord;
     use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn a_member_that_hangs_holds_up_a_change_but_not_its_withdrawal() {
+        let member = ReplicaRecord { public: Some(public(0)), ..ReplicaRecord::new(no_process()) };
+        let mut replicas = four_with(|status| status.members = vec![public(0).identity; 4]);
+        replicas[2].state = ReplicaState::Down { reason: "no answer".to_owned(), is_away: false };
+        let inventory = Inventory { replicas, machines: vec![machine(0, None); 4], ..Inventory::default() };
+        let after = |wish: Wish, mut record: Record| {
+            wish.note(&mut record).unwrap();
+            round(
+                &mut Planner::new(Goal::Change(Box::new(record.clone()))),
+                record,
+                &inventory,
+                Duration::ZERO,
+            )
+        };
+        let service = Some(smr_wire::ServiceId(smr_crypto::Digest::default()));
+        let record = Record { service, replicas: vec![member; 4], ..Record::new(blueprint("kv", 1)) };
+        let (record, steps, _) = after(Wish::Group(Box::new(blueprint("kv", 2))), record);
+        assert!(steps.is_empty() && record.change.is_some(), "{steps:?}");
+        assert_eq!(after(Wish::Withdrawal, record).0.change, None);
+    }
 
     #[test]
     fn a_change_waits_for_a_limited_time_in_each_configuration() {

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use smr_node::NodeStatus;
-use smr_node::operator::Order;
 use smr_replica::programs::Release;
 use smr_replica::{NewAdministrator, NewRights, NewScheduling, NewSettings, Upgrade, Version};
 
@@ -41,7 +40,7 @@ impl Round<'_> {
         );
         if let Some(version) = version {
             let (signer, service) = self.signer()?;
-            self.send("the upgrade", Order::Upgrade(Upgrade::sign(signer, service, version)));
+            self.send("the upgrade", Upgrade::sign(signer, service, version));
         }
         Ok(self.order_builds()? || version.is_some())
     }
@@ -55,10 +54,7 @@ impl Round<'_> {
 
     pub(super) fn order_release(&mut self, due: release_orders::Due) -> Planned {
         let (signer, service) = self.signer()?;
-        self.send(
-            "the release",
-            Order::Release(Release::sign(signer, service, due.number, due.begins, due.builds)),
-        );
+        self.send("the release", Release::sign(signer, service, due.number, due.begins, due.builds));
         Ok(())
     }
 
@@ -68,11 +64,11 @@ impl Round<'_> {
             let (signer, service) = self.signer()?;
             match due {
                 settings::Due::Settings(agreed) => {
-                    self.send("the settings", Order::Settings(NewSettings::sign(signer, service, agreed)));
+                    self.send("the settings", NewSettings::sign(signer, service, agreed));
                 }
                 settings::Due::Scheduler(configuration, scheduling) => {
                     let order = NewScheduling::sign(signer, service, configuration, scheduling);
-                    self.send("the scheduler", Order::Schedule(order));
+                    self.send("the scheduler", order);
                 }
             }
         }
@@ -83,7 +79,7 @@ impl Round<'_> {
         let standing = rights::standing(&self.record, self.replicas);
         if let rights::Standing::Due(rights) = standing.clone() {
             let (signer, service) = self.signer()?;
-            self.send("the rights of clients", Order::Rights(NewRights::sign(signer, service, rights)));
+            self.send("the rights of clients", NewRights::sign(signer, service, rights));
         }
         Ok(standing)
     }
@@ -105,7 +101,7 @@ impl Round<'_> {
         if let Some(configuration) = self.reports().reached(|status| status.configuration) {
             let (signer, service) = self.signer()?;
             let order = NewAdministrator::sign(signer, next, service, configuration);
-            self.send("the administrator's next key", Order::Administrator(Box::new(order)));
+            self.send("the administrator's next key", order);
         }
         Err(Wait::Ordered.into())
     }

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use smr_node::operator::Order;
 use smr_node::{Cause, NodeStatus};
+use smr_replica::Order;
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::certificates::Restart;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_crypto::IdentityKey;
-use smr_node::operator::Order;
+use smr_replica::Order;
 use smr_wire::{ReplicaId, ServiceId};
 
 use super::links::LinkWatch;
@@ -110,8 +110,8 @@ impl<'a> Round<'a> {
     }
 
     /// Sends an order to all replicas that answer.
-    pub(super) fn send(&mut self, what: &'static str, order: Order) {
-        self.push(Step::Send { what, order, to: self.answering() });
+    pub(super) fn send(&mut self, what: &'static str, order: impl Into<Order>) {
+        self.push(Step::Send { what, order: order.into(), to: self.answering() });
     }
 
     pub(super) fn report(&mut self, news: impl Into<News>) {

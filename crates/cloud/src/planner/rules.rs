@@ -1,9 +1,10 @@
 //! The rules that every plan keeps. The simulator checks them after each step.
 //!
 //! 1. **No more replicas are away than the service survives.** Only [`Round::take_away`] stops a member that
-//!    works. A release is the one exception: it stops all replicas, after they have finished their commands.
-//! 2. **A step is checked before its harmful half.** A replica is stopped or erased only after the program
-//!    and the place for its next start were checked. A new program rehearses before the old one stops.
+//!    works. A release is the one exception: it stops all replicas.
+//! 2. **A step is checked before its harmful half.** A single replica is stopped or erased only after the
+//!    program and the place for its next start were checked. Before a release, the new program rehearses and
+//!    the old one finishes its commands, unless the user says `--replace-program`.
 //! 3. **Nothing is concluded from fewer than f+1 reports.** Facts about the service come from
 //!    [`Reports`](crate::inventory::reports::Reports). A single report counts only against its own replica,
 //!    or as a reason to send nothing. An explicit `rescue`, `restore` or `down --erase` needs no quorum.
@@ -11,6 +12,9 @@
 //!    that was signed before, so another order ends its configuration before a replica is retired.
 //! 5. **Every order is sent again until the log has it.** An order is due as long as the reports differ from
 //!    the record. The planner does not remember that it has sent one.
+//!
+//! A change of the administrator's key is no wish in the record. It cannot be withdrawn, and only a repeated
+//! `administrator rekey` sends its order again.
 
 use std::collections::BTreeSet;
 

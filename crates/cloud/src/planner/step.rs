@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use smr_node::operator::Order;
+use smr_node::operator;
 use smr_plan::Blueprint;
 use smr_replica::witness::Accepted;
-use smr_replica::{Genesis, ReadmissionCertificate, Reconfiguration};
+use smr_replica::{Genesis, Order, ReadmissionCertificate, Reconfiguration};
 use smr_wire::{ReplicaId, Slot};
 
 use crate::provider::rehearsal::Rehearsal;
@@ -16,10 +16,16 @@ use crate::state::error::NotConfigured;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Step {
     Replica(ReplicaId, Action),
-    /// Sends a signed order. One replica that receives it is enough, and later reports show its effect.
+    /// Sends an order for the log. One replica that receives it is enough, and later reports show its effect.
     Send {
         what: &'static str,
         order: Order,
+        to: BTreeSet<ReplicaId>,
+    },
+    /// Sends a seal or a restart certificate. The log cannot pass these on, so a refusal is a failure.
+    RestartCores {
+        what: &'static str,
+        order: operator::Order,
         to: BTreeSet<ReplicaId>,
     },
     /// Gives the genesis to new members, stores the order as the last one, and sends it.
@@ -112,7 +118,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Step::Replica(replica, action) => return write!(f, "{} replica {replica}", action.verb()),
-            Step::Send { what, .. } => return write!(f, "order {what}"),
+            Step::Send { what, .. } | Step::RestartCores { what, .. } => return write!(f, "order {what}"),
             Step::Reconfigure { .. } => "order the next members",
             Step::Configure(_) => "send the clients and settings",
             Step::SendAddresses => "send the addresses",

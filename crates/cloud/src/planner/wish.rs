@@ -113,6 +113,9 @@ pub struct ChangePlan {
     /// What it would wait for then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits: Option<Wait>,
+    /// Why it would fail instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fails: Option<String>,
 }
 
 /// Plans the way from the present group to the one that is `asked` for.
@@ -150,6 +153,7 @@ pub fn change_plan(record: &Record, asked: &Blueprint) -> Result<ChangePlan, Dep
         others,
         steps: Vec::new(),
         waits: None,
+        fails: None,
     })
 }
 

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use smr_crypto::IdentityKey;
-use smr_node::operator::{Client, OperatorError, Order};
+use smr_node::operator::{self, Client, OperatorError};
 use smr_node::{ExitReport, administrator, clock, members};
-use smr_replica::{Genesis, Reconfiguration};
+use smr_replica::{Genesis, Order, Reconfiguration};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
@@ -95,6 +95,7 @@ impl Executor for Administrator<'_> {
         match step {
             Step::Replica(replica, action) => self.act(record, *replica, action).await?,
             Step::Send { order, to, .. } => self.send(record, order.clone(), to).await?,
+            Step::RestartCores { order, to, .. } => self.send_directly(record, order.clone(), to).await?,
             Step::Reconfigure { order, joining, to } => {
                 self.introduce(record, order, joining).await?;
                 self.send(record, Order::Reconfigure(order.clone()), to).await?;
@@ -199,13 +200,23 @@ impl<'a> Administrator<'a> {
 
     /// A replica that misses the order gets it in a later round, or learns it from the log.
     async fn send(&self, record: &Record, order: Order, to: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
-        // The log cannot pass these on, so a refusal ends the restart.
-        let needs_all = matches!(order, Order::Seal { .. } | Order::Restart(_));
+        let send = move |mut client: Client| async move { client.submit(order).await };
+        Ok(ask_all(self.service, record, ASK_TIMEOUT, |replica| to.contains(&replica), send)
+            .await
+            .map(drop)?)
+    }
+
+    async fn send_directly(
+        &self,
+        record: &Record,
+        order: operator::Order,
+        to: &BTreeSet<ReplicaId>,
+    ) -> Result<(), DeployError> {
         let send = move |mut client: Client| async move { client.order(order).await };
         for (replica, sent) in
             ask_all(self.service, record, ASK_TIMEOUT, |replica| to.contains(&replica), send).await?
         {
-            if let (true, Err(OperatorError::Refused(why))) = (needs_all, sent) {
+            if let Err(OperatorError::Refused(why)) = sent {
                 return Err(DeployError::unclear(replica, why));
             }
         }

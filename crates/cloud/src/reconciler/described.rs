@@ -162,12 +162,20 @@ impl Described {
 }
 
 /// Whether the description names other programs than those that the service runs.
-pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, options: &DeployOptions) -> bool {
+/// Writes packs into `packing`, which no other process may use.
+pub(crate) async fn is_another(
+    service: &ServiceDir,
+    packing: &Path,
+    blueprint: &Blueprint,
+    options: &DeployOptions,
+) -> bool {
     if options.keeps_program {
         return false;
     }
     // The attempt to release it reports the error.
-    let Ok(described) = Described::of(service, blueprint, options).await else { return true };
+    let Ok(described) = Described::packed_in(packing, service.home(), blueprint, options).await else {
+        return true;
+    };
     let runs = Programs::of(service).runs().ok().flatten();
     let described: Result<Vec<Digest>, FileError> = described.files.iter().map(|file| digest(file)).collect();
     let is_other =

@@ -8,9 +8,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use smr_crypto::IdentityKey;
-use smr_node::operator::Order;
+use smr_node::operator;
 use smr_node::serve::PublicFile;
-use smr_replica::{Incarnations, Version};
+use smr_replica::{Incarnations, Order, Version};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::faults::{HARMFUL_PROGRAM, HARMFUL_SETTING};
@@ -190,6 +190,20 @@ impl World {
                 self.check_order(order, record);
                 self.receive(Proposal::Order(order.clone()), to);
             }
+            Step::RestartCores { order, to, .. } => {
+                if let operator::Order::Restart(certificate) = order {
+                    assert!(
+                        record.restart_certificates.contains(certificate),
+                        "a certificate is sent before it is stored"
+                    );
+                    let first = self
+                        .restarts
+                        .entry(certificate.configuration)
+                        .or_insert_with(|| certificate.cores.clone());
+                    assert_eq!(*first, certificate.cores, "a configuration has two restart certificates");
+                }
+                self.receive(Proposal::Direct(order.clone()), to);
+            }
             Step::Reconfigure { order, joining, to } => {
                 for replica in joining {
                     let machine = &mut self.machines[replica.index()];
@@ -322,7 +336,7 @@ impl World {
     }
 
     /// The administrator signs nothing that only a liar has reported.
-    fn check_order(&mut self, order: &Order, record: &Record) {
+    fn check_order(&self, order: &Order, record: &Record) {
         match order {
             Order::Settings(order) => {
                 assert!(
@@ -338,17 +352,6 @@ impl World {
             Order::Release(order) => {
                 assert!(!order.builds.contains(&HARMFUL_PROGRAM), "the program of a liar is signed");
                 assert!(order.number <= self.log.programs.next_number(), "a liar has chosen the number");
-            }
-            Order::Restart(certificate) => {
-                assert!(
-                    record.restart_certificates.contains(certificate),
-                    "a certificate is sent before it is stored"
-                );
-                let first = self
-                    .restarts
-                    .entry(certificate.configuration)
-                    .or_insert_with(|| certificate.cores.clone());
-                assert_eq!(*first, certificate.cores, "a configuration has two restart certificates");
             }
             _ => {}
         }

@@ -6,14 +6,14 @@ use std::sync::{Arc, LazyLock};
 use smr_crypto::dkg::{DecryptionKey, EncryptionKey};
 use smr_crypto::threshold::ServiceKey;
 use smr_crypto::{Digest, PublicKey};
-use smr_node::operator::{NodePhase, Order};
+use smr_node::operator::{self, NodePhase};
 use smr_node::{NodeStatus, Public};
 use smr_plan::{Blueprint, Description, Facts, FaultModel, ProtocolFact};
 use smr_replica::programs::{Begins, Programs, Released};
 use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, of_kind};
 use smr_replica::{
-    AgreedSettings, Config, FirstConfiguration, Genesis, ReadmissionCertificate, Reconfiguration, Rights,
-    Scheduling, Version, Voters,
+    AgreedSettings, Config, FirstConfiguration, Genesis, Order, ReadmissionCertificate, Reconfiguration,
+    Rights, Scheduling, Version, Voters,
 };
 use smr_wire::{ConfigurationNumber, Descriptor, Epoch, ReplicaId, Slot};
 
@@ -73,6 +73,7 @@ pub(super) struct Log {
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Proposal {
     Order(Order),
+    Direct(operator::Order),
     Readmission(ReadmissionCertificate),
 }
 
@@ -293,13 +294,13 @@ impl World {
             return;
         }
         match proposal {
-            Proposal::Order(Order::Seal { configuration, slot }) => {
+            Proposal::Direct(operator::Order::Seal { configuration, slot }) => {
                 reached
                     .collect::<Vec<_>>()
                     .into_iter()
                     .for_each(|index| self.machines[index].sealed = Some((configuration, slot)));
             }
-            Proposal::Order(Order::Restart(certificate))
+            Proposal::Direct(operator::Order::Restart(certificate))
                 if certificate.configuration == self.log.configuration =>
             {
                 self.log.incarnations = certificate.cores;

@@ -53,7 +53,8 @@ fn others(plan: &ChangePlan) -> String {
         .then(|| format!("\nIts first steps would be:\n  {}", plan.steps.join("\n  ")));
     let waits =
         plan.waits.as_ref().map(|wait| format!("\n{}", fitted(&format!("It would wait until {wait}."))));
-    [others, steps, waits].into_iter().flatten().collect()
+    let fails = plan.fails.as_ref().map(|why| format!("\n{}", fitted(&format!("It would fail now: {why}"))));
+    [others, steps, waits, fails].into_iter().flatten().collect()
 }
 
 /// The whole plan, and what it costs meanwhile.
