@@ -60,8 +60,10 @@ pub mod memory {
 /// What an application consists of. It must be the same at each start.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Declaration {
-    /// 2 for an atomic application, otherwise 1. A host refuses a version that it does not know, so no host
-    /// ignores `atomic`.
+    /// The lowest version that has all that the application needs. A host refuses a version that it does not
+    /// know, so no host ignores these fields:
+    ///    2   `atomic`
+    ///    3   `migrations`, and a command with `parameters` or `is_private`
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The value of SMRCLOUD_TOKEN.
@@ -84,8 +86,21 @@ pub struct Declaration {
     /// start the command again. Not with `own_memory`.
     #[prost(bool, tag = "8")]
     pub atomic: bool,
+    /// JSON Schemas by name, as JSON text. Other schemas refer to them as `#/components/schemas/NAME`.
+    #[prost(map = "string, string", tag = "9")]
+    pub schemas: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Oldest first. The host runs those that the state has not recorded, before any command of a release. Not
+    /// with `own_memory`.
+    #[prost(message, repeated, tag = "10")]
+    pub migrations: ::prost::alloc::vec::Vec<Migration>,
+    /// Whether the process answers a Start with `sample`.
+    #[prost(bool, tag = "11")]
+    pub reads_samples: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Command {
     /// The verb and its arguments: `book SLOT PATIENT`, `list \[DOCTOR\]`, `tag SLOT WORD...` (one or more),
     /// `sum \[NUMBER...\]`. The host splits commands into words and refuses a wrong number of them.
@@ -98,6 +113,72 @@ pub struct Command {
     /// `state_bytes_max`, like those that only read. The host does not check the claim.
     #[prost(bool, tag = "3")]
     pub frees_space: bool,
+    /// Empty, or one for each argument in `usage`. With them, the host checks the arguments, and passes them as
+    /// `Start.typed_arguments`. Without them, all arguments are text, and have the lower-case names of `usage`.
+    #[prost(message, repeated, tag = "4")]
+    pub parameters: ::prost::alloc::vec::Vec<Parameter>,
+    /// The JSON Schema of `Step.result`, as JSON text. Empty if the command gives a `reply`, or does not say.
+    #[prost(string, tag = "5")]
+    pub result_schema: ::prost::alloc::string::String,
+    /// Only timers and other commands may give this command. For clients, it does not exist.
+    #[prost(bool, tag = "6")]
+    pub is_private: bool,
+    /// What the command does, for `help` and the OpenAPI document. Its first line is a summary.
+    #[prost(string, tag = "7")]
+    pub description: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Parameter {
+    /// The field in an object of named arguments.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A JSON Schema (2020-12), as JSON text. If the argument repeats, that of one item. The host checks `$ref`,
+    /// `type`, `enum`, `const`, `anyOf`, `oneOf` (as `anyOf`), `allOf`, `properties`, `required`,
+    /// `additionalProperties`, `items`, `prefixItems`, `minItems`, `maxItems`, `minLength`, `maxLength`,
+    /// `minimum`, `maximum`, `exclusiveMinimum` and `exclusiveMaximum`. The application checks the rest, and
+    /// refuses as the host does: "error: argument `seats\[2\].row`: " and the reason.
+    #[prost(string, tag = "2")]
+    pub schema: ::prost::alloc::string::String,
+}
+/// One change of the containers. It names them as they are called at its turn, so they need not be declared.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Migration {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(oneof = "migration::Change", tags = "2, 3, 4")]
+    pub change: ::core::option::Option<migration::Change>,
+}
+/// Nested message and enum types in `Migration`.
+pub mod migration {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Change {
+        /// The container to remove. There is no way back.
+        #[prost(string, tag = "2")]
+        Drop(::prost::alloc::string::String),
+        #[prost(message, tag = "3")]
+        Rename(super::Rename),
+        #[prost(message, tag = "4")]
+        Convert(super::Convert),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rename {
+    #[prost(string, tag = "1")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub to: ::prost::alloc::string::String,
+}
+/// Gives all entries of a table, or the value of a cell, to the application: see `Start.batch`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Convert {
+    #[prost(string, tag = "1")]
+    pub container: ::prost::alloc::string::String,
+    /// As in Container.
+    #[prost(bool, tag = "2")]
+    pub json: bool,
+    /// Whether the application can convert the entries back.
+    #[prost(bool, tag = "3")]
+    pub has_reverse: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Container {
@@ -182,11 +263,15 @@ pub mod turn {
         Abort(super::Nothing),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Start {
-    /// The words after the verb.
+    /// The words after the verb, for a command without `parameters`.
     #[prost(string, repeated, tag = "3")]
     pub arguments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For a command with `parameters`: a JSON object by their names. It lacks optional arguments that were not
+    /// given, and has an array for one that repeats, also an empty one. A whole number has no fraction or exponent.
+    #[prost(string, tag = "10")]
+    pub typed_arguments: ::prost::alloc::string::String,
     /// The public key of the client, 32 bytes.
     #[prost(bytes = "vec", tag = "4")]
     pub caller: ::prost::alloc::vec::Vec<u8>,
@@ -203,12 +288,12 @@ pub struct Start {
     ///    an id            the next 16 bytes with the bits of a UUID of version 4, in its lower-case text form
     #[prost(bytes = "vec", tag = "7")]
     pub seed: ::prost::alloc::vec::Vec<u8>,
-    #[prost(oneof = "start::Handler", tags = "1, 2")]
+    #[prost(oneof = "start::Handler", tags = "1, 2, 8, 9")]
     pub handler: ::core::option::Option<start::Handler>,
 }
 /// Nested message and enum types in `Start`.
 pub mod start {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Handler {
         /// An index into Declaration.commands.
         #[prost(uint32, tag = "1")]
@@ -216,7 +301,32 @@ pub mod start {
         /// The whole command, for the fallback.
         #[prost(bytes, tag = "2")]
         Raw(::prost::alloc::vec::Vec<u8>),
+        /// The run ends with `converted`. It may use the declared containers, but not wait.
+        #[prost(message, tag = "8")]
+        Batch(super::Batch),
+        /// The run decodes each value as a command would, and ends with any reply, or with a failure.
+        #[prost(message, tag = "9")]
+        Sample(super::Sample),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Batch {
+    /// An index into Declaration.migrations.
+    #[prost(uint32, tag = "1")]
+    pub migration: u32,
+    /// Whether to convert the entries back.
+    #[prost(bool, tag = "2")]
+    pub reverse: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Sample {
+    /// An index into Declaration.containers.
+    #[prost(uint32, tag = "1")]
+    pub container: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
 }
 /// All that a run did since its last turn. A run collects operations until it needs a Result, or ends.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -225,14 +335,18 @@ pub struct Step {
     pub run: u64,
     #[prost(message, repeated, tag = "2")]
     pub operations: ::prost::alloc::vec::Vec<Operation>,
+    /// With `failure`: the name of its type, such as `ValueError`. The client gets it, so it must be equal on all
+    /// replicas.
+    #[prost(string, tag = "7")]
+    pub failure_type: ::prost::alloc::string::String,
     /// Without an end, the host answers with a Turn. The end releases all locks.
-    #[prost(oneof = "step::End", tags = "3, 4")]
+    #[prost(oneof = "step::End", tags = "3, 4, 5, 6")]
     pub end: ::core::option::Option<step::End>,
 }
 /// Nested message and enum types in `Step`.
 pub mod step {
     /// Without an end, the host answers with a Turn. The end releases all locks.
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum End {
         /// By convention `ok`, a value, or `error: ` and a reason.
         #[prost(bytes, tag = "3")]
@@ -241,17 +355,31 @@ pub mod step {
         /// application is atomic.
         #[prost(string, tag = "4")]
         Failure(::prost::alloc::string::String),
+        /// A value as JSON text. The reply is the form in which the host would store it.
+        #[prost(string, tag = "5")]
+        Result(::prost::alloc::string::String),
+        #[prost(message, tag = "6")]
+        Converted(super::Converted),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Converted {
+    /// One for each entry of the Batch, in its order, without keys. An entry without a value is removed.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
 }
 /// A run holds at most one lock of a container. While it does, it may read and write only the locked keys of
 /// that container. Without a lock, each read and write takes and releases one by itself. An atomic run may use
 /// all keys at any time, and `unlock` only lets it lock the container again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Operation {
-    /// An index into Declaration.containers. Unused by `spawn`.
+    /// An index into Declaration.containers. Unused by `spawn` and by timers.
     #[prost(uint32, tag = "1")]
     pub container: u32,
-    #[prost(oneof = "operation::Operation", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(
+        oneof = "operation::Operation",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+    )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
 /// Nested message and enum types in `Operation`.
@@ -286,6 +414,18 @@ pub mod operation {
         Notify(::prost::alloc::vec::Vec<u8>),
         #[prost(message, tag = "11")]
         Spawn(super::Spawn),
+        /// As `scan`, from the last key of the range to the first.
+        #[prost(message, tag = "12")]
+        ScanBack(super::Scan),
+        /// Replaces the timer with that name, if there is one.
+        #[prost(message, tag = "13")]
+        SetTimer(super::SetTimer),
+        /// The name. Result: `count` is 1 if there was such a timer, otherwise 0.
+        #[prost(string, tag = "14")]
+        CancelTimer(::prost::alloc::string::String),
+        /// Result: `timers`, sorted by name.
+        #[prost(message, tag = "15")]
+        ListTimers(super::ListTimers),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -296,7 +436,7 @@ pub struct Lock {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Entry {
-    /// In a Result, only for `scan`.
+    /// In a Result, only for `scan` and `scan_back`.
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", optional, tag = "2")]
@@ -324,12 +464,41 @@ pub struct Wait {
 /// Starts another command of the same client, whose reply is dropped.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Spawn {
-    /// The verb and its arguments.
+    /// The verb and its arguments. An argument that is not text is written as JSON.
     #[prost(string, repeated, tag = "1")]
     pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// After this much agreed time. Without it, at once.
     #[prost(uint64, optional, tag = "2")]
     pub delay_ms: ::core::option::Option<u64>,
+}
+/// As Spawn with a delay, under a name that all commands of the service share.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTimer {
+    /// 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "3")]
+    pub delay_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTimers {
+    /// Only timers whose names begin with this.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "2")]
+    pub limit: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Timer {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The agreed time at which its command starts.
+    #[prost(uint64, tag = "2")]
+    pub due_ms: u64,
+    #[prost(string, repeated, tag = "3")]
+    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Result {
@@ -338,6 +507,8 @@ pub struct Result {
     /// The new number. Absent if it would leave its range; the counter is unchanged then.
     #[prost(uint64, optional, tag = "2")]
     pub count: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "3")]
+    pub timers: ::prost::alloc::vec::Vec<Timer>,
 }
 /// Generated client implementations.
 pub mod host_client {

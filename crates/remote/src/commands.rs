@@ -35,7 +35,7 @@ pub(crate) struct Call {
 impl Commands {
     pub(crate) fn new(declared: &[Command], others: Others) -> Result<Commands, String> {
         let mut verbs = BTreeMap::new();
-        for (index, &Command { ref usage, reads_only, frees_space }) in (0..).zip(declared) {
+        for (index, &Command { ref usage, reads_only, frees_space, .. }) in (0..).zip(declared) {
             let words: Vec<&str> = usage.split_whitespace().collect();
             let (verb, parameters) = words.split_first().ok_or("a command has no verb")?;
             let arguments = counts(parameters).ok_or_else(|| {

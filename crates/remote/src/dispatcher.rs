@@ -305,7 +305,7 @@ fn turn_of(run: RunId, turn: Turn) -> v1::Turn {
 
 fn divergence(run: RunId) -> Answer {
     let why = "it did something else when a new process repeated it, so it is not deterministic";
-    Answer::Step(Step { run: run.0, operations: Vec::new(), end: Some(End::Failure(why.to_owned())) })
+    Answer::Step(Step { run: run.0, end: Some(End::Failure(why.to_owned())), ..Step::default() })
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ mod tests {
     }
 
     fn rest(performed: &[u32], broken: Option<Broken>, of_step: &[u32]) -> Result<Vec<Operation>, Broken> {
-        let mut step = Step { run: 1, operations: operations(of_step), end: None };
+        let mut step = Step { run: 1, operations: operations(of_step), ..Step::default() };
         Previewed { performed: operations(performed), broken }.deduct(&mut step).map(|_| step.operations)
     }
 

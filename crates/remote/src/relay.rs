@@ -60,6 +60,7 @@ impl Relay {
                 None => Turn::Result(result.ok_or(Broken::Unknown)?),
                 Some(End::Reply(reply)) => return Ok(reply),
                 Some(End::Failure(why)) => return Err(Broken::Failed(why)),
+                Some(End::Result(_) | End::Converted(_)) => return Err(Broken::Unknown),
             };
         }
     }
@@ -118,5 +119,13 @@ fn start(ctx: &Context, Call { handler, arguments, .. }: Call) -> Start {
     let mut seed = vec![0; 32];
     ctx.rng().fill(&mut seed);
     let (caller, now_ms, decided_ms) = (ctx.caller().0.0.to_vec(), ctx.now().0, ctx.decided().0);
-    Start { handler: Some(handler), arguments, caller, now_ms, decided_ms, seed }
+    Start {
+        handler: Some(handler),
+        arguments,
+        caller,
+        now_ms,
+        decided_ms,
+        seed,
+        typed_arguments: String::new(),
+    }
 }

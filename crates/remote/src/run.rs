@@ -142,7 +142,7 @@ impl<'a> Run<'a> {
             Operation::Write(entry) if of.declared.kind() != Kind::Mutex => self.write(of, entry).await?,
             Operation::Wait(wait) => self.wait(of, wait.until_ms.map(Timestamp)).await?,
             Operation::Notify(key) => of.table.notify_all(&key).await,
-            Operation::Write(_) | Operation::Count(_) | Operation::Spawn(_) => return Err(Broken::Unknown),
+            _ => return Err(Broken::Unknown),
         }
         Ok(Vec::new())
     }

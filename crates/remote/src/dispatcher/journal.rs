@@ -13,6 +13,7 @@ use smr_proto::v1::{Operation, Step};
 use super::RunId;
 
 #[derive(Clone, PartialEq, Debug)]
+#[expect(clippy::large_enum_variant, reason = "all records but one are turns")]
 pub(super) enum Record {
     /// The last snapshot of the process's own memory.
     Restore(Vec<u8>),
@@ -35,7 +36,7 @@ impl Then {
     pub(super) fn of(step: &Step) -> Then {
         match (&step.end, step.operations.last()) {
             (None, Some(operation)) => Then::Asks(operation.clone()),
-            (Some(End::Reply(_)), _) => Then::Replies,
+            (Some(End::Reply(_) | End::Result(_) | End::Converted(_)), _) => Then::Replies,
             _ => Then::Fails,
         }
     }

@@ -9,11 +9,11 @@ fn place(run: u64) -> Place {
 }
 
 fn asks(run: u64, container: u32) -> Step {
-    Step { run, operations: vec![Operation { container, operation: None }], end: None }
+    Step { run, operations: vec![Operation { container, operation: None }], ..Step::default() }
 }
 
 fn ends(run: u64) -> Step {
-    Step { run, operations: Vec::new(), end: Some(End::Reply(Vec::new())) }
+    Step { run, end: Some(End::Reply(Vec::new())), ..Step::default() }
 }
 
 impl Dispatcher {
