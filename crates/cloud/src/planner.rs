@@ -180,6 +180,10 @@ impl Planner {
             (_, Step::Deposit { .. }) => return Err(error),
             // The diagnosis names the replica for as long as it stays.
             (_, Step::EraseAbandoned(_)) => None,
+            (_, Step::EraseUnrecorded(replica, Some(place))) => {
+                let (replica, place, why) = (*replica, place.name.clone(), error.to_string());
+                Some(Progress::MayBeLeft { replica, place, why }.into())
+            }
             (Goal::Supervise | Goal::Zone, _) => Some(News::Failed(error.to_string())),
             // A later round, or the next command, repeats these.
             (_, Step::Replica(_, Action::Readmit(_))) | (Goal::Up(_), Step::ReplaceKey) => None,

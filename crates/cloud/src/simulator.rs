@@ -83,6 +83,8 @@ fn run(seed: u64, is_traced: bool) {
             assert_eq!(supervisors.len(), 2, "a supervisor has exited");
         }
     }
+    let home = newest();
+    world.borrow_mut().enter(home);
     panic!("the wanted state is not reached: {}", world.borrow().shortfall().unwrap_or("a command hangs"));
 }
 

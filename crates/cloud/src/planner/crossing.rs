@@ -51,7 +51,7 @@ pub(crate) fn remote_places<'a>(
 pub(crate) fn open(record: &mut Record, address: &Host) {
     let Some(change) = &mut record.change else { return };
     change.crosses = true;
-    add_this_machine(&mut record.blueprint, &change.blueprint);
+    add_this_machine(&mut record.blueprint, record.replicas.len(), &change.blueprint);
     for place in record.blueprint.places.iter_mut().filter(|place| place.kind == PlaceKind::Here) {
         if place.address.is_loopback() {
             place.address = address.clone();
@@ -59,8 +59,9 @@ pub(crate) fn open(record: &mut Record, address: &Host) {
     }
 }
 
-/// Gives a blueprint a place on this machine, unless it has one. Replicas without a place are there.
-pub(super) fn add_this_machine(here: &mut Blueprint, wanted: &Blueprint) {
+/// Gives a blueprint a place on this machine, unless it has one. Replicas without a place are there. The
+/// `recorded` ones include those that have yet to join.
+pub(super) fn add_this_machine(here: &mut Blueprint, recorded: usize, wanted: &Blueprint) {
     if here.places.iter().any(|place| place.kind == PlaceKind::Here) {
         return;
     }
@@ -68,7 +69,7 @@ pub(super) fn add_this_machine(here: &mut Blueprint, wanted: &Blueprint) {
     let names = (0..).map(|n| if n == 0 { THIS_MACHINE.to_owned() } else { format!("{THIS_MACHINE}-{n}") });
     let name = names.filter_map(|name| PlaceName::new(&name).ok()).find(is_free).expect("one is free");
     if here.places.is_empty() {
-        here.spread = vec![name.clone(); here.replicas.into()];
+        here.spread = vec![name.clone(); recorded.max(here.replicas.into())];
     }
     here.places.push(Place::here(name));
 }
@@ -113,7 +114,7 @@ impl Round<'_> {
             change.crosses && is_local(place) && listens_openly == Some(!is_open(place))
         };
         // A replica that does not run takes the address when it starts.
-        self.answering().into_iter().find(is_due)
+        self.those(|health| !health.has_ended()).into_iter().find(is_due)
     }
 
     fn restart_at_new_address(&mut self, due: Option<ReplicaId>) -> Planned {
@@ -136,6 +137,8 @@ mod tests {
     use super::*;
     use crate::planner::drain::tests::at_places;
     use crate::planner::wish::{Wish, change_plan};
+    use crate::provider::process::no_process;
+    use crate::state::record::ReplicaRecord;
     use crate::state::service::tests::blueprint;
 
     #[test]
@@ -149,6 +152,14 @@ mod tests {
         assert!((0..4).all(|index| is_open(record.blueprint.place_of(index))));
         Wish::Withdrawal.note(&mut record).unwrap();
         assert_eq!(record.change, Some(Change { crosses: true, ..Change::to(alone) }));
+    }
+
+    #[test]
+    fn a_replica_that_has_yet_to_join_gets_a_place_too() {
+        let replicas = vec![ReplicaRecord::new(no_process()); 5];
+        let mut record = Record { replicas, ..Record::new(blueprint("kv", 1)) };
+        Wish::Group(Box::new(at_places(blueprint("kv", 2), "ab"))).note(&mut record).unwrap();
+        assert!((0..5).all(|index| record.blueprint.place_of(index).is_some()));
     }
 
     #[test]

@@ -65,6 +65,7 @@ impl Step {
             self,
             Step::Replica(_, Action::Erase | Action::Create)
                 | Step::Retire(_)
+                | Step::EraseUnrecorded(..)
                 | Step::Reconfigure { .. }
                 | Step::RestartCores { .. }
         )

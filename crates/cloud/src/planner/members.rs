@@ -135,6 +135,7 @@ impl Round<'_> {
         self.prepare_protocol(&change)?;
         self.begin_crossing(&change)?;
         let Some(stage) = self.next_stage(&change, &present)? else {
+            self.erase_unrecorded(&change)?;
             self.end_crossing(&change)?;
             return self.complete(change, &present);
         };
@@ -277,11 +278,32 @@ impl Round<'_> {
                 Some(seen) if seen.has_genesis => self.act(replica, Action::Start),
                 // The record lists replicas without gaps.
                 None if replica.index() > self.replicas.len() => {}
-                _ => self.act(replica, Action::Create),
+                None => self.add(replica),
+                Some(_) => self.act(replica, Action::Create),
             }
             silent = silent.or(Some(replica));
         }
         silent.map_or(Ok(()), |replica| Err(Wait::Published { replica }.into()))
+    }
+
+    /// Creates a further replica. The record names its place first, since the planner that starts it may be
+    /// killed, or may lose the service to another machine, before it has recorded the replica.
+    fn add(&mut self, replica: ReplicaId) {
+        let mut placed = self.record.clone();
+        placed.place(replica);
+        let place = placed.blueprint.place_of(replica.index()).cloned();
+        let Some(change) = &mut self.record.change else { return };
+        match change.unrecorded.entry(replica).or_insert_with(|| place.clone()).clone() {
+            noted if noted == place => self.act(replica, Action::Create),
+            noted => self.push(Step::EraseUnrecorded(replica, noted.map(Box::new))),
+        }
+    }
+
+    fn erase_unrecorded(&mut self, change: &Change) -> Planned {
+        for (&replica, place) in &change.unrecorded {
+            self.push(Step::EraseUnrecorded(replica, place.clone().map(Box::new)));
+        }
+        if change.unrecorded.is_empty() { Ok(()) } else { Err(Wait::Performed.into()) }
     }
 
     /// Notes the keys that a new replica has published.
@@ -428,6 +450,25 @@ mod tests {
         let (record, _, news) = after(Wish::Withdrawal, record);
         assert_eq!(record.change, None);
         assert!(!format!("{news:?}").contains("Unerased"), "no shares were dealt: {news:?}");
+    }
+
+    #[test]
+    fn a_withdrawal_erases_a_further_replica_that_was_never_recorded() {
+        let member = ReplicaRecord { public: Some(public(0)), ..ReplicaRecord::new(no_process()) };
+        let replicas = four_with(|status| status.members = vec![public(0).identity; 4]);
+        let inventory = Inventory { replicas, machines: vec![machine(0, None); 4], ..Inventory::default() };
+        let service = Some(smr_wire::ServiceId(smr_crypto::Digest::default()));
+        let mut record = Record { service, replicas: vec![member; 4], ..Record::new(blueprint("kv", 1)) };
+        let mut steps_after = |wish: Wish| {
+            wish.note(&mut record).unwrap();
+            let steps;
+            let mut planner = Planner::new(Goal::Change(Box::new(record.clone())));
+            (record, steps, _) = round(&mut planner, record.clone(), &inventory, Duration::ZERO);
+            steps
+        };
+        let grows = steps_after(Wish::Group(Box::new(blueprint("kv", 2))));
+        assert_eq!(grows, [Step::Replica(ReplicaId(4), Action::Create)]);
+        assert_eq!(steps_after(Wish::Withdrawal), [Step::EraseUnrecorded(ReplicaId(4), None)]);
     }
 
     #[test]

@@ -93,6 +93,8 @@ pub enum Progress {
     Waiting { until: Wait },
     /// These members may still have earlier shares of the service key.
     Unerased { name: ServiceName, replicas: Vec<ReplicaId> },
+    /// A replica that never became a member may still run at this place.
+    MayBeLeft { replica: ReplicaId, place: PlaceName, why: String },
     /// The service has the wanted members.
     Regrouped { replicas: u16 },
     /// Enough replicas state the same service key.

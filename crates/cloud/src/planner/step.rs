@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use smr_node::operator;
-use smr_plan::Blueprint;
+use smr_plan::{Blueprint, Place};
 use smr_replica::witness::Accepted;
 use smr_replica::{Genesis, Order, ReadmissionCertificate, Reconfiguration};
 use smr_wire::{ReplicaId, Slot};
@@ -46,6 +46,8 @@ pub(crate) enum Step {
     Retire(usize),
     /// Stops and erases a former replica whose machine was out of reach, and removes it from the record.
     EraseAbandoned(Box<Away>),
+    /// Erases what an interrupted start of a further replica has left at a place. It is attempted only once.
+    EraseUnrecorded(ReplicaId, Option<Box<Place>>),
     /// Stores a copy of the record at all agents that answer. Fails unless this many have it afterwards.
     Deposit {
         deposit: Arc<Deposit>,
@@ -140,6 +142,7 @@ impl fmt::Display for Step {
                 let verb = if away.is_inherited() { "stop" } else { "erase" };
                 return write!(f, "{verb} the former replica at {}", away.place.name);
             }
+            Step::EraseUnrecorded(replica, _) => return write!(f, "erase the unfinished replica {replica}"),
             Step::Deposit { .. } => "store a copy of the record at the agents",
             Step::DeleteReplaced => "delete the files of replaced replicas",
             Step::Begin(_) => "send the genesis",

@@ -83,7 +83,7 @@ impl Wish {
                 change.replaced.extend(moved(here, &asked));
                 (change.blueprint, change.distrusts) = (asked, distrusts);
                 if here.places.is_empty() != change.blueprint.places.is_empty() {
-                    add_this_machine(&mut record.blueprint, &change.blueprint);
+                    add_this_machine(&mut record.blueprint, record.replicas.len(), &change.blueprint);
                     change.crosses = true;
                 }
                 record.forget_drained_but(&change.blueprint.places);
@@ -104,8 +104,8 @@ impl Wish {
             Wish::Shares => change.refresh = Some(Refresh::Wanted),
             Wish::Withdrawal if record.change.is_none() => return Ok(()),
             Wish::Withdrawal => {
-                let Change { crosses, is_ordered, .. } = change;
-                change = Change { crosses, is_ordered, ..Change::to(here.clone()) };
+                let Change { crosses, is_ordered, unrecorded, .. } = change;
+                change = Change { crosses, is_ordered, unrecorded, ..Change::to(here.clone()) };
                 change.blueprint.spread.truncate(here.replicas.into());
                 change.stay_on_this_machine();
                 record.drained.retain(|place| !change.blueprint.spread.contains(place));

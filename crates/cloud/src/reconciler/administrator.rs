@@ -124,6 +124,9 @@ impl Executor for Administrator<'_> {
                 abandoned::erase(record, away, provider).await?;
                 service.keep(record)?;
             }
+            Step::EraseUnrecorded(replica, place) => {
+                self.erase_unrecorded(record, *replica, place.as_deref()).await?;
+            }
             Step::Deposit { deposit: copy, needed } => {
                 deposit(service, provider, record, copy, *needed).await?;
             }

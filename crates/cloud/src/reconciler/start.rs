@@ -83,6 +83,24 @@ impl Administrator<'_> {
         self.note_start(record, replica, handle).await
     }
 
+    /// A place that does not answer must not hold up the change, so the record forgets it in any case.
+    pub(super) async fn erase_unrecorded(
+        &self,
+        record: &mut Record,
+        replica: ReplicaId,
+        place: Option<&Place>,
+    ) -> Result<(), DeployError> {
+        let mut erased = Ok(());
+        if let Some(place) = place.filter(|place| place.kind != PlaceKind::Here).cloned() {
+            let spot =
+                Spot { place, service: record.blueprint.name.clone(), replica, before: None, port: None };
+            erased = self.provider.clear(&spot.unfinished(), Remains::Nothing).await;
+        }
+        record.change.iter_mut().for_each(|change| drop(change.unrecorded.remove(&replica)));
+        self.service.keep(record)?;
+        Ok(erased?)
+    }
+
     /// Checks that the program of a replica is there, and that its place answers.
     pub(super) async fn check(&self, record: &Record, replica: ReplicaId) -> Result<(), DeployError> {
         let launch = self.launch(record, replica, 0, None, None)?;

@@ -269,6 +269,11 @@ impl World {
                 self.machines.truncate(*count);
                 record.truncate(*count);
             }
+            Step::EraseUnrecorded(replica, _) => {
+                assert!(replica.index() >= self.log.voters.keys.len(), "a member is erased as unrecorded");
+                self.machines.truncate(replica.index());
+                record.change.iter_mut().for_each(|change| drop(change.unrecorded.remove(replica)));
+            }
             Step::CopyProgram(_) => return Ok(Outcome::Copied(self.described.clone())),
             Step::Rehearse { .. } if self.random.below(4) == 0 => {
                 return Err(DeployError::Rehearsal { why: String::new() });

@@ -1,9 +1,9 @@
 //! The parts of the record that ask for other members or new shares.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use smr_plan::Blueprint;
+use smr_plan::{Blueprint, Place};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Timestamp};
 
 /// The group that a service is brought to.
@@ -28,6 +28,9 @@ pub struct Change {
     /// Whether an order was signed, so that the members may have earlier shares.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_ordered: bool,
+    /// Further replicas that may have been started, but are not in the record, each with its place.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unrecorded: BTreeMap<ReplicaId, Option<Place>>,
     /// Whether the members deal new shares in the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh: Option<Refresh>,
@@ -46,6 +49,7 @@ impl Change {
             crosses: false,
             repairs_here: false,
             is_ordered: false,
+            unrecorded: BTreeMap::new(),
             refresh: None,
             waits: None,
         }

@@ -256,7 +256,10 @@ impl Record {
 
     /// Notes the first process of a replica. It replaces the replica with that number, if there is one.
     pub(crate) fn created(&mut self, replica: ReplicaId, handle: Handle) {
-        self.change.iter_mut().for_each(|change| change.replaced.retain(|other| *other != replica));
+        if let Some(change) = &mut self.change {
+            change.replaced.remove(&replica);
+            change.unrecorded.remove(&replica);
+        }
         // The new agent has taken the name, and so the directory, of an abandoned one at its place.
         let kind = handle.agent().map(|away| &away.place.kind);
         self.abandoned.retain(|away| away.replica != replica || Some(&away.place.kind) != kind);

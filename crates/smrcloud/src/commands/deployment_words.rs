@@ -140,6 +140,9 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             "warning: these replicas may keep earlier shares of the service key: {}. Type `smrcloud refresh {name}` when all work",
             listed(replicas)
         ),
+        Progress::MayBeLeft { replica, place, why } => format!(
+            "warning: an interrupted start may have left replica {replica} at {place}, which is no member. It was not erased: {why}"
+        ),
         Progress::Regrouped { replicas } => format!("the service has the wanted members ({replicas})"),
         Progress::Agreed { replicas, needed } => format!(
             "{replicas} replicas state the same service key under their signatures ({needed} are enough)"
