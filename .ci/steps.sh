@@ -12,7 +12,7 @@ step() {
     printf '%6d s  %s\n' $((SECONDS - began)) "$name" | tee -a "$timings"
 }
 
-# beside FIRST SECOND: runs two functions at once, for steps that use one core each. Prints their output in turn.
+# beside FIRST SECOND: runs two functions at once, for steps that leave cores idle. Prints their output in turn.
 beside() {
     local log first second failed=0
     log=$(mktemp)
