@@ -4,6 +4,8 @@
 //! every replica to the same state and the same replies. Therefore an application keeps its state behind
 //! [`smr_uds::sync`] locks, awaits nothing else, and takes time and random numbers only from its [`Context`].
 
+mod named_timers;
+
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -13,10 +15,12 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use smr_crypto::Digest;
 use smr_wire::{ClientId, Timestamp};
 
-use crate::state::{Chunk, Cut, Further, State, Transaction};
+use crate::state::{Chunk, Cut, Further, State, Timer, TimerChanges, Transaction};
+use crate::timers::{ListFull, Timers, Unnamed};
 
 pub use crate::place::Place;
 pub use crate::state::RestoreError;
+pub use named_timers::{TimerError, TimerView};
 
 /// A deterministic application. Every replica runs it on the same commands in the same order.
 pub trait Application: Send + Sync + 'static {
@@ -171,8 +175,8 @@ pub(crate) trait Surroundings: Send + Sync {
     fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>, parent: Option<Committed>)
     -> Asked<'_>;
 
-    /// Starts a command when the agreed time reaches `due`.
-    fn after(&self, due: Timestamp, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_>;
+    /// `None` if the host is gone.
+    fn timers(&self) -> Option<Arc<Timers>>;
 }
 
 /// Whether a command has committed. Its task holds the lock until that is decided.
@@ -196,6 +200,7 @@ pub(crate) type Asked<'a> = Pin<Box<dyn Future<Output = Result<(), Unavailable>>
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Unavailable {
     /// [`crate::host::timers::TIMERS_MAX`] commands, or too many bytes of them, wait for their time already.
+    /// From release 0.3.0 on, this limits only commands above [`crate::state::TIMER_COMMAND_BYTES_MAX`].
     #[error("too many commands wait for their time")]
     TooManyTimers,
     /// The chain of commands that each started the next one has its maximum length.
@@ -207,6 +212,12 @@ pub enum Unavailable {
     /// The context was made by [`Context::new`], not by a host.
     #[error("there is no host around this command to begin others")]
     NoHost,
+}
+
+impl From<ListFull> for Unavailable {
+    fn from(_: ListFull) -> Unavailable {
+        Unavailable::TooManyTimers
+    }
 }
 
 /// Maximum length of a chain of commands that each started the next one.
@@ -289,18 +300,28 @@ impl Context {
     /// beginning of a slot. Its reply is dropped, and it cannot wait on a condition. The call takes a lock,
     /// so the calling command cannot wait on a condition afterwards either.
     ///
-    /// An atomic command adds the timer at its commit, and is refused there if too many commands wait.
+    /// An atomic command adds the timer at its commit. Timers count towards the size of the state.
     ///
     /// # Errors
     /// [`Unavailable`]; no command will start then.
     pub async fn after(&self, delay_ms: u64, command: Vec<u8>) -> Result<(), Unavailable> {
-        let surroundings = self.surroundings.as_ref().ok_or(Unavailable::NoHost)?;
+        let timers = self.host_timers().ok_or(Unavailable::NoHost)?;
         let (due, place) = (self.now.plus_ms(delay_ms), self.child()?);
         let Some(transaction) = Transaction::current() else {
-            return surroundings.after(due, place, self.caller, command).await;
+            return Ok(timers.apply(vec![self.unnamed(due, place, command)], &TimerChanges::new()).await?);
         };
         transaction.start(Further { due: Some(due), place, command });
         Ok(())
+    }
+
+    /// The timer of a call of [`Context::after`].
+    pub(crate) fn unnamed(&self, due: Timestamp, place: Place, command: Vec<u8>) -> Unnamed {
+        let timer = Timer { name: String::new(), due, caller: self.caller, command };
+        Unnamed { place, timer, may_be_paged: self.has_rules_of_0_3_0() }
+    }
+
+    fn host_timers(&self) -> Option<Arc<Timers>> {
+        self.surroundings.as_ref()?.timers()
     }
 
     /// Lets the next attempt of an atomic command draw the same numbers and positions as the first.
@@ -325,6 +346,13 @@ impl Context {
     #[must_use]
     pub fn json_numbers(&self) -> JsonNumbers {
         self.surroundings.as_ref().map_or(JsonNumbers::Exact, |surroundings| surroundings.json_numbers())
+    }
+
+    /// Whether the block of the command has the rules of release 0.3.0. Exact numbers are one of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_rules_of_0_3_0(&self) -> bool {
+        self.json_numbers() == JsonNumbers::Exact
     }
 
     /// The client that signed the command. Commands that it starts have the same client.

@@ -27,16 +27,15 @@ use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable,
 };
 use crate::state::{Chunk, Damaged, State, Taken};
+use crate::timers::Timers;
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
-use kept::Kept;
-pub use kept::without_waiting;
+pub use kept::{HostState, Waiting, without_waiting};
 pub use meter::{Measured, Meter};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
-use timers::Timers;
 pub use times::Deadlines;
 
 /// The reason why an application with its own snapshot cannot be atomic.
@@ -67,7 +66,8 @@ impl<A: Application> Host<A> {
             return Err(BadHostConfig::Commands { commands_max, least });
         }
         let queue = Mutex::new(ExecutionQueue::new(&config));
-        let (application, timers) = (Arc::new(application), Arc::new(Timers::new()));
+        let timers = Arc::new(Timers::new(application.atomic()));
+        let application = Arc::new(application);
         let atomic = application.atomic().then(|| {
             application.state().expect(ATOMIC_NEEDS_STATE).make_atomic();
             Arc::new(Atomic::new(Arc::clone(&timers), config.reply_bytes_max))
@@ -82,6 +82,7 @@ impl<A: Application> Host<A> {
             queue,
             sink,
             snapshot_bytes,
+            snapshots: AtomicU64::new(0),
         })))
     }
 
@@ -258,7 +259,7 @@ impl<A: Application> AnyHost for Host<A> {
     }
 
     fn growth(&self) -> Option<i64> {
-        let bytes = self.0.application.state()?.page_bytes();
+        let bytes = self.0.application.state()?.page_bytes() + self.0.timers.page_bytes();
         bytes.checked_signed_diff(self.0.snapshot_bytes.load(Ordering::Relaxed))
     }
 
@@ -544,6 +545,8 @@ struct Inner<A> {
     sink: EventSink,
     /// Bytes of the pages at the last snapshot or restore.
     snapshot_bytes: AtomicU64,
+    /// Number of snapshots taken. Differs between replicas.
+    snapshots: AtomicU64,
 }
 
 impl<A: Application> Inner<A> {
@@ -600,11 +603,14 @@ impl<A: Application> Inner<A> {
         trace: u64,
         waiting: Vec<Arc<PendingCommand>>,
     ) -> Result<Taken, CheckpointFailure> {
-        let (cut, kept) = (self.application.cut(), Kept::new(trace, waiting, &self.timers));
+        let (cut, kept) = (self.application.cut(), HostState::new(trace, waiting, &self.timers));
         self.queue().cut_taken();
         let host = Arc::downgrade(self);
+        let timers = kept.pages.clone();
         let cut = cut.within(
-            move || kept.chunks(),
+            move || kept.header(),
+            timers,
+            self.snapshots.fetch_add(1, Ordering::Relaxed),
             move || {
                 if let Some(host) = host.upgrade() {
                     host.queue().cut_dropped();
@@ -620,7 +626,7 @@ impl<A: Application> Inner<A> {
 
     /// Restores a state, and returns the commands that wait in it.
     fn restore(&self, chunks: &[Chunk]) -> Result<Vec<Arc<PendingCommand>>, RestoreError> {
-        let (kept, application) = Kept::read(chunks)?;
+        let (kept, application) = HostState::read(chunks)?;
         catch_unwind(AssertUnwindSafe(|| self.application.restore_chunks(application)))
             .unwrap_or_else(|_| Err(RestoreError::new("the application panicked at it")))?;
         Ok(kept.take_over(&self.timers))
@@ -751,7 +757,7 @@ impl<A: Application> Inner<A> {
     }
 
     fn rested(&self, restores: u64, event: HostEvent, waiting: Vec<Arc<PendingCommand>>) {
-        let bytes = self.application.state().map_or(0, State::page_bytes);
+        let bytes = self.application.state().map_or(0, State::page_bytes) + self.timers.page_bytes();
         self.snapshot_bytes.store(bytes, Ordering::Relaxed);
         self.atomic.iter().for_each(|atomic| atomic.forget_conditions());
         let is_wanted = self.queue().rested(restores, &event, waiting);
@@ -869,11 +875,8 @@ impl<A: Application> Surroundings for Around<A> {
         })
     }
 
-    fn after(&self, due: Timestamp, place: Place, caller: ClientId, command: Vec<u8>) -> Asked<'_> {
-        Box::pin(async move {
-            let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
-            host.timers.add(vec![(due, PendingCommand::child(place, caller, command))]).await
-        })
+    fn timers(&self) -> Option<Arc<Timers>> {
+        self.host.upgrade().map(|host| Arc::clone(&host.timers))
     }
 }
 

@@ -48,13 +48,15 @@ mod place;
 pub mod reply_room;
 pub mod state;
 pub mod text;
+mod timers;
 pub mod usage;
 mod writes;
 
-pub use application::{Application, Context, Place, RestoreError, Rng, Unavailable};
+pub use application::{Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable};
 pub use host::{
     AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,
     Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Rulings,
     SlotRules, SlotWork, Strategy, WhichCommand,
 };
+pub use state::Timer;
 pub use writes::Write;

@@ -1,7 +1,7 @@
 //! The reasons for which a command of the application fails.
 
-use smr_app::Unavailable;
 use smr_app::state::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use smr_app::{TimerError, Unavailable};
 
 use crate::limits::{OPERATIONS_MAX, READ_BYTES_MAX};
 
@@ -39,4 +39,6 @@ pub(crate) enum Broken {
     Preview,
     #[error("it could not start another command: {0}")]
     Spawn(#[from] Unavailable),
+    #[error("it could not use a timer: {0}")]
+    Timer(#[from] TimerError),
 }

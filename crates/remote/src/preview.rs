@@ -24,7 +24,7 @@ impl Previewed {
     pub(crate) async fn perform(&mut self, run: &mut Run<'_>, preview: &[Operation]) {
         for operation in preview.strip_prefix(&self.performed[..]).unwrap_or_default() {
             let is_safe = match operation.operation {
-                Some(Kind::Unlock(_) | Kind::Notify(_) | Kind::Spawn(_)) => true,
+                Some(Kind::Unlock(_) | Kind::Notify(_) | Kind::Spawn(_) | Kind::SetTimer(_)) => true,
                 // Any other write takes a lock, and may end in a deadlock.
                 Some(Kind::Write(_)) => run.has_locked(operation.container),
                 _ => false,

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use smr_app::Context;
 use smr_app::host::JsonNumbers;
 use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Table, VALUE_BYTES_MAX, Whole};
-use smr_app::text::write_word;
+use smr_app::text::{Words, write_word};
+use smr_app::{Context, Timer};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::operation::Operation;
-use smr_proto::v1::{self, Entry, Scan, Spawn};
+use smr_proto::v1::{self, Entry, ListTimers, Scan, SetTimer, Spawn};
 use smr_wire::Timestamp;
 
 use crate::broken::Broken;
@@ -106,14 +106,20 @@ impl<'a> Run<'a> {
         }
         let container = self.containers.get(operation.container as usize);
         let operation = operation.operation.ok_or(Broken::Unknown)?;
-        let changes =
-            matches!(operation, Operation::Write(_) | Operation::Spawn(_) | Operation::Count(..=-1 | 1..));
+        let changes = matches!(operation, Operation::Write(_) | Operation::Spawn(_) | Operation::Count(..=-1 | 1..) | Operation::SetTimer(_) | Operation::CancelTimer(_));
         if self.reads_only && changes {
             return Err(Broken::ReadsOnly);
         }
         let mut result = v1::Result::default();
         match (operation, container) {
             (Operation::Spawn(spawn), _) => self.spawn(spawn).await?,
+            (Operation::SetTimer(SetTimer { name, words, delay_ms }), _) => {
+                self.ctx.set_timer(&name, delay_ms, self.command(&words)?).await?;
+            }
+            (Operation::CancelTimer(name), _) => {
+                result.count = Some(self.ctx.cancel_timer(&name).await?.into());
+            }
+            (Operation::ListTimers(list), _) => result.timers = self.timers(list).await?,
             (Operation::Count(more), Some(Container::Counter(cell))) => {
                 result.count = count(cell, more).await;
             }
@@ -136,7 +142,8 @@ impl<'a> Run<'a> {
             }
             Operation::Lock(lock) => return self.lock(of, &lock.keys).await,
             Operation::Read(key) => return self.read(of, &key).await,
-            Operation::Scan(scan) => return self.scan(of, scan).await,
+            Operation::Scan(scan) => return self.scan(of, scan, Direction::Forward).await,
+            Operation::ScanBack(scan) => return self.scan(of, scan, Direction::Backward).await,
             Operation::LockAll(_) => drop(self.held.insert(of.name(), Held::All(of.table.lock_all().await))),
             Operation::Unlock(_) => drop(self.held.remove(of.name()).ok_or_else(|| of.not_locked())?),
             Operation::Write(entry) if of.declared.kind() != Kind::Mutex => self.write(of, entry).await?,
@@ -179,15 +186,25 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn scan(&mut self, of: &Entries, Scan { start, end, limit }: Scan) -> Result<Vec<Entry>, Broken> {
+    async fn scan(&mut self, of: &Entries, scan: Scan, direction: Direction) -> Result<Vec<Entry>, Broken> {
+        let Scan { start, end, limit } = scan;
         let range = (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded));
-        let limit = limit.map_or(usize::MAX, |limit| limit as usize);
-        let entry = |(key, value)| (key, Some(value));
         match self.held.get_mut(of.name()) {
-            Some(Held::All(locked)) => self.read.all(locked.range(range).take(limit).map(entry)),
+            Some(Held::All(locked)) => self.read.scan(locked.range(range), direction, limit),
             Some(Held::Keys(_)) if !self.declared.is_atomic => Err(of.not_locked()),
-            _ => self.read.all(of.table.range(range).await.iter().take(limit).map(entry)),
+            _ => self.read.scan(of.table.range(range).await.iter(), direction, limit),
         }
+    }
+
+    async fn timers(&mut self, ListTimers { prefix, limit }: ListTimers) -> Result<Vec<v1::Timer>, Broken> {
+        let timers = self.ctx.timers(&prefix).await?;
+        let listed = |Timer { name, due, command, .. }| {
+            let words = words_of(&command);
+            // Each word takes memory like an entry.
+            self.read.add(name.len() + command.len() + words.len() * ENTRY_BYTES)?;
+            Ok(v1::Timer { name, due_ms: due.0, words })
+        };
+        timers.iter().take(at_most(limit)).map(listed).collect()
     }
 
     async fn wait(&mut self, of: &Entries, until: Option<Timestamp>) -> Result<(), Broken> {
@@ -199,18 +216,24 @@ impl<'a> Run<'a> {
     }
 
     async fn spawn(&mut self, Spawn { words, delay_ms }: Spawn) -> Result<(), Broken> {
+        let command = self.command(&words)?;
+        Ok(match delay_ms {
+            Some(delay_ms) => self.ctx.after(delay_ms, command).await,
+            None => self.ctx.spawn(command).await,
+        }?)
+    }
+
+    /// A further command, if the application takes it.
+    fn command(&self, words: &[String]) -> Result<Bytes, Broken> {
         let mut command = Vec::new();
-        for word in &words {
+        for word in words {
             write_word(&mut command, word.as_bytes());
             command.push(b' ');
         }
         command.pop();
         // Its reply is dropped, so a later refusal would go unnoticed.
         self.declared.commands.call(&command).map_err(Broken::Refused)?;
-        Ok(match delay_ms {
-            Some(delay_ms) => self.ctx.after(delay_ms, command).await,
-            None => self.ctx.spawn(command).await,
-        }?)
+        Ok(command)
     }
 
     /// The lock that covers `key`, or `None` if the run holds none of this container. Another key may share
@@ -240,6 +263,22 @@ async fn count(counter: &Cell<u64>, more: i64) -> Option<u64> {
     Some(sum)
 }
 
+fn words_of(command: &[u8]) -> Vec<String> {
+    let mut words = Words::new(command);
+    let words = std::iter::from_fn(|| words.word().ok().flatten());
+    words.map(|word| String::from_utf8_lossy(&word.bytes).into_owned()).collect()
+}
+
+fn at_most(limit: Option<u32>) -> usize {
+    limit.map_or(usize::MAX, |limit| limit as usize)
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    Forward,
+    Backward,
+}
+
 /// What a run has read so far.
 struct ReadBytes(usize);
 
@@ -252,9 +291,28 @@ impl ReadBytes {
         entries: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
     ) -> Result<Vec<Entry>, Broken> {
         let counted = |(key, value): (Bytes, Option<Bytes>)| {
-            self.0 += ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Vec::len);
-            if self.0 <= READ_BYTES_MAX { Ok(Entry { key, value }) } else { Err(Broken::ReadTooMuch) }
+            self.add(key.len() + value.as_ref().map_or(0, Vec::len))?;
+            Ok(Entry { key, value })
         };
         entries.into_iter().map(counted).collect()
+    }
+
+    fn scan(
+        &mut self,
+        entries: impl DoubleEndedIterator<Item = (Bytes, Bytes)>,
+        direction: Direction,
+        limit: Option<u32>,
+    ) -> Result<Vec<Entry>, Broken> {
+        let entries = entries.map(|(key, value)| (key, Some(value)));
+        match direction {
+            Direction::Forward => self.all(entries.take(at_most(limit))),
+            Direction::Backward => self.all(entries.rev().take(at_most(limit))),
+        }
+    }
+
+    /// Counts an entry of this many bytes.
+    fn add(&mut self, bytes: usize) -> Result<(), Broken> {
+        self.0 += ENTRY_BYTES + bytes;
+        if self.0 <= READ_BYTES_MAX { Ok(()) } else { Err(Broken::ReadTooMuch) }
     }
 }

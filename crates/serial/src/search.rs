@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::host::without_waiting;
+use smr_app::host::{HostState, without_waiting};
 use smr_app::state::{Chunk, Contents, contents};
-use smr_app::{CommandFault, CommandOutcome, HostCommand, Place, SlotWork};
+use smr_app::{CommandFault, CommandOutcome, HostCommand, Place, SlotWork, Timer};
 use smr_uds::Fault;
 
 use crate::anomaly::{self, Anomaly, Entry};
@@ -135,8 +135,7 @@ struct Run {
     entries: Contents,
     /// The state of an application without them.
     snapshot: Vec<Chunk>,
-    /// The encoded delayed commands.
-    timers: Vec<u8>,
+    timers: Vec<Timer>,
     /// The positions of the commands that wrote each entry.
     writers: BTreeMap<Entry, BTreeSet<u32>>,
     /// Whether a spawned command ran, or one of an earlier slot.
@@ -145,14 +144,13 @@ struct Run {
 
 impl Run {
     fn with_state(mut self, state: &[Chunk]) -> Result<Run, String> {
-        // The order in which commands wait is no part of a result.
-        let state = without_waiting(state).map_err(|error| error.to_string())?;
-        let (timers, application) = Chunk::split_others(&state).expect("it begins with the host's part");
+        let (host, application) = HostState::read(state).map_err(|error| error.to_string())?;
         match contents(application) {
             Some(entries) => self.entries = entries,
             None => self.snapshot = application.to_vec(),
         }
-        Ok(Run { timers, ..self })
+        // The order in which commands wait is no part of a result.
+        Ok(Run { timers: host.timers().collect(), ..self })
     }
 
     fn equals(&self, other: &Run) -> bool {

@@ -127,7 +127,7 @@ pub use smr_wire::{ClientId, Timestamp};
 #[cfg(feature = "service")]
 pub use smr_app::state::{Cell, Counter, State, Table};
 #[cfg(feature = "service")]
-pub use smr_app::{Application, Context, RestoreError, Rng, Unavailable, text};
+pub use smr_app::{Application, Context, RestoreError, Rng, Timer, TimerError, TimerView, Unavailable, text};
 #[cfg(feature = "service")]
 pub use smr_node::main;
 #[cfg(feature = "service")]

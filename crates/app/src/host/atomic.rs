@@ -21,10 +21,9 @@ use smr_wire::client::{ERROR_PREFIX, is_error};
 
 use super::Correction;
 use super::activity::{Activity, watched};
-use super::pending::PendingCommand;
-use super::timers::Timers;
 use crate::application::{Application, Committed, Context, Unavailable};
 use crate::state::{Effects, Further, Interrupt, Transaction, lock_key};
+use crate::timers::Timers;
 
 /// What the commands of an atomic application share.
 #[derive(Debug)]
@@ -110,7 +109,7 @@ impl Atomic {
             Err(Refusal::ReplyTooLong { bytes, bytes_max })
         } else if is_error(&reply) {
             Ok(())
-        } else if access == Access::Read && (effects.has_writes() || !effects.further.is_empty()) {
+        } else if access == Access::Read && effects.has_changes() {
             Err(Refusal::ReadsOnly)
         } else {
             self.commit(context, activity, effects).await.map_err(Refusal::from)
@@ -132,7 +131,7 @@ impl Atomic {
         for Further { due, place, command } in std::mem::take(&mut effects.further) {
             match due {
                 None => at_once.push((place, command)),
-                Some(due) => delayed.push((due, PendingCommand::child(place, context.caller(), command))),
+                Some(due) => delayed.push(context.unnamed(due, place, command)),
             }
         }
         // The scheduler may refuse a task. So the tasks start first, and each waits for the decision.
@@ -144,8 +143,8 @@ impl Atomic {
                 context.spawn_after(Arc::clone(committed), place, command).await?;
             }
         }
-        if !delayed.is_empty() {
-            self.timers.add(delayed).await?;
+        if !delayed.is_empty() || effects.timers.is_some() {
+            self.timers.apply(delayed, &effects.timers.take().unwrap_or_default()).await?;
         }
         if effects.has_writes() || !effects.notified.is_empty() {
             for condition in self.store(activity, effects).await {

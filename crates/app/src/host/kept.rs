@@ -1,62 +1,120 @@
 //! The state of the host itself, which forms the first chunks of a checkpoint.
 //!
 //! ```text
-//!   host: one or more pieces | the application's chunks
-//!   \_ `Kept`, then the times of the waiting commands, if they have any
+//!   header: one or more pieces | the pages of timers | the application's chunks
+//!   \_ trace, waiting commands, the list of timers; the times of the waiting commands; the blocks of the pages
 //! ```
+//!
+//! The header ends early if its further parts would be empty. So it keeps the bytes of earlier releases.
 
 use std::sync::Arc;
 
-use borsh::{BorshDeserialize, BorshSerialize};
+use borsh::BorshDeserialize;
+use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::pending::PendingCommand;
-use super::timers::{Timed, Timers};
 use super::times;
 use crate::application::RestoreError;
-use crate::state::Chunk;
+use crate::state::{Chunk, Timer, TimerBlocks, TimerPages};
+use crate::timers::{Listed, Timers};
 
 /// The state of a host without its application. Equal on every replica. Creating it costs only references.
-#[derive(BorshSerialize, BorshDeserialize)]
-pub(super) struct Kept {
+#[derive(Debug)]
+pub struct HostState {
     /// Digest of all lock grants since the previous checkpoint, so that checkpoint votes detect replicas with
     /// different schedules. 0 from release 0.2.0 on, which compares results instead.
-    pub(super) trace: u64,
+    trace: u64,
     /// Commands that wait on a condition, in the order in which they run again.
-    pub(super) waiting: Vec<Arc<PendingCommand>>,
-    /// Delayed commands.
-    pub(super) timed: Arc<Timed>,
+    waiting: Vec<Arc<PendingCommand>>,
+    listed: Arc<Listed>,
+    pub(super) pages: TimerPages,
 }
 
-impl Kept {
-    pub(super) fn new(trace: u64, waiting: Vec<Arc<PendingCommand>>, timers: &Timers) -> Kept {
-        Kept { trace, waiting, timed: timers.cut() }
+/// A command that waits on a condition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Waiting<'a> {
+    /// The slot that decided it.
+    pub slot: Slot,
+    /// The client that signed it.
+    pub caller: ClientId,
+    /// The bytes that the application parses.
+    pub command: &'a [u8],
+    /// The agreed time at which it ends without any effect, if it still waits.
+    pub deadline: Option<Timestamp>,
+}
+
+impl HostState {
+    pub(super) fn new(trace: u64, waiting: Vec<Arc<PendingCommand>>, timers: &Timers) -> HostState {
+        let (listed, pages) = timers.cut();
+        HostState { trace, waiting, listed, pages }
     }
 
-    pub(super) fn chunks(&self) -> Vec<Chunk> {
-        let mut bytes = borsh::to_vec(self).expect("writing to memory cannot fail");
-        times::write(&self.waiting, &mut bytes);
+    /// Decodes the state of the host at the beginning of `chunks`, and returns those of the application.
+    ///
+    /// # Errors
+    /// The chunks do not begin with the whole state of a host.
+    pub fn read(chunks: &[Chunk]) -> Result<(HostState, &[Chunk]), RestoreError> {
+        let wrong = || RestoreError::new("it does not begin with what a host keeps");
+        let (header, rest) = Chunk::split_others(chunks).ok_or_else(wrong)?;
+        let (state, blocks) = read_header(&header).map_err(|error| RestoreError::new(error.to_string()))?;
+        let (pages, application) = TimerPages::read(&blocks, rest)?;
+        Ok((HostState { pages, ..state }, application))
+    }
+
+    /// All timers, sorted by time. Each is decoded when it is read.
+    pub fn timers(&self) -> impl Iterator<Item = Timer> {
+        let listed = self.listed.iter().map(|((due, _), (caller, command))| Timer {
+            name: String::new(),
+            due: *due,
+            caller: *caller,
+            command: command.to_vec(),
+        });
+        let (mut listed, mut paged) = (listed.peekable(), self.pages.iter().peekable());
+        std::iter::from_fn(move || {
+            listed
+                .next_if(|one| paged.peek().is_none_or(|other| one.due <= other.due))
+                .or_else(|| paged.next())
+        })
+    }
+
+    /// The commands that wait on a condition, in the order in which they run again.
+    pub fn waiting(&self) -> impl Iterator<Item = Waiting<'_>> {
+        self.waiting.iter().map(|pending| Waiting {
+            slot: pending.place.slot,
+            caller: pending.caller,
+            command: &pending.command,
+            deadline: pending.times.and_then(|times| times.deadline),
+        })
+    }
+
+    pub(super) fn header(&self) -> Vec<Chunk> {
+        let mut bytes = smr_wire::encode(&(self.trace, &self.waiting, &self.listed));
+        let (times, has_pages) = (times::of(&self.waiting), self.pages.page_bytes() > 0);
+        if has_pages || times.iter().any(Option::is_some) {
+            smr_wire::encode_onto(&mut bytes, &times);
+        }
+        if has_pages {
+            smr_wire::encode_onto(&mut bytes, &self.pages.blocks());
+        }
         Chunk::before_others(&bytes)
     }
 
-    /// Decodes the state of the host, and returns the chunks of the application.
-    pub(super) fn read(chunks: &[Chunk]) -> Result<(Kept, &[Chunk]), RestoreError> {
-        let wrong = || RestoreError::new("it does not begin with what a host keeps");
-        let (bytes, application) = Chunk::split_others(chunks).ok_or_else(wrong)?;
-        let read = || {
-            let mut rest = &bytes[..];
-            let mut kept = Kept::deserialize(&mut rest)?;
-            times::read(rest, &mut kept.waiting)?;
-            Ok(kept)
-        };
-        let kept = read().map_err(|error: std::io::Error| RestoreError::new(error.to_string()))?;
-        Ok((kept, application))
-    }
-
-    /// Restores the delayed commands, and returns the commands that wait on a condition.
+    /// Restores the timers, and returns the commands that wait on a condition.
     pub(super) fn take_over(self, timers: &Timers) -> Vec<Arc<PendingCommand>> {
-        timers.replace(Arc::unwrap_or_clone(self.timed));
+        timers.replace(self.listed, self.pages);
         self.waiting
     }
+}
+
+/// The state without its pages, and their blocks.
+fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
+    let (trace, mut waiting, listed): (u64, Vec<_>, _) = BorshDeserialize::deserialize(&mut bytes)?;
+    if !bytes.is_empty() {
+        times::read(&mut bytes, &mut waiting)?;
+    }
+    let blocks = if bytes.is_empty() { TimerBlocks::default() } else { borsh::from_slice(bytes)? };
+    Ok((HostState { trace, waiting, listed, pages: TimerPages::default() }, blocks))
 }
 
 /// The state in `chunks` without the commands that wait on a condition. Their clients belong to a service
@@ -65,30 +123,53 @@ impl Kept {
 /// # Errors
 /// The chunks are no state of a host and its application.
 pub fn without_waiting(chunks: &[Chunk]) -> Result<Vec<Chunk>, RestoreError> {
-    let (Kept { timed, .. }, application) = Kept::read(chunks)?;
-    let kept = Kept { trace: 0, waiting: Vec::new(), timed };
-    Ok([kept.chunks(), application.to_vec()].concat())
+    let (state, application) = HostState::read(chunks)?;
+    let state = HostState { trace: 0, waiting: Vec::new(), ..state };
+    Ok(state.header().into_iter().chain(state.pages.chunks()).chain(application.iter().cloned()).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use smr_crypto::{Digest, PublicKey};
-    use smr_wire::{ClientId, Slot, Timestamp};
 
     use super::*;
     use crate::application::Place;
 
     #[test]
-    fn delayed_commands_and_the_application_stay_when_waiting_commands_are_dropped() {
+    fn timers_and_the_application_stay_when_waiting_commands_are_dropped() {
         let place = Place { slot: Slot(1), position: 0, path: Vec::new(), history: Digest::default() };
         let caller = ClientId(PublicKey([7; 32]));
-        let timed: Timed = [((Timestamp(5), place.clone()), (caller, b"later".as_slice().into()))].into();
-        let waiting = PendingCommand::child(place, caller, b"waits".to_vec());
-        let kept = Kept { trace: 7, waiting: vec![Arc::new(waiting)], timed: Arc::new(timed.clone()) };
+        let timer = |name: &str, due| Timer { name: name.into(), due, caller, command: b"later".into() };
+        let timers = [timer("a", Timestamp(4)), timer("", Timestamp(5)), timer("b", Timestamp(6))];
+        let listed: Listed = [((Timestamp(5), place.clone()), (caller, b"later".as_slice().into()))].into();
+        let mut pages = TimerPages::default();
+        timers.iter().step_by(2).for_each(|timer| pages.change(&timer.name, Some(timer)));
+        let waiting = vec![Arc::new(PendingCommand::child(place, caller, b"waits".to_vec()))];
+        let state = HostState { trace: 7, waiting, listed: Arc::new(listed), pages };
         let own = Chunk::new(b"own".to_vec());
-        let without = without_waiting(&[kept.chunks(), vec![own.clone()]].concat()).expect("a state");
-        let (kept, application) = Kept::read(&without).expect("a state");
-        assert_eq!((kept.waiting.len(), &*kept.timed, application), (0, &timed, &[own][..]));
-        assert!(without_waiting(&[]).is_err());
+        let chunks = [state.header(), state.pages.chunks().collect(), vec![own.clone()]].concat();
+        assert_eq!(HostState::read(&chunks).expect("a state").0.waiting().count(), 1);
+        let without = without_waiting(&chunks).expect("a state");
+        let (state, application) = HostState::read(&without).expect("a state");
+        assert_eq!((state.waiting().count(), application), (0, &[own][..]));
+        assert!(state.timers().eq(timers));
+        assert!((0..3).all(|count| without_waiting(&chunks[..count]).is_err()));
+    }
+
+    #[test]
+    fn a_changed_page_of_timers_is_refused_or_read_without_a_panic() {
+        let (due, caller, mut pages) = (Timestamp(5), ClientId(PublicKey([7; 32])), TimerPages::default());
+        pages.change("a", Some(&Timer { name: "a".into(), due, caller, command: b"later".into() }));
+        let state = HostState { trace: 0, waiting: Vec::new(), listed: Arc::default(), pages };
+        let chunks = [state.header(), state.pages.chunks().collect()].concat();
+        for (at, bit) in (0..chunks.len()).flat_map(|at| (0..512).map(move |bit| (at, bit))) {
+            let mut changed = chunks.clone();
+            changed[at] = chunks[at].flipped(bit);
+            if let Ok((mut state, _)) = HostState::read(&changed) {
+                assert!(state.timers().count() >= state.pages.named("").count());
+                state.pages.change("a", None);
+                while state.pages.pop_first().is_some() {}
+            }
+        }
     }
 }

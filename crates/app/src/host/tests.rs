@@ -6,6 +6,7 @@ mod reads;
 mod rulings;
 mod slots;
 mod snapshots;
+mod timers;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -185,15 +186,15 @@ fn taken(event: &HostEvent) -> (Slot, Vec<Chunk>) {
 
 fn accounts(event: &HostEvent) -> (u64, [i64; 4]) {
     let (slot, chunks) = taken(event);
-    let (_, application) = Kept::read(&chunks).unwrap();
+    let (_, application) = HostState::read(&chunks).unwrap();
     let value = |bytes: &[u8]| i64::from_le_bytes(bytes.try_into().unwrap());
     let values: Vec<i64> = application[0].bytes().chunks(8).map(value).collect();
     (slot.0, values.try_into().unwrap())
 }
 
 fn nothing() -> Vec<Chunk> {
-    let kept = Kept::new(0, Vec::new(), &Timers::new());
-    [kept.chunks(), vec![Chunk::new(vec![0; 32])]].concat()
+    let kept = HostState::new(0, Vec::new(), &Timers::new(false));
+    [kept.header(), vec![Chunk::new(vec![0; 32])]].concat()
 }
 
 fn slot_of(event: &HostEvent) -> u64 {

@@ -39,20 +39,14 @@ impl Times {
     }
 }
 
-/// The times of waiting commands, as checkpoints contain them: nothing if no command has any.
-pub(super) fn write(waiting: &[Arc<PendingCommand>], bytes: &mut Vec<u8>) {
-    let times: Vec<Option<Times>> = waiting.iter().map(|pending| pending.times).collect();
-    if times.iter().any(Option::is_some) {
-        borsh::to_writer(bytes, &times).expect("writing to memory cannot fail");
-    }
+/// The times of waiting commands, as checkpoints contain them.
+pub(super) fn of(waiting: &[Arc<PendingCommand>]) -> Vec<Option<Times>> {
+    waiting.iter().map(|pending| pending.times).collect()
 }
 
-/// Reads what [`write`] has written for `waiting`.
-pub(super) fn read(bytes: &[u8], waiting: &mut [Arc<PendingCommand>]) -> std::io::Result<()> {
-    if bytes.is_empty() {
-        return Ok(());
-    }
-    let times: Vec<Option<Times>> = borsh::from_slice(bytes)?;
+/// Reads the times of `waiting` from the beginning of `bytes`.
+pub(super) fn read(bytes: &mut &[u8], waiting: &mut [Arc<PendingCommand>]) -> std::io::Result<()> {
+    let times = Vec::<Option<Times>>::deserialize(bytes)?;
     if times.len() != waiting.len() {
         let error = format!("{} commands wait, but {} have times", waiting.len(), times.len());
         return Err(std::io::Error::other(error));

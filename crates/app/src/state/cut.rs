@@ -18,6 +18,7 @@ use super::chunk::{Chunk, RestoreError};
 use super::page::Page;
 use super::section::Section;
 use super::stripes::Stripes;
+use super::timer_pages::TimerPages;
 use super::tree::{Block, Tree};
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -37,8 +38,7 @@ pub struct Damaged {
 /// snapshot of the same host waits for that.
 #[derive(Clone)]
 pub struct Cut {
-    /// Makes the chunks of the host, which precede those of the application.
-    before: Option<Before>,
+    before: Option<Arc<Before>>,
     parts: Arc<Parts>,
     /// Declared last, so that it is dropped after the pages.
     _held: Option<Arc<Held>>,
@@ -54,7 +54,13 @@ struct TableCut {
     trees: Vec<Tree>,
 }
 
-type Before = Arc<dyn Fn() -> Vec<Chunk> + Send + Sync>;
+/// The state of the host. Its chunks precede those of the application.
+struct Before {
+    header: Box<dyn Fn() -> Vec<Chunk> + Send + Sync>,
+    timers: TimerPages,
+    /// The number of the host's snapshot.
+    number: u64,
+}
 
 /// Calls the function when the last clone is dropped.
 struct Held(Box<dyn Fn() + Send + Sync>);
@@ -79,12 +85,16 @@ impl Cut {
         Cut { before: None, parts: Arc::new(parts), _held: None }
     }
 
-    /// Adds chunks that precede the others. `done` is called when all clones are dropped.
+    /// Adds the state of a host, in its snapshot with this `number`. `done` is called when all clones are
+    /// dropped.
     pub(crate) fn within(
         self,
-        before: impl Fn() -> Vec<Chunk> + Send + Sync + 'static,
+        header: impl Fn() -> Vec<Chunk> + Send + Sync + 'static,
+        timers: TimerPages,
+        number: u64,
         done: impl Fn() + Send + Sync + 'static,
     ) -> Cut {
+        let before = Before { header: Box::new(header), timers, number };
         Cut { before: Some(Arc::new(before)), _held: Some(Arc::new(Held(Box::new(done)))), ..self }
     }
 
@@ -104,7 +114,10 @@ impl Cut {
     /// Makes the sections in steps, so that the caller can do other work in between.
     #[must_use]
     pub fn chunking(self) -> Chunking {
-        let mut sections = self.before.as_ref().map_or_else(Vec::new, |before| Section::of_all(&before()));
+        let before = self.before.as_deref();
+        let mut sections = before.map_or_else(Vec::new, |before| Section::of_all(&(before.header)()));
+        let timers = before.iter().flat_map(|before| before.timers.shared_blocks()).cloned();
+        let timers = (sections.len()..).zip(timers).collect();
         let mut left = VecDeque::new();
         match &*self.parts {
             Parts::Own(bytes) => sections.extend(Section::of_all(&Chunk::pieces(bytes))),
@@ -116,7 +129,7 @@ impl Cut {
                 }
             }
         }
-        Chunking { cut: self, sections, left }
+        Chunking { cut: self, sections, timers, left }
     }
 }
 
@@ -144,18 +157,22 @@ pub enum Taken {
 }
 
 impl Taken {
-    /// Bytes of the application's chunks, without those of its host. Equal for both forms of a snapshot.
+    /// Bytes of the application's chunks and of the timers' pages. Equal for both forms of a snapshot.
     #[must_use]
     pub fn state_bytes(&self) -> u64 {
         match self {
             Taken::Whole(sections) => state_bytes(sections.iter().flat_map(Section::chunks)),
-            Taken::Cut(cut) => match &*cut.parts {
-                Parts::Own(bytes) => bytes.len() as u64,
-                Parts::Tables { tables, .. } => {
-                    let pages: u64 = tables.iter().flat_map(|table| &table.trees).map(Tree::page_bytes).sum();
-                    pages + head(tables).iter().map(|chunk| chunk.bytes().len() as u64).sum::<u64>()
-                }
-            },
+            Taken::Cut(cut) => {
+                cut.before.as_ref().map_or(0, |before| before.timers.page_bytes())
+                    + match &*cut.parts {
+                        Parts::Own(bytes) => bytes.len() as u64,
+                        Parts::Tables { tables, .. } => {
+                            let pages: u64 =
+                                tables.iter().flat_map(|table| &table.trees).map(Tree::page_bytes).sum();
+                            pages + head(tables).iter().map(|chunk| chunk.bytes().len() as u64).sum::<u64>()
+                        }
+                    }
+            }
         }
     }
 
@@ -183,6 +200,8 @@ pub fn state_bytes<'a>(chunks: impl IntoIterator<Item = &'a Chunk>) -> u64 {
 pub struct Chunking {
     cut: Cut,
     sections: Vec<Section>,
+    /// The remaining blocks of timers, each with the index of its section.
+    timers: VecDeque<(usize, Arc<Block>)>,
     /// The remaining blocks, each with the index of its table.
     left: VecDeque<(usize, Arc<Block>)>,
 }
@@ -195,6 +214,13 @@ impl Chunking {
     /// [`Damaged`], if a memory error was found.
     pub fn step(&mut self, bytes_max: usize) -> Result<Option<Vec<Section>>, Damaged> {
         let mut bytes = 0;
+        while let Some((index, block)) = self.timers.pop_front() {
+            let section = self.cut.section(&block, &mut bytes);
+            self.sections.insert(index, section.ok_or_else(|| Damaged { table: "of timers".to_owned() })?);
+            if bytes >= bytes_max {
+                return Ok(None);
+            }
+        }
         while let Some((table, block)) = self.left.pop_front() {
             let section = self.cut.section(&block, &mut bytes);
             self.sections.push(section.ok_or_else(|| Damaged { table: self.cut.name_of(table) })?);
@@ -237,7 +263,10 @@ impl Cut {
     /// Whether this snapshot hashes an unchanged page again. The first byte of its digest decides, so other
     /// pages that come or go cannot postpone its turn.
     fn checks(&self, first: u8) -> bool {
-        let Parts::Tables { number, .. } = &*self.parts else { return false };
+        let number = match &*self.parts {
+            Parts::Tables { number, .. } => *number,
+            Parts::Own(_) => self.before.as_ref().map_or(0, |before| before.number),
+        };
         u64::from(first) % SOUND_WITHIN_CUTS == number % SOUND_WITHIN_CUTS
     }
 }

@@ -148,15 +148,18 @@ impl<A: KeyBytes, B: KeyBytes> KeyBytes for (A, B) {
     type Of = (A::Of, B::Of);
 
     fn key_bytes(&self) -> Cow<'_, [u8]> {
-        let (first, second) = (self.0.key_bytes(), self.1.key_bytes());
-        let mut bytes = Vec::with_capacity(first.len() + END.len() + second.len());
-        for byte in first.iter() {
-            if *byte == 0 { bytes.extend(ZERO) } else { bytes.push(*byte) }
-        }
-        bytes.extend(END);
-        bytes.extend_from_slice(&second);
-        Cow::Owned(bytes)
+        Cow::Owned(pair(&self.0.key_bytes(), &self.1.key_bytes()))
     }
+}
+
+fn pair(first: &[u8], second: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(first.len() + END.len() + second.len());
+    for byte in first {
+        if *byte == 0 { bytes.extend(ZERO) } else { bytes.push(*byte) }
+    }
+    bytes.extend(END);
+    bytes.extend_from_slice(second);
+    bytes
 }
 
 impl<A: Key, B: Key> Key for (A, B) {
@@ -178,6 +181,54 @@ impl<A: Key, B: Key> Key for (A, B) {
                 }
             }
         }
+    }
+}
+
+/// The beginning of keys of type `K`, for [`super::Table::prefix`].
+///
+/// | keys | prefix | selects |
+/// | --- | --- | --- |
+/// | `String`, `Vec<u8>` | `"mon/"`, `b"mon/"` | keys that begin so |
+/// | `(A, B)` | `&("Ann",)` | pairs with this first half |
+/// | `(A, B)` | `&("Ann", "mon/")` | those of them whose second half begins so |
+pub trait Prefix<K> {
+    /// The bytes with which the encodings of exactly these keys begin.
+    fn prefix_bytes(&self) -> Cow<'_, [u8]>;
+}
+
+macro_rules! own_prefixes {
+    ($($prefix:ty, $key:ty;)*) => {$(
+        impl Prefix<$key> for $prefix {
+            fn prefix_bytes(&self) -> Cow<'_, [u8]> {
+                self.key_bytes()
+            }
+        }
+    )*};
+}
+
+own_prefixes! { str, String; String, String; [u8], Vec<u8>; Vec<u8>, Vec<u8>; }
+
+impl<const N: usize> Prefix<Vec<u8>> for [u8; N] {
+    fn prefix_bytes(&self) -> Cow<'_, [u8]> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl<K, P: Prefix<K> + ?Sized> Prefix<K> for &P {
+    fn prefix_bytes(&self) -> Cow<'_, [u8]> {
+        P::prefix_bytes(self)
+    }
+}
+
+impl<A, B, Q: KeyBytes<Of = A>> Prefix<(A, B)> for (Q,) {
+    fn prefix_bytes(&self) -> Cow<'_, [u8]> {
+        Cow::Owned(pair(&self.0.key_bytes(), &[]))
+    }
+}
+
+impl<A, B, Q: KeyBytes<Of = A>, P: Prefix<B>> Prefix<(A, B)> for (Q, P) {
+    fn prefix_bytes(&self) -> Cow<'_, [u8]> {
+        Cow::Owned(pair(&self.0.key_bytes(), &self.1.prefix_bytes()))
     }
 }
 
@@ -207,6 +258,16 @@ mod tests {
         in_order(words.iter().flat_map(|first| pairs(first)).collect());
         let pairs = |first: i64| words.map(|second| (first, second.to_owned()));
         in_order(numbers.iter().flat_map(|first| pairs(*first)).collect());
+    }
+
+    #[test]
+    fn a_prefix_of_pairs_names_the_whole_first_half() {
+        let keys =
+            [("an", "x"), ("ann", ""), ("ann", "mon"), ("ann", "tue"), ("ann\0", "mon"), ("anna", "m")];
+        let selected = |prefix: &dyn Prefix<(String, String)>| -> Vec<usize> {
+            (0..keys.len()).filter(|at| keys[*at].key_bytes().starts_with(&prefix.prefix_bytes())).collect()
+        };
+        assert_eq!((selected(&("ann",)), selected(&("ann", "m"))), (vec![1, 2, 3], vec![2]));
     }
 
     #[test]

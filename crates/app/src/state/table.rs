@@ -7,11 +7,12 @@ use std::sync::Arc;
 use super::differing::{DIFFERS, readable};
 use super::entry::{Entries, Entry};
 use super::held::Held;
-use super::key::{Key, KeyBytes};
+use super::key::{Key, KeyBytes, Prefix};
+use super::key_range::{EVERYTHING, beginning_with, bounds};
 use super::many::Many;
 use super::stripes::Stripes;
 use super::value::{TOO_LONG, Value, decode, fits, writable};
-use super::view::{EVERYTHING, RangeView, View, Whole, bounds};
+use super::view::{RangeView, View, Whole};
 use crate::writes::note;
 
 /// Entries sorted by key. Clones are cheap and share the table.
@@ -161,6 +162,11 @@ impl<K: Key, V: Value> Table<K, V> {
         range: impl RangeBounds<Q>,
     ) -> impl Future<Output = RangeView<K, V>> + Send {
         RangeView::of(&self.stripes, bounds(&range))
+    }
+
+    /// Like [`Table::range`], for the keys that begin with `prefix`.
+    pub fn prefix<P: Prefix<K> + ?Sized>(&self, prefix: &P) -> impl Future<Output = RangeView<K, V>> + Send {
+        RangeView::of(&self.stripes, beginning_with(&prefix.prefix_bytes()))
     }
 
     /// Locks all entries until the guard is dropped. No command can insert one meanwhile.

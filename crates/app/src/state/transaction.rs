@@ -7,7 +7,6 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, poll_fn};
-use std::ops::Bound;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
@@ -15,10 +14,11 @@ use std::task::Poll;
 use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
+use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
 use super::stripes::Stripes;
+use super::timer_pages::{Timer, TimerChanges};
 use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, fits};
-use super::view::KeyRange;
 use crate::place::Place;
 use crate::writes::Write;
 
@@ -29,6 +29,9 @@ const RANGES_MAX: usize = 64;
 /// A view gets a copy of up to this many writes in its range. Otherwise it shares all writes to the table,
 /// which the next write copies while the view exists.
 const COPIED_MAX: usize = 16;
+
+/// Stands for a table in the key locks of timers' names. It is no UTF-8, so no table has this name.
+const TIMER_NAMES: &[u8] = &[0xfd];
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Transaction>>> = const { RefCell::new(None) };
@@ -47,20 +50,30 @@ struct Progress {
     tables: BTreeMap<Arc<str>, Used>,
     notified: BTreeSet<Vec<u8>>,
     further: Vec<Further>,
+    timer_names: Locked,
+    /// Shared with views. `None` saves most commands an allocation.
+    timers: Option<Arc<TimerChanges>>,
     interrupt: Option<Interrupt>,
 }
 
 /// What a command has done to one table.
 #[derive(Debug)]
 struct Used {
-    keys: BTreeSet<Vec<u8>>,
-    ranges: Vec<Interval>,
+    locked: Locked,
     /// Keys whose values are in a guard, which may have changed them.
     guarded: BTreeSet<Vec<u8>>,
     /// Shared with views.
     written: Arc<Written>,
     /// `None` until the command asks for the load of the table.
     load: Option<RunningLoad>,
+}
+
+/// The key locks of a command in one table. A second request would queue behind the commands that wait for
+/// the first.
+#[derive(Debug, Default)]
+struct Locked {
+    keys: BTreeSet<Vec<u8>>,
+    ranges: Vec<Interval>,
 }
 
 /// The load of a locked table, kept so that no write is counted twice.
@@ -95,6 +108,7 @@ pub(crate) struct Effects {
     /// The [`lock_key`] of each entry whose waiting commands start again.
     pub(crate) notified: BTreeSet<Vec<u8>>,
     pub(crate) further: Vec<Further>,
+    pub(crate) timers: Option<Arc<TimerChanges>>,
 }
 
 /// A command that another one starts.
@@ -121,10 +135,10 @@ impl Transaction {
             transaction.progress().interrupt.take().map_or(polled.map(Ok), |why| Poll::Ready(Err(why)))
         });
         let output = output.await?;
-        let Progress { tables, notified, further, .. } = std::mem::take(&mut *transaction.progress());
+        let Progress { tables, notified, further, timers, .. } = std::mem::take(&mut *transaction.progress());
         let written = tables.into_values().map(|used| used.written);
         let written = written.filter(|written| !written.entries.is_empty()).collect();
-        Ok((output, Effects { written, notified, further }))
+        Ok((output, Effects { written, notified, further, timers }))
     }
 
     /// The transaction of the command that this thread polls.
@@ -140,24 +154,39 @@ impl Transaction {
     /// Locks those of `keys` that it has not locked yet, in one turn.
     pub(super) async fn lock(&self, table: &Arc<Stripes>, keys: &[impl AsRef<[u8]> + Sync]) {
         let keys = keys.iter().map(AsRef::as_ref);
-        let new: Vec<&[u8]> = self.using(table, |used| keys.filter(|key| !used.has_locked(key)).collect());
+        let new: Vec<&[u8]> =
+            self.using(table, |used| keys.filter(|key| !used.locked.contains(key)).collect());
         if !new.is_empty() {
             self.request(new.iter().map(|key| Span::Key(lock_key(&table.name, key))).collect()).await;
-            self.using(table, |used| used.keys.extend(new.into_iter().map(<[u8]>::to_vec)));
+            self.using(table, |used| used.locked.keys.extend(new.into_iter().map(<[u8]>::to_vec)));
         }
     }
 
     /// Locks all keys in `range`, also the absent ones.
     pub(super) async fn lock_range(&self, table: &Arc<Stripes>, range: &KeyRange) {
-        let wanted = Interval::of(range);
-        let missing = self.using(table, |used| {
-            let is_locked = used.ranges.iter().any(|locked| locked.covers(&wanted));
-            (!is_locked).then(|| if used.ranges.len() < RANGES_MAX { wanted } else { Interval::default() })
-        });
-        if let Some(interval) = missing {
-            self.request(vec![interval.span(&table.name)]).await;
-            self.using(table, |used| used.ranges.push(interval));
+        if let Some(interval) = self.using(table, |used| used.locked.missing(range)) {
+            self.request(vec![interval.span(table.name.as_bytes())]).await;
+            self.using(table, |used| used.locked.ranges.push(interval));
         }
+    }
+
+    /// Sets or cancels a timer at the commit. Returns the earlier change of this command, if there is one.
+    pub(crate) async fn change_timer(&self, name: &str, timer: Option<Timer>) -> Option<Option<Timer>> {
+        if !self.progress().timer_names.contains(name.as_bytes()) {
+            self.request(vec![Span::Key(key_in(TIMER_NAMES, name.as_bytes()))]).await;
+            self.progress().timer_names.keys.insert(name.into());
+        }
+        Arc::make_mut(self.progress().timers.get_or_insert_default()).insert(name.to_owned(), timer)
+    }
+
+    /// Locks the names of timers that begin with `prefix`. Returns its changes of timers so far.
+    pub(crate) async fn lock_timers(&self, prefix: &str) -> Arc<TimerChanges> {
+        let missing = self.progress().timer_names.missing(&beginning_with(prefix.as_bytes()));
+        if let Some(interval) = missing {
+            self.request(vec![interval.span(TIMER_NAMES)]).await;
+            self.progress().timer_names.ranges.push(interval);
+        }
+        self.progress().timers.clone().unwrap_or_default()
     }
 
     /// The encoded value of a locked key.
@@ -273,11 +302,7 @@ const GUARDED: &str = "a command used an entry while it had a guard of that entr
 impl Used {
     fn new(table: &Arc<Stripes>) -> Used {
         let written = Arc::new(Written { stripes: Arc::clone(table), entries: BTreeMap::new() });
-        Used { keys: BTreeSet::new(), ranges: Vec::new(), guarded: BTreeSet::new(), written, load: None }
-    }
-
-    fn has_locked(&self, key: &[u8]) -> bool {
-        self.keys.contains(key) || self.ranges.iter().any(|range| range.contains(key))
+        Used { locked: Locked::default(), guarded: BTreeSet::new(), written, load: None }
     }
 
     /// The writes, to use `key`. Two guards of one entry would each write their own value back.
@@ -287,9 +312,27 @@ impl Used {
     }
 }
 
+impl Locked {
+    fn contains(&self, key: &[u8]) -> bool {
+        self.keys.contains(key) || self.ranges.iter().any(|range| range.contains(key))
+    }
+
+    /// The interval to lock for `range`, unless it is locked.
+    fn missing(&self, range: &KeyRange) -> Option<Interval> {
+        let wanted = Interval::of(range);
+        let is_locked = self.ranges.iter().any(|locked| locked.covers(&wanted));
+        (!is_locked).then(|| if self.ranges.len() < RANGES_MAX { wanted } else { Interval::default() })
+    }
+}
+
 impl Effects {
     pub(crate) fn has_writes(&self) -> bool {
         !self.written.is_empty()
+    }
+
+    /// Whether it does anything but notify.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.has_writes() || !self.further.is_empty() || self.timers.is_some()
     }
 
     /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,
@@ -304,48 +347,15 @@ impl Effects {
     }
 }
 
-/// The key of an entry among the keys of all tables. No name contains the byte between the two parts.
+/// The key of an entry among the keys of all tables.
 pub(crate) fn lock_key(table: &str, key: &[u8]) -> Vec<u8> {
-    [table.as_bytes(), &[0xfe], key].concat()
+    key_in(table.as_bytes(), key)
 }
 
-/// The keys from `start` up to but excluding `end`. The default is all keys.
-#[derive(Debug, Default)]
-struct Interval {
-    start: Vec<u8>,
-    end: Option<Vec<u8>>,
-}
-
-impl Interval {
-    fn of((start, end): &KeyRange) -> Interval {
-        let next = |key: &[u8]| [key, &[0]].concat();
-        let start = match start {
-            Bound::Included(key) => key.clone(),
-            Bound::Excluded(key) => next(key),
-            Bound::Unbounded => Vec::new(),
-        };
-        let end = match end {
-            Bound::Included(key) => Some(next(key)),
-            Bound::Excluded(key) => Some(key.clone()),
-            Bound::Unbounded => None,
-        };
-        Interval { start, end }
-    }
-
-    fn contains(&self, key: &[u8]) -> bool {
-        *self.start <= *key && self.end.as_deref().is_none_or(|end| key < end)
-    }
-
-    fn covers(&self, other: &Interval) -> bool {
-        let reaches = |end: &Vec<u8>| other.end.as_ref().is_some_and(|other| other <= end);
-        self.start <= other.start && self.end.as_ref().is_none_or(reaches)
-    }
-
-    fn span(&self, table: &str) -> Span {
-        let after_all = || [table.as_bytes(), &[0xff]].concat();
-        let end = self.end.as_ref().map_or_else(after_all, |end| lock_key(table, end));
-        Span::Range(lock_key(table, &self.start)..end)
-    }
+/// Locks the names of all timers until the current task ends. The task must hold no other lock.
+pub(crate) async fn lock_timer_names() {
+    let all = KeyRequest::new(vec![Interval::of(&EVERYTHING).span(TIMER_NAMES)], Access::Write);
+    smr_uds::lock_keys(all).await.expect("the first request of a task never undoes it");
 }
 
 /// Makes a transaction the current one of this thread, until it is dropped.

@@ -255,6 +255,17 @@ impl Tree {
         entries
     }
 
+    /// The position behind the last entry up to `end`, for [`Entries::previous`].
+    pub(super) fn after(&self, end: Bound<&[u8]>) -> Entries<'_> {
+        match end {
+            Bound::Included(key) => self.from(Bound::Excluded(key)),
+            Bound::Excluded(key) => self.from(Bound::Included(key)),
+            Bound::Unbounded => {
+                Entries { tree: self, at: At { block: self.blocks.items().len(), page: 0 }, index: 0 }
+            }
+        }
+    }
+
     /// The page that contains `key`, or would contain it.
     fn find(&self, key: &[u8]) -> Option<At> {
         let block = self.blocks.find(key);
@@ -337,6 +348,22 @@ pub(super) struct Entries<'a> {
     tree: &'a Tree,
     at: At,
     index: usize,
+}
+
+impl<'a> Entries<'a> {
+    /// Moves back by one entry, and returns it.
+    pub(super) fn previous(&mut self) -> Option<(&'a [u8], &'a [u8])> {
+        if self.index == 0 {
+            if self.at.page == 0 {
+                let block = self.at.block.checked_sub(1)?;
+                self.at = At { block, page: self.tree.blocks.items()[block].pages().len() };
+            }
+            self.at.page -= 1;
+            self.index = self.tree.page(self.at).count();
+        }
+        self.index -= 1;
+        Some(self.tree.page(self.at).entry(self.index))
+    }
 }
 
 impl<'a> Iterator for Entries<'a> {

@@ -1,17 +1,17 @@
 //! Many entries of a table: a consistent view, or the locked table.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::marker::PhantomData;
-use std::ops::{Bound, RangeBounds};
+use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use smr_uds::MutexGuard;
 
-use super::key::{Key, KeyBytes};
+use super::key::{Key, KeyBytes, Prefix};
+use super::key_range::{EVERYTHING, KeyRange, beginning_with, bounds};
+use super::scan::Scan;
 use super::stripes::Stripes;
 use super::transaction::{Transaction, Written};
-use super::tree::{Entries, Load, Tree};
+use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, decode, fits, writable};
 use crate::writes::note;
 
@@ -48,16 +48,21 @@ impl<K: Key, V: Value> View<K, V> {
     }
 
     /// All entries, sorted by key.
-    pub fn iter(&self) -> impl Iterator<Item = (K, V)> {
-        merged(self.trees.iter(), self.written.clone(), EVERYTHING)
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (K, V)> {
+        Scan::new(&self.trees, self.written.clone(), EVERYTHING)
     }
 
     /// The entries with keys in `range`, sorted by key.
     pub fn range<Q: KeyBytes<Of = K> + ?Sized>(
         &self,
         range: impl RangeBounds<Q>,
-    ) -> impl Iterator<Item = (K, V)> {
-        merged(self.trees.iter(), self.written.clone(), bounds(&range))
+    ) -> impl DoubleEndedIterator<Item = (K, V)> {
+        Scan::new(&self.trees, self.written.clone(), bounds(&range))
+    }
+
+    /// The entries whose keys begin with `prefix`, sorted by key.
+    pub fn prefix<P: Prefix<K> + ?Sized>(&self, prefix: &P) -> impl DoubleEndedIterator<Item = (K, V)> {
+        Scan::new(&self.trees, self.written.clone(), beginning_with(&prefix.prefix_bytes()))
     }
 }
 
@@ -73,9 +78,9 @@ impl<K: Key, V: Value> RangeView<K, V> {
         RangeView { view: View::of(table, &range).await, range }
     }
 
-    /// The entries, sorted by key.
-    pub fn iter(&self) -> impl Iterator<Item = (K, V)> {
-        merged(self.view.trees.iter(), self.view.written.clone(), self.range.clone())
+    /// The entries, sorted by key. With `rev`, a scan begins at the last one.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (K, V)> {
+        Scan::new(&self.view.trees, self.view.written.clone(), self.range.clone())
     }
 }
 
@@ -155,7 +160,7 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
     }
 
     /// All entries, sorted by key.
-    pub fn iter(&self) -> impl Iterator<Item = (K, V)> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (K, V)> {
         self.within(EVERYTHING)
     }
 
@@ -163,18 +168,23 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
     pub fn range<Q: KeyBytes<Of = K> + ?Sized>(
         &self,
         range: impl RangeBounds<Q>,
-    ) -> impl Iterator<Item = (K, V)> {
+    ) -> impl DoubleEndedIterator<Item = (K, V)> {
         self.within(bounds(&range))
     }
 
-    fn within(&self, range: KeyRange) -> impl Iterator<Item = (K, V)> {
+    /// The entries whose keys begin with `prefix`, sorted by key.
+    pub fn prefix<P: Prefix<K> + ?Sized>(&self, prefix: &P) -> impl DoubleEndedIterator<Item = (K, V)> {
+        self.within(beginning_with(&prefix.prefix_bytes()))
+    }
+
+    fn within(&self, range: KeyRange) -> impl DoubleEndedIterator<Item = (K, V)> {
         let (trees, written): (Vec<&Tree>, _) = match &self.lock {
             Lock::Stripes(trees) => (trees.iter().map(|tree| &**tree).collect(), None),
             Lock::Keys(transaction, trees) => {
                 (trees.iter().collect(), Some(transaction.written(self.stripes, &range)))
             }
         };
-        merged(trees.into_iter(), written, range)
+        Scan::new(trees, written, range)
     }
 }
 
@@ -182,16 +192,6 @@ impl<K, V> std::fmt::Debug for Whole<'_, K, V> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Whole").field("table", &self.stripes.name).finish_non_exhaustive()
     }
-}
-
-/// The bounds of a range of encoded keys.
-pub(super) type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
-
-pub(super) const EVERYTHING: KeyRange = (Bound::Unbounded, Bound::Unbounded);
-
-pub(super) fn bounds<Q: KeyBytes + ?Sized>(range: &impl RangeBounds<Q>) -> KeyRange {
-    let bytes = |key: &Q| key.key_bytes().into_owned();
-    (range.start_bound().map(bytes), range.end_bound().map(bytes))
 }
 
 /// The load of each stripe, as it would be with `written`.
@@ -203,61 +203,4 @@ fn loads(trees: &[Tree], written: Option<&Written>) -> Vec<Load> {
         loads[place].replace(Load::of(key, trees[place].get(key)), Load::of(key, value.as_deref()));
     }
     loads
-}
-
-/// The entries of `trees` in `range`, as they would be with `written`.
-fn merged<'a, K: Key, V: Value>(
-    trees: impl Iterator<Item = &'a Tree>,
-    written: Option<Arc<Written>>,
-    (mut start, end): KeyRange,
-) -> impl Iterator<Item = (K, V)> {
-    let first = start.as_ref().map(Vec::as_slice);
-    let mut stored = Merged::new(trees.map(|tree| tree.from(first)).collect()).peekable();
-    let is_within = move |key: &[u8]| (Bound::Unbounded, end.as_ref().map(Vec::as_slice)).contains(key);
-    let decoded = |key: &[u8], value: &[u8]| {
-        let key = K::from_key_bytes(key).expect("what a table holds was encoded from its types, or checked");
-        (key, decode(value))
-    };
-    std::iter::from_fn(move || {
-        loop {
-            let rest = (start.as_ref(), Bound::Unbounded);
-            let own = written.as_ref().and_then(|written| written.entries.range::<Vec<u8>, _>(rest).next());
-            let own = own.filter(|(key, _)| stored.peek().is_none_or(|(next, _)| key.as_slice() <= *next));
-            let Some((key, value)) = own.filter(|(key, _)| is_within(key)) else {
-                return stored.next_if(|(key, _)| is_within(key)).map(|(key, value)| decoded(key, value));
-            };
-            stored.next_if(|(replaced, _)| replaced == key);
-            start = Bound::Excluded(key.clone());
-            if let Some(value) = value {
-                return Some(decoded(key, value));
-            }
-        }
-    })
-}
-
-/// Merges the entries of several stripes by key.
-struct Merged<'a> {
-    rests: Vec<Entries<'a>>,
-    /// The next entry of each stripe, with the index of the stripe.
-    heads: BinaryHeap<Reverse<(Pair<'a>, usize)>>,
-}
-
-type Pair<'a> = (&'a [u8], &'a [u8]);
-
-impl<'a> Merged<'a> {
-    fn new(mut rests: Vec<Entries<'a>>) -> Merged<'a> {
-        let heads = rests.iter_mut().enumerate();
-        let heads = heads.filter_map(|(place, rest)| Some(Reverse((rest.next()?, place)))).collect();
-        Merged { rests, heads }
-    }
-}
-
-impl<'a> Iterator for Merged<'a> {
-    type Item = Pair<'a>;
-
-    fn next(&mut self) -> Option<Pair<'a>> {
-        let Reverse((pair, place)) = self.heads.pop()?;
-        self.heads.extend(self.rests[place].next().map(|next| Reverse((next, place))));
-        Some(pair)
-    }
 }

@@ -61,6 +61,7 @@ impl Version {
     /// - If the first n-f reports on a command differ, the log waits for the others
     ///   ([`crate::settling::waits`]).
     /// - Stored JSON numbers keep their value.
+    /// - Timers may have names. New timers lie in pages, which count towards the size of the state.
     /// - The administrator can order the scheduler [`auto`](crate::scheduling::AUTO).
     /// - Replicas store digests of their results, and compare a replay with them ([`crate::witness`]). A
     ///   service that falls idle takes a checkpoint.

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use smr_app::host::{JsonNumbers, SlotRules};
 use smr_app::state::{Chunk, Section};
 use smr_app::{
     AnyHost as _, Application, CommandOutcome, Host, HostEvent, LateOutcome, SlotWork, Strategy, WhichCommand,
@@ -33,7 +34,7 @@ impl<A: Application> Replica<A> {
     }
 
     pub(super) fn execute(&mut self, work: SlotWork) -> Result<Outcomes, String> {
-        self.host.execute(work).expect("slots come in order");
+        self.host.execute_under(work, SlotRules::new(JsonNumbers::Exact)).expect("slots come in order");
         match self.event() {
             Some(HostEvent::Executed { outcomes, late, .. }) => Ok((outcomes, late)),
             other => Err(format!(

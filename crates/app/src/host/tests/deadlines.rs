@@ -114,8 +114,8 @@ fn a_wait_of_the_application_ends_at_its_limit_also_after_a_restore() {
 fn commands_without_times_are_stored_as_before() {
     let place = Place { slot: Slot(1), position: 2, path: vec![3], history: Digest::default() };
     let command = PendingCommand::child(place, ClientId(PublicKey([7; 32])), b"pay".to_vec());
-    let kept = Kept::new(5, vec![Arc::new(command)], &Timers::new());
-    let bytes = Chunk::split_others(&kept.chunks()).unwrap().0;
+    let kept = HostState::new(5, vec![Arc::new(command)], &Timers::new(false));
+    let bytes = Chunk::split_others(&kept.header()).unwrap().0;
     let first_form = [
         &5_u64.to_le_bytes()[..],
         &1_u32.to_le_bytes(),
