@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from itertools import pairwise
 from threading import Thread, Timer
+from urllib.parse import parse_qs, urlsplit
 
 # Far more than all cases take on a slow machine.
 TIMEOUT_S = 300
@@ -32,6 +33,7 @@ def failure(status: int, code: str, retry_after: str | None = None, *, is_early:
 
 
 OK = Answer(200, '{"reply": "ok", "reply_base64": "b2s=", "refused": false}')
+RESULT = Answer(200, '"ok"')
 BUSY = failure(503, "busy")
 
 
@@ -47,6 +49,7 @@ class Case:
     deadline_ms: int = 60_000
     size: int = 1
     times: int = 1
+    is_typed: bool = False
 
 
 CASES = [
@@ -97,6 +100,21 @@ CASES = [
         deadline_ms=3000,
         size=2_000_000,
     ),
+    Case("a typed call gives its result", [RESULT], "ok", is_typed=True),
+    Case("a typed call is repeated after busy", [BUSY, BUSY, RESULT], "ok", (0.02, 0.04), is_typed=True),
+    Case("a typed call gets at most an hour", [RESULT], "ok", deadline_ms=2 * DEADLINE_MAX_MS, is_typed=True),
+    Case("a typed call above the limit is not sent", [], "too_large", size=BODY_BYTES_MAX, is_typed=True),
+    *(
+        Case(f"a typed call is not repeated after {name}", [answer], outcome, is_typed=True)
+        for name, answer, outcome in [
+            ("a wrong argument", failure(400, "invalid"), "invalid"),
+            ("an unknown verb", failure(404, "not_found"), "not_found"),
+            ("a refusal", failure(409, "refused", "0"), "refused: the reason"),
+            ("a fault", failure(500, "fault"), "fault"),
+            ("a lost connection", Answer(0), "unknown"),
+            ("a page that is not JSON", Answer(200, "<html>"), "unknown"),
+        ]
+    ),
 ]
 
 
@@ -104,8 +122,10 @@ CASES = [
 class Request:
     at_s: float
     key: str
-    # None if the body was not read.
+    path: str
+    # Both are None if the body was not read.
     deadline_ms: int | None
+    body: object
 
 
 class Gateway(HTTPServer):
@@ -134,8 +154,14 @@ class Exchange(BaseHTTPRequestHandler):
         answers = self.server.answers or [OK]
         answer = answers.pop(0) if len(answers) > 1 else answers[0]
         length = int(self.headers["Content-Length"])
-        deadline_ms = None if answer.is_early else json.loads(self.rfile.read(length))["deadline_ms"]
-        self.server.requests.append(Request(time.monotonic(), self.headers["Idempotency-Key"], deadline_ms))
+        body = None if answer.is_early else json.loads(self.rfile.read(length))
+        url = urlsplit(self.path)
+        if url.path == "/v1/call":
+            deadline_ms = None if body is None else body["deadline_ms"]
+        else:
+            deadline_ms = int(parse_qs(url.query).get("deadline_ms", ["0"])[0])
+        key = self.headers["Idempotency-Key"]
+        self.server.requests.append(Request(time.monotonic(), key, url.path, deadline_ms, body))
         self.close_connection = True
         if answer.status:
             self.send_response_only(answer.status)
@@ -157,6 +183,9 @@ def mistake(case: Case, outcome: str, requests: list[Request]) -> str | None:
         return f"the client sent {len(requests)} requests, not {len(case.answers)}"
     if any(not request.key or request.key != requests[0].key for request in requests):
         return "the requests do not have one idempotency key"
+    typed = ("/v1/commands/put", {"value": "x" * case.size})
+    if case.is_typed and any((request.path, request.body) != typed for request in requests):
+        return f"a request is not {typed}"
     left_ms: float = min(case.deadline_ms, DEADLINE_MAX_MS)
     for request, pause_s in zip(requests, (0, *case.pauses_s), strict=False):
         # Clocks and timers count whole milliseconds.
@@ -172,7 +201,8 @@ def mistake(case: Case, outcome: str, requests: list[Request]) -> str | None:
 def call(caller: "subprocess.Popen[str]", port: int, case: Case) -> str:
     assert caller.stdin
     assert caller.stdout
-    print(f"http://127.0.0.1:{port} {case.deadline_ms} {case.size}", file=caller.stdin, flush=True)
+    form = " typed" if case.is_typed else ""
+    print(f"http://127.0.0.1:{port} {case.deadline_ms} {case.size}{form}", file=caller.stdin, flush=True)
     return caller.stdout.readline().strip() or sys.exit(f"the caller ended in the case: {case.name}")
 
 
