@@ -28,7 +28,9 @@ class Host:
 
     def serve(self, app: Application) -> Future[None]:
         running = self._pool.submit(app.run)
-        assert self.receive().HasField("declaration")
+        first = self.receive()
+        assert first.HasField("declaration")
+        self.declaration = first.declaration
         return running
 
     def send(self, message: pb.FromHost) -> None:

@@ -1,11 +1,14 @@
 import sys
 from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import timedelta
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
-from smrcloud.testing import Differences, Fault, Outcome, Service
+from smrcloud import Refusal
+from smrcloud.testing import Differences, Fault, Outcome, ReleaseRefused, Service
 
 ROOT = Path(__file__).parents[3]
 
@@ -52,3 +55,20 @@ def test_faults_and_differences_are_raised(stub: Service) -> None:
 def test_an_application_that_does_not_start_is_reported() -> None:
     with Service(sys.executable, "-c", "") as service, pytest.raises(RuntimeError, match="ended with code"):
         service.call("list")
+
+
+def test_a_test_calls_typed_commands_and_releases_versions() -> None:
+    with Service(sys.executable, ROOT / "sdk/python/tools/stub.py", "releases") as stub:
+        assert stub.command("set", {"key": "pen", "euros": 3}) == "ok"
+        with pytest.raises(Refusal, match="argument `euros`"):
+            stub.command("set", {"key": "pen", "euros": Decimal("0.5")})
+        stub.release("3")
+        with pytest.raises(ReleaseRefused, match="no-drafts"):
+            stub.release("a version with spaces", "2")
+        assert stub.command("show", result=Shown) == Shown(("pen",), {"pen": {"cents": 300}})
+
+
+@dataclass
+class Shown:
+    motto: tuple[str]
+    offers: dict[str, dict[str, int]]

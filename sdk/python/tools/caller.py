@@ -3,12 +3,18 @@
 import sys
 from datetime import timedelta
 
+from smrcloud import Refusal
 from smrcloud.client import CallError, Client, Unknown
 
 
-def call(url: str, deadline_ms: str, size: str) -> str:
+def call(url: str, deadline_ms: str, size: str, form: str = "words") -> str:
+    client, value, deadline = Client(url), "x" * int(size), timedelta(milliseconds=int(deadline_ms))
     try:
-        return Client(url).call("put", "x" * int(size), deadline=timedelta(milliseconds=int(deadline_ms)))
+        if form == "typed":
+            return client.command("put", {"value": value}, result=str, deadline=deadline)
+        return client.call("put", value, deadline=deadline)
+    except Refusal as refusal:
+        return f"refused: {refusal}"
     except Unknown:
         return "unknown"
     except CallError as error:

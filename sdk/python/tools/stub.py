@@ -8,6 +8,7 @@ from datetime import timedelta
 from decimal import Decimal
 
 import atomic_stub
+import releases_stub
 
 from smrcloud import Application, Cell, Context, OutOfRange, Refusal
 
@@ -298,6 +299,19 @@ def with_numbers() -> Application:
     return app
 
 
+def chosen(arguments: list[str]) -> Application:
+    match arguments[:1]:
+        case ["typed"]:
+            # The other variants must not import pydantic, which this one does.
+            import typed_stub
+
+            return typed_stub.app
+        case ["releases"]:
+            return releases_stub.version(arguments[-1])
+        case [name]:
+            return {"memory": with_own_memory(), "numbers": with_numbers(), "atomic": atomic_stub.app}[name]
+    return app
+
+
 if __name__ == "__main__":
-    variants = {"memory": with_own_memory(), "numbers": with_numbers(), "atomic": atomic_stub.app}
-    (variants[sys.argv[1]] if sys.argv[1:] else app).run()
+    chosen(sys.argv[1:]).run()

@@ -2,7 +2,7 @@
 
 from ._application import Application
 from ._containers import Cell, Counter, Mutex, Table
-from ._context import Context
+from ._context import Context, Timer
 from ._errors import InvalidProof, OutOfRange, Refusal
 from ._locks import Entry, Guard
 from ._proof import verify
@@ -19,5 +19,6 @@ __all__ = [
     "OutOfRange",
     "Refusal",
     "Table",
+    "Timer",
     "verify",
 ]

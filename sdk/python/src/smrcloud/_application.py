@@ -1,22 +1,22 @@
 """The declaration of an application: its containers and commands."""
 
 import inspect
-from collections.abc import Callable
-from typing import Any, TypeVar
+import sys
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar, overload
 
-from ._codec import BYTES, json_codec, without_none
+from ._codec import BYTES, Codec, json_codec, without_none
+from ._commands import Command, declare_types
 from ._containers import Cell, Counter, Mutex, Table
 from ._context import Context
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers, Memory, Reply
+from ._migrations import Conversion, Converter
 from ._process import serve
-
-_PROTOCOL_VERSION = 1
-# A host that would ignore `atomic` refuses this version.
-_ATOMIC_PROTOCOL_VERSION = 2
+from ._values import json_type
 
 T = TypeVar("T")
-Handler = TypeVar("Handler", bound=Callable[..., Reply])
+Handler = TypeVar("Handler", bound=Callable[..., object])
 Fallback = TypeVar("Fallback", bound=Callable[[Context, bytes], Reply])
 
 
@@ -29,27 +29,42 @@ class Application:
     """
 
     def __init__(self, name: str, *, atomic: bool = False) -> None:
-        version = _ATOMIC_PROTOCOL_VERSION if atomic else _PROTOCOL_VERSION
-        self._declaration = pb.Declaration(version=version, name=name, atomic=atomic)
+        self._declaration = pb.Declaration(name=name, atomic=atomic)
         self._handlers = Handlers()
         self._has_started = False
 
-    def table(self, name: str, *, exact_numbers: bool = False) -> Table[Any]:
-        """A table of JSON values. An annotation types them: `slots: Table[Slot] = app.table("slots")`.
+    @overload
+    def table(self, name: str, value_type: type[T]) -> Table[T]: ...
+    @overload
+    def table(self, name: str, value_type: object = None, *, exact_numbers: bool = False) -> Table[Any]: ...
+    def table(self, name: str, value_type: object = None, *, exact_numbers: bool = False) -> Table[Any]:
+        """A table of JSON values. With `value_type`, each value is checked, and is read as that type.
 
-        With `exact_numbers`, values may contain `Decimal`, and each fraction is read as one.
+        With `exact_numbers` instead, values may contain `Decimal`, and each fraction is read as one.
         """
+        codec = without_none(self._codec(f"table `{name}`", value_type, exact_numbers=exact_numbers))
         index = self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True))
-        return Table(index, without_none(json_codec(exact_numbers=exact_numbers)))
+        self._handlers.codecs[index] = codec
+        return Table(index, codec)
 
     def bytes_table(self, name: str) -> Table[bytes]:
         """A table whose values are stored as they are."""
         return Table(self._declare(pb.Container(name=name, kind=pb.Container.TABLE)), BYTES)
 
-    def cell(self, name: str, first: T, *, exact_numbers: bool = False) -> Cell[T]:
-        """One JSON value, which is `first` until a command sets it. `exact_numbers` is as for `table`."""
+    @overload
+    def cell(self, name: str, first: T, *, exact_numbers: bool = False) -> Cell[T]: ...
+    @overload
+    def cell(self, name: str, first: object, value_type: type[T]) -> Cell[T]: ...
+    @overload
+    def cell(self, name: str, first: object, value_type: object) -> Cell[Any]: ...
+    def cell(
+        self, name: str, first: object, value_type: object = None, *, exact_numbers: bool = False
+    ) -> Cell[Any]:
+        """One JSON value, which is `first` until a command sets it. The rest is as for `table`."""
+        codec = self._codec(f"cell `{name}`", value_type, exact_numbers=exact_numbers)
         index = self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True))
-        return Cell(index, json_codec(exact_numbers=exact_numbers), first)
+        self._handlers.codecs[index] = codec
+        return Cell(index, codec, first)
 
     def counter(self, name: str) -> Counter:
         """A number that commands change without a lock."""
@@ -59,25 +74,37 @@ class Application:
         """A lock that all replicas grant in the same order."""
         return Mutex(self._declare(pb.Container(name=name, kind=pb.Container.MUTEX)))
 
+    @overload
+    def command(self, usage: Handler) -> Handler: ...
+    @overload
     def command(
-        self, usage: str, *, reads_only: bool = False, frees_space: bool = False
-    ) -> Callable[[Handler], Handler]:
+        self, usage: str = "", *, reads_only: bool = False, frees_space: bool = False, private: bool = False
+    ) -> Callable[[Handler], Handler]: ...
+    def command(
+        self, usage: Any = "", *, reads_only: bool = False, frees_space: bool = False, private: bool = False
+    ) -> Any:
         """Decorates the handler of a command: `book SLOT PATIENT`, `list [DOCTOR]`, `tag SLOT WORD...`.
 
-        The handler gets the context, and a `str` for each word after the verb. It returns text, bytes, or
-        None for `ok`. With `reads_only`, clients that may only read may give the command. With
-        `frees_space`, it still runs while the state exceeds the setting `state_bytes_max`.
+        Without a usage, the handler's name and parameters give it. Its docstring describes the command. It
+        gets the context, and each argument as its annotated type, or else as `str`. It returns text, bytes,
+        None for `ok`, or a value of its annotated result type, which is sent as JSON.
+
+        With `reads_only`, clients that may only read may give the command. With `frees_space`, it still runs
+        while the state exceeds the setting `state_bytes_max`. With `private`, only timers and other commands
+        may give it.
         """
-        command = pb.Command(usage=usage, reads_only=reads_only, frees_space=frees_space)
+        text, scope = "" if callable(usage) else usage, _scope_of_caller()
 
         def declare(handler: Handler) -> Handler:
             self._check_not_started()
             _check_synchronous(handler)
-            self._declaration.commands.append(command)
-            self._handlers.commands.append(handler)
+            command = pb.Command(
+                usage=text, reads_only=reads_only, frees_space=frees_space, is_private=private
+            )
+            self._handlers.commands.append(Command(command, handler, scope))
             return handler
 
-        return declare
+        return declare(usage) if callable(usage) else declare
 
     def fallback(self, handler: Fallback) -> Fallback:
         """Decorates the handler of commands without a declared verb. It gets the context and their bytes."""
@@ -103,6 +130,37 @@ class Application:
         self._declaration.own_memory = True
         self._handlers.memory = Memory(snapshot=snapshot, restore=restore)
 
+    def drop(self, migration: str, container: str) -> None:
+        """Declares a migration that removes a container. No release can go back across it.
+
+        Each migration runs once, when the first release that has its name begins. Declare the oldest first.
+        """
+        self._migrate(pb.Migration(name=migration, drop=container))
+
+    def rename(self, migration: str, container: str, *, to: str) -> None:
+        """Declares a migration that gives a container another name."""
+        self._migrate(pb.Migration(name=migration, rename=pb.Rename(to=to, **{"from": container})))
+
+    def convert(
+        self, migration: str, container: str, forward: Converter, *, reverse: Converter | None = None
+    ) -> None:
+        """Declares a migration that replaces each value of a table, or the value of a cell.
+
+        `forward(ctx, key, value)` returns the new value. Its annotations give the old and the new type, which
+        are `bytes` for a table of bytes. If the new type is optional, None removes the value. A release can
+        go back only with `reverse`.
+        """
+        conversions = {}
+        for is_reverse, function in ((False, forward), (True, reverse)):
+            if function is not None:
+                _check_synchronous(function)
+                conversions[is_reverse] = Conversion(migration, function, _scope_of_caller())
+        if len({each.is_json for each in conversions.values()}) > 1:
+            raise TypeError(f"migration `{migration}`: both directions must convert bytes, or neither")
+        change = pb.Convert(container=container, json=conversions[False].is_json, has_reverse=bool(reverse))
+        index = self._migrate(pb.Migration(name=migration, convert=change))
+        self._handlers.conversions |= {(index, is_reverse): each for is_reverse, each in conversions.items()}
+
     def run(self) -> None:
         """Serves the replica that started this process. Returns when it ends, or on SIGTERM or SIGINT.
 
@@ -110,7 +168,26 @@ class Application:
         """
         self._check_not_started()
         self._has_started = True
+        commands = self._handlers.commands
+        for command in commands:
+            command.resolve()
+        declare_types(commands, self._declaration)
+        self._declaration.commands.extend(command.declared for command in commands)
+        self._declaration.version = _lowest_version(self._declaration)
         serve(self._declaration, self._handlers)
+
+    def _codec(self, place: str, value_type: object, *, exact_numbers: bool) -> Codec[Any]:
+        if value_type is None:
+            return json_codec(exact_numbers=exact_numbers)
+        if exact_numbers:
+            raise TypeError(f"{place} has a type, so write Decimal there in place of exact_numbers")
+        self._declaration.reads_samples = True
+        return json_type(value_type, place).codec()
+
+    def _migrate(self, migration: pb.Migration) -> int:
+        self._check_not_started()
+        self._declaration.migrations.append(migration)
+        return len(self._declaration.migrations) - 1
 
     def _declare(self, container: pb.Container) -> int:
         self._check_not_started()
@@ -120,6 +197,19 @@ class Application:
     def _check_not_started(self) -> None:
         if self._has_started:
             raise RuntimeError(f"application {self._declaration.name} has started; `run` must come last")
+
+
+def _lowest_version(declaration: pb.Declaration) -> int:
+    """A host that would ignore a part of the declaration refuses this version."""
+    has_types = any(each.parameters or each.result_schema or each.is_private for each in declaration.commands)
+    if has_types or declaration.migrations:
+        return 3
+    return 2 if declaration.atomic else 1
+
+
+def _scope_of_caller() -> Mapping[str, Any]:
+    """An annotation in quotes may name a class that is local to the function that calls the SDK."""
+    return sys._getframe(2).f_locals
 
 
 def _check_synchronous(function: object) -> None:

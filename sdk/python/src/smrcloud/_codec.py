@@ -17,7 +17,7 @@ class Codec(Generic[T]):
 
 
 def json_codec(*, exact_numbers: bool) -> Codec[Any]:
-    write = _write_exactly if exact_numbers else _ENCODER.encode
+    write = write_exactly if exact_numbers else _ENCODER.encode
     read = json.JSONDecoder(parse_float=Decimal if exact_numbers else _read_float).decode
     return Codec(lambda value: write(value).encode(), lambda data: read(data.decode()))
 
@@ -58,29 +58,35 @@ def _refuse(value: object) -> NoReturn:
 _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(",", ":"), default=_refuse)
 
 
-def _write_exactly(value: object) -> str:
+def write_exactly(value: object) -> str:
     """`json` cannot write a Decimal as a number."""
     if isinstance(value, Decimal):
         if not value.is_finite():
             raise ValueError("JSON cannot hold NaN or an infinite number")
         return str(value)
     if isinstance(value, list | tuple):
-        return f"[{','.join(map(_write_exactly, value))}]"
+        return f"[{','.join(map(write_exactly, value))}]"
     if isinstance(value, dict):
         # `json` converts each key to text, by its own rules.
-        members = (_ENCODER.encode({key: 0})[1:-2] + _write_exactly(item) for key, item in value.items())
+        members = (_ENCODER.encode({key: 0})[1:-2] + write_exactly(item) for key, item in value.items())
         return f"{{{','.join(members)}}}"
     return _ENCODER.encode(value)
 
 
-def _read_float(text: str) -> float:
-    """Refuses a number that the float would not write again."""
+def float_holds(text: str) -> bool:
+    """Whether the nearest float would be written as this number again."""
     value = float(text)
     stored, shortest = Decimal(text), Decimal(repr(value))
     if stored == shortest:
-        return value
+        return True
+    if not shortest.is_finite():
+        return False
     # A float can lie halfway between two shortest forms. Python writes the even one; 0.2.0 stored the larger.
     half_up = Context(prec=len(shortest.as_tuple().digits), rounding=ROUND_HALF_UP)
-    if stored == half_up.create_decimal_from_float(value):
-        return value
-    raise ValueError(f"a stored number has more digits than a float holds; {_ADVICE}")
+    return stored == half_up.create_decimal_from_float(value)
+
+
+def _read_float(text: str) -> float:
+    if not float_holds(text):
+        raise ValueError(f"a stored number has more digits than a float holds; {_ADVICE}")
+    return float(text)

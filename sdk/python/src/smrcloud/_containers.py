@@ -15,6 +15,8 @@ from ._run import NOTHING
 T = TypeVar("T")
 
 _ONLY_KEY = b""
+# No text in UTF-8 has this byte.
+_ABOVE_UTF8 = b"\xff"
 
 
 class Table(Generic[T]):
@@ -41,11 +43,27 @@ class Table(Generic[T]):
         ctx._run.write(self._index, key.encode(), None)
 
     def scan(
-        self, ctx: Context, start: str = "", end: str | None = None, limit: int | None = None
+        self,
+        ctx: Context,
+        start: str = "",
+        end: str | None = None,
+        limit: int | None = None,
+        *,
+        prefix: str = "",
+        backwards: bool = False,
     ) -> list[tuple[str, T]]:
-        """The keys and values at one moment, from `start` (included) to `end` (excluded)."""
-        scan = pb.Scan(start=start.encode(), end=None if end is None else end.encode(), limit=limit)
-        result = ctx._run.ask(pb.Operation(container=self._index, scan=scan))
+        """The keys and values at one moment, from `start` (included) to `end` (excluded).
+
+        With `prefix`, only the keys that begin with it. With `backwards`, the last key comes first, and
+        `limit` counts from there.
+        """
+        ends = [] if end is None else [end.encode()]
+        if prefix:
+            ends.append(prefix.encode() + _ABOVE_UTF8)
+        scan = pb.Scan(start=max(start.encode(), prefix.encode()), end=min(ends, default=None), limit=limit)
+        operation = pb.Operation(container=self._index)
+        (operation.scan_back if backwards else operation.scan).CopyFrom(scan)
+        result = ctx._run.ask(operation)
         return [(entry.key.decode(), self._codec.decode(entry.value)) for entry in result.entries]
 
     @contextmanager

@@ -2,12 +2,14 @@
 
 import hashlib
 import operator
+from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from uuid import UUID
 
 from ._codec import milliseconds
 from ._generated import application_pb2 as pb
 from ._run import Run
+from ._values import words_of
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _U64_MAX = (1 << 64) - 1
@@ -79,13 +81,31 @@ class Context:
         """A UUID of version 4."""
         return str(UUID(bytes=self.random_bytes(16), version=4))
 
-    def after(self, delay: timedelta, *words: str) -> None:
-        """Starts another command after this much agreed time. Its reply is dropped."""
-        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words, delay_ms=milliseconds(delay))))
+    def spawn(self, *words: object) -> None:
+        """Starts another command at once. Its reply is dropped.
 
-    def spawn(self, *words: str) -> None:
-        """Starts another command at once. Its reply is dropped."""
-        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words)))
+        The words are its verb and its arguments, as text or as values of their types. None at the end stands
+        for an optional argument that is not given.
+        """
+        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words_of(words))))
+
+    def after(self, delay: timedelta, *words: object) -> None:
+        """As `spawn`, after this much agreed time."""
+        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words_of(words), delay_ms=milliseconds(delay))))
+
+    def set_timer(self, name: str, delay: timedelta, *words: object) -> None:
+        """As `after`, under a name that all commands share. Replaces a timer with that name."""
+        timer = pb.SetTimer(name=name, words=words_of(words), delay_ms=milliseconds(delay))
+        self._run.collect(pb.Operation(set_timer=timer))
+
+    def cancel_timer(self, name: str) -> bool:
+        """Returns whether there was such a timer."""
+        return self._run.ask(pb.Operation(cancel_timer=name)).count == 1
+
+    def timers(self, prefix: str = "", limit: int | None = None) -> list["Timer"]:
+        """The pending timers whose names begin with `prefix`, sorted by name."""
+        result = self._run.ask(pb.Operation(list_timers=pb.ListTimers(prefix=prefix, limit=limit)))
+        return [Timer(each.name, each.due_ms, tuple(each.words)) for each in result.timers]
 
     def _random_u64(self) -> int:
         return int.from_bytes(self.random_bytes(8), "little")
@@ -93,3 +113,17 @@ class Context:
     def _start(self) -> pb.Start:
         self._run.check()
         return self._run.start
+
+
+@dataclass(frozen=True)
+class Timer:
+    """A pending command with a name. An argument that is not text is among its words as JSON."""
+
+    name: str
+    due_ms: int
+    words: tuple[str, ...]
+
+    @property
+    def due(self) -> datetime:
+        """The agreed time at which the command starts, in UTC."""
+        return _EPOCH + timedelta(milliseconds=self.due_ms)

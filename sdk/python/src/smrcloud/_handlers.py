@@ -4,12 +4,14 @@ import contextvars
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
-from ._codec import BYTES
+from ._codec import BYTES, Codec
+from ._commands import Command
 from ._context import Context
 from ._errors import REFUSAL_PREFIX, Aborted, Refusal
 from ._generated import application_pb2 as pb
+from ._migrations import Conversion
 from ._overlap import AnyRelay
 from ._relay import Job
 from ._run import NOTHING, Run, encode
@@ -25,7 +27,11 @@ class Memory:
 
 @dataclass
 class Handlers:
-    commands: list[Callable[..., Reply]] = field(default_factory=list)
+    commands: list[Command] = field(default_factory=list)
+    # By the index of the container.
+    codecs: dict[int, Codec[Any]] = field(default_factory=dict)
+    # By the index of the migration, and whether it is the reverse.
+    conversions: dict[tuple[int, bool], Conversion] = field(default_factory=dict)
     fallback: Callable[[Context, bytes], Reply] | None = None
     memory: Memory | None = None
 
@@ -40,22 +46,29 @@ class Handlers:
 
     def _execute(self, run: Run) -> None:
         try:
-            reply = _encode_reply(self._call(Context(run), run.start))
+            outcome = self._call(Context(run), run.start)
         except Aborted:
-            run.end()
-        except BaseException:
-            run.fail(_describe_exception())
-        else:
-            run.reply(reply)
+            outcome = pb.Step()
+        except BaseException as error:
+            outcome = pb.Step(failure=_describe_exception(), failure_type=type(error).__name__)
+        run.end(outcome)
 
-    def _call(self, ctx: Context, start: pb.Start) -> Reply:
+    def _call(self, ctx: Context, start: pb.Start) -> pb.Step:
+        if start.HasField("batch"):
+            conversion = self.conversions[start.batch.migration, start.batch.reverse]
+            return pb.Step(converted=conversion.convert(ctx, start.batch.entries))
+        if start.HasField("sample"):
+            for entry in start.sample.entries:
+                self.codecs.get(start.sample.container, BYTES).decode(entry.value)
+            return _reply(None)
         try:
             if start.HasField("command"):
-                return self.commands[start.command](ctx, *start.arguments)
+                command = self.commands[start.command]
+                return _outcome(command, command.call(ctx, start))
             assert self.fallback is not None, "the host called a fallback that is not declared"
-            return self.fallback(ctx, start.raw)
+            return _reply(self.fallback(ctx, start.raw))
         except Refusal as refusal:
-            return f"{REFUSAL_PREFIX}{refusal}"
+            return _reply(f"{REFUSAL_PREFIX}{refusal}")
 
     def _answer_memory(self, request: pb.FromHost) -> bytes:
         assert self.memory is not None, "the host asked for a memory that is not declared"
@@ -70,14 +83,29 @@ class Handlers:
             return encode(pb.FromApplication(memory=pb.Memory(failure=_describe_exception())))
 
 
-def _encode_reply(reply: object) -> bytes:
+def _outcome(command: Command, value: object) -> pb.Step:
+    if command.result is None or (isinstance(value, str) and value.startswith(REFUSAL_PREFIX)):
+        return _reply(value)
+    try:
+        return pb.Step(result=command.result.write_result(value))
+    except ValueError:
+        # Text stays a reply, as in version 0.2.0: a decorator may have written the annotated result as text.
+        if isinstance(value, str | bytes):
+            return _reply(value)
+        raise
+
+
+def _reply(reply: object) -> pb.Step:
     if reply is None:
-        return b"ok"
+        return pb.Step(reply=b"ok")
     if isinstance(reply, str):
-        return reply.encode()
+        return pb.Step(reply=reply.encode())
     if isinstance(reply, bytes | bytearray):
-        return bytes(reply)
-    raise TypeError(f"a handler must return str, bytes or None, not {type(reply).__name__}")
+        return pb.Step(reply=bytes(reply))
+    raise TypeError(
+        f"a handler must return str, bytes or None, not {type(reply).__name__}, "
+        "unless its result is annotated with that type"
+    )
 
 
 def _describe_exception() -> str:

@@ -75,17 +75,11 @@ class Run:
         if not (self._is_aborted or self._has_ended):
             self.collect(pb.Operation(container=container, unlock=NOTHING))
 
-    def reply(self, reply: bytes) -> None:
-        self._step.reply = reply
-        self.end()
-
-    def fail(self, failure: str) -> None:
-        self._step.failure = failure
-        self.end()
-
-    def end(self) -> None:
+    def end(self, outcome: pb.Step) -> None:
+        """Sends the last step, with the end that `outcome` has."""
         self._has_ended = True
         if not self._is_aborted:
+            self._step.MergeFrom(outcome)
             self._post_step()
 
     def _begin_step(self) -> None:
@@ -97,7 +91,8 @@ class Run:
             encoded = encode(self._message)
         except ValueError as error:
             self._is_aborted = True
-            encoded = encode(pb.FromApplication(steps=[pb.Step(run=self._id, failure=str(error))]))
+            failed = pb.Step(run=self._id, failure=str(error), failure_type=type(error).__name__)
+            encoded = encode(pb.FromApplication(steps=[failed]))
         self._relay.post(encoded)
 
 

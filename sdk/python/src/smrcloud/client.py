@@ -5,21 +5,25 @@ import json
 import random
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from datetime import timedelta
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import Any, NamedTuple, TypeVar
-from urllib.parse import urlsplit
+from typing import Any, NamedTuple, TypeAlias, TypeVar, overload
+from urllib.parse import quote, urlsplit
 
 from ._call_errors import CallError, Fault, NotRun, Rejected, Unknown, error_type
 from ._codec import milliseconds
 from ._errors import REFUSAL_PREFIX, Refusal
+from ._values import read_value, write_value
 
 __all__ = ["CallError", "Client", "Fault", "NotRun", "Rejected", "Unknown"]
 
 _T = TypeVar("_T")
+
+# Gives the path and the body of an attempt with this deadline in ms.
+_Request: TypeAlias = Callable[[int], tuple[str, str]]
 
 # The gateway's limits.
 _BODY_BYTES_MAX = 2 << 20
@@ -50,9 +54,48 @@ class Client:
             raise ValueError(f"{url!r} is not the URL of a gateway, such as http://127.0.0.1:8080")
         self._deadline = deadline
 
+    @overload
+    def command(
+        self,
+        verb: str,
+        arguments: Mapping[str, object] = ...,
+        *,
+        result: type[_T],
+        deadline: timedelta | None = None,
+        idempotency_key: str | None = None,
+    ) -> _T: ...
+    @overload
+    def command(
+        self,
+        verb: str,
+        arguments: Mapping[str, object] = ...,
+        *,
+        result: object = None,
+        deadline: timedelta | None = None,
+        idempotency_key: str | None = None,
+    ) -> Any: ...
+    def command(
+        self,
+        verb: str,
+        arguments: Mapping[str, object] = {},
+        *,
+        result: object = None,
+        deadline: timedelta | None = None,
+        idempotency_key: str | None = None,
+    ) -> Any:
+        """Gives a command with named arguments, and returns its result, or its reply as text.
+
+        The result has the type `result`, or else is plain JSON, in which a fraction that a `float` would
+        round is a `Decimal`. Raises `Refusal` if the handler refuses, and `Rejected` for a wrong argument or
+        an unknown verb.
+        """
+        path, body = f"/v1/commands/{quote(verb, safe='')}", write_value(dict(arguments))
+        text = self._call(lambda ms: (f"{path}?deadline_ms={ms}", body), _json_of, deadline, idempotency_key)
+        return read_value(text, result)
+
     def call(self, *words: str, deadline: timedelta | None = None, idempotency_key: str | None = None) -> str:
         """Returns the reply, which must be UTF-8. Raises `Refusal` if it begins with `error: `."""
-        reply = self._call({"words": words}, _reply_of, deadline, idempotency_key).decode()
+        reply = self._call(_call_of({"words": words}), _reply_of, deadline, idempotency_key).decode()
         if reply.startswith(REFUSAL_PREFIX):
             raise Refusal(reply.removeprefix(REFUSAL_PREFIX))
         return reply
@@ -61,25 +104,25 @@ class Client:
         self, command: bytes, *, deadline: timedelta | None = None, idempotency_key: str | None = None
     ) -> bytes:
         """Returns the bytes of the reply, also those of a refusal."""
-        request = {"command_base64": base64.b64encode(command).decode()}
+        request = _call_of({"command_base64": base64.b64encode(command).decode()})
         return self._call(request, _reply_of, deadline, idempotency_key)
 
     def call_with_proof(
         self, *words: str, deadline: timedelta | None = None, idempotency_key: str | None = None
     ) -> dict[str, Any]:
         """Returns the proof of the reply. `smrcloud.verify` checks it, and takes the reply out of it."""
-        return self._call({"words": words, "proof": True}, _proof_of, deadline, idempotency_key)
+        return self._call(_call_of({"words": words, "proof": True}), _proof_of, deadline, idempotency_key)
 
     def _call(
-        self, request: dict[str, Any], read: Callable[[Any], _T], deadline: timedelta | None, key: str | None
+        self, request: _Request, read: Callable[[bytes], _T], deadline: timedelta | None, key: str | None
     ) -> _T:
         key = str(uuid.uuid4()) if key is None else key
         left_ms = milliseconds(self._deadline if deadline is None else deadline)
         end_s = time.monotonic() + left_ms / 1000
         pause_s = _PAUSE_FIRST_S
         while True:
-            body = json.dumps({**request, "deadline_ms": min(left_ms, _DEADLINE_MAX_MS)}).encode()
-            response = self._post(body, left_ms, key)
+            path, body = request(min(left_ms, _DEADLINE_MAX_MS))
+            response = self._post(path, body.encode(), left_ms, key)
             try:
                 return _interpret(response, read, key)
             except NotRun as error:
@@ -90,7 +133,7 @@ class Client:
             pause_s = min(2 * pause_s, _PAUSE_MAX_S)
             left_ms = max(1, int((end_s - time.monotonic()) * 1000))
 
-    def _post(self, body: bytes, deadline_ms: int, key: str) -> "_Response":
+    def _post(self, path: str, body: bytes, deadline_ms: int, key: str) -> "_Response":
         if len(body) > _BODY_BYTES_MAX:
             message = f"the call takes {len(body)} bytes, and a gateway accepts at most {_BODY_BYTES_MAX}"
             raise Rejected(message, "too_large", key)
@@ -106,7 +149,7 @@ class Client:
             try:
                 # The gateway may answer and close before the body ends. That answer can still be read.
                 with suppress(BrokenPipeError, ConnectionResetError):
-                    connection.request("POST", f"{self._url.path.rstrip('/')}/v1/call", body, headers)
+                    connection.request("POST", self._url.path.rstrip("/") + path, body, headers)
                 with connection.getresponse() as response:
                     retry_after = response.getheader("Retry-After", "").strip()
                     retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
@@ -122,21 +165,31 @@ class _Response(NamedTuple):
     body: bytes
 
 
-def _interpret(response: _Response, read: Callable[[Any], _T], key: str) -> _T:
+def _call_of(fields: dict[str, Any]) -> _Request:
+    return lambda deadline_ms: ("/v1/call", json.dumps({**fields, "deadline_ms": deadline_ms}))
+
+
+def _interpret(response: _Response, read: Callable[[bytes], _T], key: str) -> _T:
     try:
-        answer = json.loads(response.body)
         if response.status == HTTPStatus.OK:
-            return read(answer)
+            return read(response.body)
+        answer = json.loads(response.body)
         code, message = str(answer["code"]), str(answer["error"])
     except (ValueError, KeyError, TypeError) as error:
         message = f"the answer with status {response.status} is not a gateway's, and the command may have run"
         raise Unknown(message, "unknown", key) from error
-    raise error_type(code)(message, code, key)
+    raise Refusal(message) if code == "refused" else error_type(code)(message, code, key)
 
 
-def _reply_of(answer: Any) -> bytes:
-    return base64.b64decode(answer["reply_base64"], validate=True)
+def _reply_of(body: bytes) -> bytes:
+    return base64.b64decode(json.loads(body)["reply_base64"], validate=True)
 
 
-def _proof_of(answer: Any) -> dict[str, Any]:
-    return dict(answer["proof"])
+def _proof_of(body: bytes) -> dict[str, Any]:
+    return dict(json.loads(body)["proof"])
+
+
+def _json_of(body: bytes) -> str:
+    text = body.decode()
+    json.loads(text)
+    return text

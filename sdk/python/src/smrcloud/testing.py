@@ -6,13 +6,19 @@ import json
 import os
 import shutil
 import subprocess
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import Any, TypeVar, overload
 
 from ._codec import milliseconds
+from ._errors import REFUSAL_PREFIX, Refusal
+from ._values import read_value, write_value
 
-__all__ = ["Differences", "Fault", "Outcome", "Service"]
+__all__ = ["Differences", "Fault", "Outcome", "ReleaseRefused", "Service"]
+
+_T = TypeVar("_T")
 
 _EXIT_WAIT_S = 30
 
@@ -51,6 +57,29 @@ class Service:
     def call_raw(self, command: bytes) -> str | None:
         """As `call`, for the bytes of a command."""
         return self._call(f"!hex {command.hex()}")
+
+    @overload
+    def command(self, verb: str, arguments: Mapping[str, object] = ..., *, result: type[_T]) -> _T: ...
+    @overload
+    def command(self, verb: str, arguments: Mapping[str, object] = ..., *, result: object = None) -> Any: ...
+    def command(self, verb: str, arguments: Mapping[str, object] = {}, *, result: object = None) -> Any:
+        """As `Client.command`. Gives None if the command waits, and raises `Fault` if it fails."""
+        if verb.split() != [verb]:
+            raise ValueError(f"a verb is one word, not {verb!r}")
+        reply = self._call(f"!named {verb} {write_value(dict(arguments))}")
+        if reply is not None and reply.startswith(REFUSAL_PREFIX):
+            raise Refusal(reply.removeprefix(REFUSAL_PREFIX))
+        return None if reply is None else read_value(reply, result)
+
+    def release(self, *arguments: str) -> None:
+        """Releases the application with these further arguments: its trial, and its migrations or reverses.
+
+        Raises `ReleaseRefused` if the current version stays.
+        """
+        words = (json.dumps(argument, ensure_ascii=False) for argument in arguments)
+        reply = self._call(" ".join(["!release", *words])) or ""
+        if reply.startswith(REFUSAL_PREFIX):
+            raise ReleaseRefused(reply.removeprefix(REFUSAL_PREFIX))
 
     def pass_time(self, duration: timedelta) -> None:
         """Lets agreed time pass, for timers and timeouts."""
@@ -113,3 +142,7 @@ class Differences(AssertionError):
 
 class Fault(Exception):
     """The application failed at a command, or broke a rule."""
+
+
+class ReleaseRefused(Exception):
+    """The trial or a migration failed. The state and the version are unchanged."""

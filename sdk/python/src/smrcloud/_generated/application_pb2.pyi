@@ -44,7 +44,14 @@ class Memory(_message.Message):
     def __init__(self, snapshot: _Optional[bytes] = ..., restored: _Optional[_Union[Nothing, _Mapping]] = ..., failure: _Optional[str] = ...) -> None: ...
 
 class Declaration(_message.Message):
-    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory", "atomic")
+    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory", "atomic", "schemas", "migrations", "reads_samples")
+    class SchemasEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     VERSION_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -53,6 +60,9 @@ class Declaration(_message.Message):
     HAS_FALLBACK_FIELD_NUMBER: _ClassVar[int]
     OWN_MEMORY_FIELD_NUMBER: _ClassVar[int]
     ATOMIC_FIELD_NUMBER: _ClassVar[int]
+    SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
+    READS_SAMPLES_FIELD_NUMBER: _ClassVar[int]
     version: int
     token: str
     name: str
@@ -61,17 +71,65 @@ class Declaration(_message.Message):
     has_fallback: bool
     own_memory: bool
     atomic: bool
-    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ..., atomic: _Optional[bool] = ...) -> None: ...
+    schemas: _containers.ScalarMap[str, str]
+    migrations: _containers.RepeatedCompositeFieldContainer[Migration]
+    reads_samples: bool
+    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ..., atomic: _Optional[bool] = ..., schemas: _Optional[_Mapping[str, str]] = ..., migrations: _Optional[_Iterable[_Union[Migration, _Mapping]]] = ..., reads_samples: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("usage", "reads_only", "frees_space")
+    __slots__ = ("usage", "reads_only", "frees_space", "parameters", "result_schema", "is_private", "description")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     READS_ONLY_FIELD_NUMBER: _ClassVar[int]
     FREES_SPACE_FIELD_NUMBER: _ClassVar[int]
+    PARAMETERS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    IS_PRIVATE_FIELD_NUMBER: _ClassVar[int]
+    DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     usage: str
     reads_only: bool
     frees_space: bool
-    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ..., frees_space: _Optional[bool] = ...) -> None: ...
+    parameters: _containers.RepeatedCompositeFieldContainer[Parameter]
+    result_schema: str
+    is_private: bool
+    description: str
+    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ..., frees_space: _Optional[bool] = ..., parameters: _Optional[_Iterable[_Union[Parameter, _Mapping]]] = ..., result_schema: _Optional[str] = ..., is_private: _Optional[bool] = ..., description: _Optional[str] = ...) -> None: ...
+
+class Parameter(_message.Message):
+    __slots__ = ("name", "schema")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    schema: str
+    def __init__(self, name: _Optional[str] = ..., schema: _Optional[str] = ...) -> None: ...
+
+class Migration(_message.Message):
+    __slots__ = ("name", "drop", "rename", "convert")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    DROP_FIELD_NUMBER: _ClassVar[int]
+    RENAME_FIELD_NUMBER: _ClassVar[int]
+    CONVERT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    drop: str
+    rename: Rename
+    convert: Convert
+    def __init__(self, name: _Optional[str] = ..., drop: _Optional[str] = ..., rename: _Optional[_Union[Rename, _Mapping]] = ..., convert: _Optional[_Union[Convert, _Mapping]] = ...) -> None: ...
+
+class Rename(_message.Message):
+    __slots__ = ("to",)
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    TO_FIELD_NUMBER: _ClassVar[int]
+    to: str
+    def __init__(self, to: _Optional[str] = ..., **kwargs) -> None: ...
+
+class Convert(_message.Message):
+    __slots__ = ("container", "json", "has_reverse")
+    CONTAINER_FIELD_NUMBER: _ClassVar[int]
+    JSON_FIELD_NUMBER: _ClassVar[int]
+    HAS_REVERSE_FIELD_NUMBER: _ClassVar[int]
+    container: str
+    json: bool
+    has_reverse: bool
+    def __init__(self, container: _Optional[str] = ..., json: _Optional[bool] = ..., has_reverse: _Optional[bool] = ...) -> None: ...
 
 class Container(_message.Message):
     __slots__ = ("name", "kind", "json")
@@ -106,37 +164,73 @@ class Turn(_message.Message):
     def __init__(self, run: _Optional[int] = ..., start: _Optional[_Union[Start, _Mapping]] = ..., result: _Optional[_Union[Result, _Mapping]] = ..., abort: _Optional[_Union[Nothing, _Mapping]] = ...) -> None: ...
 
 class Start(_message.Message):
-    __slots__ = ("command", "raw", "arguments", "caller", "now_ms", "decided_ms", "seed")
+    __slots__ = ("command", "raw", "batch", "sample", "arguments", "typed_arguments", "caller", "now_ms", "decided_ms", "seed")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     RAW_FIELD_NUMBER: _ClassVar[int]
+    BATCH_FIELD_NUMBER: _ClassVar[int]
+    SAMPLE_FIELD_NUMBER: _ClassVar[int]
     ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
+    TYPED_ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     DECIDED_MS_FIELD_NUMBER: _ClassVar[int]
     SEED_FIELD_NUMBER: _ClassVar[int]
     command: int
     raw: bytes
+    batch: Batch
+    sample: Sample
     arguments: _containers.RepeatedScalarFieldContainer[str]
+    typed_arguments: str
     caller: bytes
     now_ms: int
     decided_ms: int
     seed: bytes
-    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., arguments: _Optional[_Iterable[str]] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., sample: _Optional[_Union[Sample, _Mapping]] = ..., arguments: _Optional[_Iterable[str]] = ..., typed_arguments: _Optional[str] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ...) -> None: ...
+
+class Batch(_message.Message):
+    __slots__ = ("migration", "reverse", "entries")
+    MIGRATION_FIELD_NUMBER: _ClassVar[int]
+    REVERSE_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    migration: int
+    reverse: bool
+    entries: _containers.RepeatedCompositeFieldContainer[Entry]
+    def __init__(self, migration: _Optional[int] = ..., reverse: _Optional[bool] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
+
+class Sample(_message.Message):
+    __slots__ = ("container", "entries")
+    CONTAINER_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    container: int
+    entries: _containers.RepeatedCompositeFieldContainer[Entry]
+    def __init__(self, container: _Optional[int] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
 
 class Step(_message.Message):
-    __slots__ = ("run", "operations", "reply", "failure")
+    __slots__ = ("run", "operations", "reply", "failure", "result", "converted", "failure_type")
     RUN_FIELD_NUMBER: _ClassVar[int]
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     REPLY_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    CONVERTED_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_TYPE_FIELD_NUMBER: _ClassVar[int]
     run: int
     operations: _containers.RepeatedCompositeFieldContainer[Operation]
     reply: bytes
     failure: str
-    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ...) -> None: ...
+    result: str
+    converted: Converted
+    failure_type: str
+    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ..., result: _Optional[str] = ..., converted: _Optional[_Union[Converted, _Mapping]] = ..., failure_type: _Optional[str] = ...) -> None: ...
+
+class Converted(_message.Message):
+    __slots__ = ("entries",)
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    entries: _containers.RepeatedCompositeFieldContainer[Entry]
+    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
 
 class Operation(_message.Message):
-    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn")
+    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn", "scan_back", "set_timer", "cancel_timer", "list_timers")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     LOCK_ALL_FIELD_NUMBER: _ClassVar[int]
@@ -148,6 +242,10 @@ class Operation(_message.Message):
     WAIT_FIELD_NUMBER: _ClassVar[int]
     NOTIFY_FIELD_NUMBER: _ClassVar[int]
     SPAWN_FIELD_NUMBER: _ClassVar[int]
+    SCAN_BACK_FIELD_NUMBER: _ClassVar[int]
+    SET_TIMER_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_TIMER_FIELD_NUMBER: _ClassVar[int]
+    LIST_TIMERS_FIELD_NUMBER: _ClassVar[int]
     container: int
     lock: Lock
     lock_all: Nothing
@@ -159,7 +257,11 @@ class Operation(_message.Message):
     wait: Wait
     notify: bytes
     spawn: Spawn
-    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ...) -> None: ...
+    scan_back: Scan
+    set_timer: SetTimer
+    cancel_timer: str
+    list_timers: ListTimers
+    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ..., scan_back: _Optional[_Union[Scan, _Mapping]] = ..., set_timer: _Optional[_Union[SetTimer, _Mapping]] = ..., cancel_timer: _Optional[str] = ..., list_timers: _Optional[_Union[ListTimers, _Mapping]] = ...) -> None: ...
 
 class Lock(_message.Message):
     __slots__ = ("keys",)
@@ -199,10 +301,40 @@ class Spawn(_message.Message):
     delay_ms: int
     def __init__(self, words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
 
+class SetTimer(_message.Message):
+    __slots__ = ("name", "words", "delay_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    WORDS_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    words: _containers.RepeatedScalarFieldContainer[str]
+    delay_ms: int
+    def __init__(self, name: _Optional[str] = ..., words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+
+class ListTimers(_message.Message):
+    __slots__ = ("prefix", "limit")
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    prefix: str
+    limit: int
+    def __init__(self, prefix: _Optional[str] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class Timer(_message.Message):
+    __slots__ = ("name", "due_ms", "words")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    DUE_MS_FIELD_NUMBER: _ClassVar[int]
+    WORDS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    due_ms: int
+    words: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., due_ms: _Optional[int] = ..., words: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class Result(_message.Message):
-    __slots__ = ("entries", "count")
+    __slots__ = ("entries", "count", "timers")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    TIMERS_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[Entry]
     count: int
-    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ...) -> None: ...
+    timers: _containers.RepeatedCompositeFieldContainer[Timer]
+    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ..., timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ...) -> None: ...

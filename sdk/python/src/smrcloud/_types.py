@@ -1,0 +1,209 @@
+"""JSON and JSON Schemas for annotated types, by pydantic. Only a program that uses types imports this.
+
+It departs from pydantic where replicas need it. A `Decimal` is a JSON number with all its digits, as in the
+other SDKs, and a set is written in sorted order.
+"""
+
+import dataclasses
+import json
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from decimal import Decimal
+from typing import Any
+
+import typing_extensions as typing
+from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
+from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode, JsonSchemaValue
+from pydantic_core import core_schema
+
+from ._codec import Codec, float_holds, write_exactly
+from ._errors import Refusal
+
+_STRING_OR_NUMBER = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*')
+# A float holds each shorter number that has no exponent.
+_LONG_NUMBER = re.compile(r"[\d.]{16}|\d[eE]")
+
+
+class JsonType:
+    """An annotation whose values have a form in JSON. `place` names it in the error if they have none."""
+
+    def __init__(self, annotation: Any, place: str) -> None:
+        schemas = _Schemas()
+        try:
+            if sys.version_info < (3, 12):
+                _admit_typed_dicts(annotation, set())
+            self.adapter: TypeAdapter[Any] = TypeAdapter(annotation)
+            self.adapter.rebuild()
+            schemas.generate(self.adapter.core_schema)
+        except (PydanticUserError, PydanticUndefinedAnnotation, NameError, TypeError) as error:
+            reason = re.split(r"\. Set |\n", str(error))[0]
+            raise TypeError(f"{place}: the type {annotation!r} has no form in JSON: {reason}") from None
+        self._has_decimal = schemas.has_decimal
+
+    def codec(self) -> Codec[Any]:
+        """For stored values."""
+        return Codec(self._encode_stored, self._decode_stored)
+
+    def read(self, text: str) -> Any:
+        # pydantic reads a fraction as a float first, unless it is in quotes.
+        if self._has_decimal and _LONG_NUMBER.search(text):
+            text = _STRING_OR_NUMBER.sub(lambda token: _quote_if_inexact(token[0]), text)
+        return self.adapter.validate_json(text)
+
+    def read_argument(self, name: str, value: object) -> Any:
+        """Refuses a value that has not this type, in the words of the host."""
+        try:
+            return self.read(write_exactly(value))
+        except ValidationError as error:
+            # Of the members of a union, the one that the value resembles most has the longest path.
+            found = [
+                (_path(value, each["loc"], is_missing=each["type"] == "missing"), each["msg"])
+                for each in error.errors()
+            ]
+            steps, reason = max(found, key=lambda each: len(each[0]))
+            path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps)
+            raise Refusal(f"argument `{name}{path}`: {reason}") from None
+
+    def write_result(self, value: object) -> str:
+        return write_exactly(_plain(self.adapter, self.adapter.validate_python(value)))
+
+    def _encode_stored(self, value: object) -> bytes:
+        text = write_exactly(_plain(self.adapter, value, round_trip=True))
+        # A value that fails here would fail each later read.
+        self.read(text)
+        return text.encode()
+
+    def _decode_stored(self, data: bytes) -> Any:
+        text = data.decode()
+        value = self.read(text)
+        tokens = _STRING_OR_NUMBER.findall(text) if _LONG_NUMBER.search(text) else []
+        if inexact := [token for token in tokens if _is_inexact(token)]:
+            changed = set(_floats_and_texts(_plain(self.adapter, value, round_trip=True)))
+            if any(float(token) in changed or ("." in token and token in changed) for token in inexact):
+                raise ValueError("a stored number has more digits than a float holds; declare it as Decimal")
+        return value
+
+
+def plain(value: object) -> Any:
+    """The value as lists, dictionaries with sorted keys, text, numbers, booleans and None."""
+    return _plain(_ANY, value)
+
+
+def schemas_of(
+    arguments: Sequence[JsonType], results: Sequence[JsonType]
+) -> tuple[dict[JsonType, JsonSchemaValue], dict[str, JsonSchemaValue]]:
+    """The schema of each type, and the named schemas to which they refer."""
+    inputs: list[tuple[JsonType, JsonSchemaMode, TypeAdapter[Any]]] = []
+    inputs += ((each, "validation", each.adapter) for each in arguments)
+    inputs += ((each, "serialization", each.adapter) for each in results)
+    schemas, shared = TypeAdapter.json_schemas(
+        inputs, by_alias=True, ref_template="#/components/schemas/{model}", schema_generator=_Schemas
+    )
+    return {each: schema for (each, _), schema in schemas.items()}, shared.get("$defs", {})
+
+
+_ANY: TypeAdapter[Any] = TypeAdapter(Any)
+
+
+class _Schemas(GenerateJsonSchema):
+    has_decimal = False
+
+    def decimal_schema(self, schema: core_schema.DecimalSchema) -> JsonSchemaValue:
+        self.has_decimal = True
+        given: dict[str, Any] = dict(schema)
+        bounds = {key: float(given[key]) for key in ("ge", "gt", "le", "lt") if key in given}
+        number = self.float_schema(core_schema.float_schema())
+        self.update_with_validations(number, bounds, self.ValidationsMapping.numeric)  # type: ignore[arg-type]
+        return number
+
+    def set_schema(self, schema: core_schema.SetSchema) -> JsonSchemaValue:
+        return self._sortable(super().set_schema(schema))
+
+    def frozenset_schema(self, schema: core_schema.FrozenSetSchema) -> JsonSchemaValue:
+        return self._sortable(super().frozenset_schema(schema))
+
+    def encode_default(self, dft: Any) -> Any:
+        return json.loads(write_exactly(_merge(super().encode_default(dft), dft)))
+
+    def field_title_should_be_set(self, schema: object) -> bool:
+        """A title would only repeat the name of its field."""
+        return False
+
+    def _sortable(self, schema: JsonSchemaValue) -> JsonSchemaValue:
+        if self.resolve_ref_schema(schema.get("items", {})).get("type") == "object":
+            raise TypeError("a set of objects has no fixed order; use a list or a tuple")
+        return schema
+
+
+def _plain(adapter: TypeAdapter[Any], value: object, *, round_trip: bool = False) -> Any:
+    options: dict[str, Any] = {"by_alias": True, "round_trip": round_trip, "warnings": False}
+    return _merge(adapter.dump_python(value, mode="json", **options), adapter.dump_python(value, **options))
+
+
+def _merge(converted: Any, original: Any) -> Any:
+    """Takes from `original` all that pydantic's JSON has lost: decimals, NaN, and which lists were sets."""
+    if isinstance(original, Decimal) and converted == str(original):
+        return original
+    if isinstance(original, float) and converted is None:
+        return original
+    if isinstance(converted, list):
+        if isinstance(original, set | frozenset):
+            return sorted(map(plain, original), key=write_exactly)
+        is_alike = isinstance(original, Sequence) and len(original) == len(converted)
+        return list(map(_merge, converted, original if is_alike else converted))
+    if isinstance(converted, dict):
+        is_alike = isinstance(original, dict) and len(original) == len(converted)
+        values = map(_merge, converted.values(), (original if is_alike else converted).values())
+        return dict(sorted(zip(converted, values, strict=True)))
+    return converted
+
+
+def _is_inexact(token: str) -> bool:
+    return not token.startswith('"') and not float_holds(token)
+
+
+def _quote_if_inexact(token: str) -> str:
+    return f'"{token}"' if not token.lstrip("-").isdecimal() and _is_inexact(token) else token
+
+
+def _floats_and_texts(value: object) -> Iterator[float | str]:
+    if isinstance(value, float | str):
+        yield value
+    elif isinstance(value, list | dict):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _floats_and_texts(item)
+
+
+def _path(value: Any, location: Sequence[int | str], *, is_missing: bool) -> list[int | str]:
+    """The fields and indexes of a location, without the names that pydantic adds for members of unions."""
+    steps: list[int | str] = []
+    for step in location[:-1] if is_missing else location:
+        if step in (value if isinstance(value, dict) else range(len(value) if type(value) is list else 0)):
+            steps.append(step)
+            value = value[step]
+    return [*steps, *location[-1:]] if is_missing else steps
+
+
+def _admit_typed_dicts(annotation: Any, seen: set[type]) -> None:
+    """Before Python 3.12, pydantic takes a `TypedDict` only from typing_extensions. So each gets a twin."""
+    inner = list(typing.get_args(annotation))
+    is_record = typing.is_typeddict(annotation) or dataclasses.is_dataclass(annotation)
+    if is_record and isinstance(annotation, type) and annotation not in seen:
+        seen.add(annotation)
+        hints = typing.get_type_hints(annotation, include_extras=True)
+        inner += hints.values()
+        if type(annotation).__module__ == "typing" and "__get_pydantic_core_schema__" not in vars(annotation):
+            _give_twin(annotation, hints)
+    for each in inner:
+        _admit_typed_dicts(each, seen)
+
+
+def _give_twin(original: Any, hints: dict[str, Any]) -> None:
+    for key in original.__optional_keys__:
+        if typing.get_origin(hints[key]) not in (typing.Required, typing.NotRequired):
+            hints[key] = typing.NotRequired[hints[key]]
+    declare: Any = typing.TypedDict
+    twin = declare(original.__name__, hints)
+    twin.__module__, twin.__doc__ = original.__module__, original.__doc__
+    original.__get_pydantic_core_schema__ = staticmethod(lambda _, handler: handler.generate_schema(twin))
