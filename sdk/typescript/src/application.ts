@@ -1,23 +1,21 @@
+import { commandJob, type CommandOptions, declareCommand, type TypedOptions } from "./command.js";
+import { Components } from "./components.js";
 import { Cell, Counter, Mutex } from "./containers.js";
-import { bytesCodec, checkText, withoutNull } from "./encoding.js";
+import { bytesCodec, checkText, type Codec, withoutNull } from "./encoding.js";
 import { MisuseError } from "./errors.js";
-import { type Command, type Container, Container_Kind as Kind } from "./generated/smrcloud/v1/application.js";
 import {
-  type Argument,
-  type Arguments,
-  bindArguments,
-  type Handler,
-  type Handlers,
-  type Memory,
-} from "./handler.js";
+  type Command,
+  type Container,
+  Container_Kind as Kind,
+  type Migration,
+} from "./generated/smrcloud/v1/application.js";
+import type { AnyHandler, Arguments, Handler, Handlers, Memory, Reply } from "./handler.js";
 import { jsonCodec, type JsonOptions } from "./json.js";
 import { liveFor } from "./lifetime.js";
+import { type Conversion, conversionJob, type JsonConversion } from "./migration.js";
+import { checkedCodec, type Schema } from "./schema.js";
 import { attach } from "./stream.js";
 import { Table } from "./table.js";
-
-const PROTOCOL_VERSION = 1;
-/** A host that would ignore `atomic` refuses this version. */
-const ATOMIC_PROTOCOL_VERSION = 2;
 
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
 To deploy it, name its command in a description: smrcloud up DESCRIPTION`;
@@ -28,7 +26,10 @@ export class Application {
   readonly #isAtomic: boolean;
   readonly #commands: Command[] = [];
   readonly #containers: Container[] = [];
-  readonly #handlers: Handlers = { commands: [] };
+  readonly #migrations: Migration[] = [];
+  readonly #components = new Components();
+  readonly #handlers: Handlers = { commands: [], codecs: new Map(), conversions: new Map() };
+  #readsSamples = false;
   #hasStarted = false;
 
   constructor(name: string, { atomic = false }: ApplicationOptions = {}) {
@@ -36,10 +37,10 @@ export class Application {
     this.#isAtomic = atomic;
   }
 
-  /** A table of JSON values other than null. Stored values are not checked against `Value`. */
-  table<Value>(name: string, options?: JsonOptions): Table<Value> {
-    const codec = withoutNull(jsonCodec<Value>(options));
-    return new Table(this.#declare({ name, kind: Kind.TABLE, json: true }), codec);
+  /** A table of JSON values other than null. Only a `schema` checks them against `Value`. */
+  table<Value>(name: string, options: ContainerOptions<Value> = {}): Table<Value> {
+    const { index, codec } = this.#declareJson({ name, kind: Kind.TABLE }, options);
+    return new Table(index, withoutNull(codec));
   }
 
   bytesTable(name: string): Table<Uint8Array> {
@@ -47,8 +48,9 @@ export class Application {
   }
 
   /** One JSON value, which is `first` until a command sets it. */
-  cell<Value>(name: string, first: Value, options?: JsonOptions): Cell<Value> {
-    return new Cell(this.#declare({ name, kind: Kind.CELL, json: true }), jsonCodec<Value>(options), first);
+  cell<Value>(name: string, first: Value, options: ContainerOptions<Value> = {}): Cell<Value> {
+    const { index, codec } = this.#declareJson({ name, kind: Kind.CELL }, options);
+    return new Cell(index, codec, first);
   }
 
   counter(name: string): Counter {
@@ -61,18 +63,24 @@ export class Application {
 
   /** Declares a command by its usage, such as `book SLOT PATIENT`, `list [DOCTOR]` or `tag SLOT WORD...`. */
   command<Usage extends string>(usage: Usage, handler: Handler<Arguments<Usage>>): void;
-  command<Usage extends string>(
-    usage: Usage,
-    options: CommandOptions,
-    handler: Handler<Arguments<Usage>>,
+  /** With `input`, the handler gets one object with the checked arguments. */
+  command<Input, Result = Reply>(
+    usage: string,
+    options: TypedOptions<Input, Result> & { input: object },
+    handler: Handler<[input: Input], NoInfer<Result>>,
   ): void;
-  command(usage: string, ...rest: [Handler<Argument[]>] | [CommandOptions, Handler<Argument[]>]): void {
+  command<Usage extends string, Result = Reply>(
+    usage: Usage,
+    options: CommandOptions & Pick<TypedOptions<never, Result>, "output" | "exactNumbers">,
+    handler: Handler<Arguments<Usage>, NoInfer<Result>>,
+  ): void;
+  command(usage: string, ...rest: [unknown] | [TypedOptions<unknown, unknown>, unknown]): void {
     this.#checkNotStarted();
-    const [{ readsOnly = false, freesSpace = false }, handler] = rest.length === 1 ? [{}, rest[0]] : rest;
+    const [options, handler] = rest.length === 1 ? [{}, rest[0]] : rest;
     if (typeof handler !== "function")
       throw new TypeError(`the last argument for "${usage}" must be its handler`);
-    this.#commands.push({ usage: checkText(usage), readsOnly, freesSpace });
-    this.#handlers.commands.push(bindArguments(usage, handler));
+    this.#commands.push(declareCommand(usage, options, this.#components));
+    this.#handlers.commands.push(commandJob(usage, options, handler as AnyHandler));
   }
 
   /** Handles the commands without a declared verb. Without a fallback, the host refuses them. */
@@ -90,6 +98,31 @@ export class Application {
   }
 
   /**
+   * Declares a migration that removes a container. No release can go back across it. Each migration runs
+   * once, when the first release that has its name begins. Declare the oldest first.
+   */
+  drop(migration: string, container: string): void {
+    this.#migrate({ name: migration, drop: checkText(container) });
+  }
+
+  /** Declares a migration that gives a container another name. */
+  rename(migration: string, from: string, to: string): void {
+    this.#migrate({ name: migration, rename: { from: checkText(from), to: checkText(to) } });
+  }
+
+  /** Declares a migration that replaces each value of a JSON table, or the value of a cell. */
+  convert<Old, New>(migration: string, container: string, conversion: JsonConversion<Old, New>): void {
+    const from = checkedCodec(jsonCodec<Old>(conversion), conversion.from);
+    const to = checkedCodec(jsonCodec<New>(conversion), conversion.to);
+    this.#convert(migration, { container, json: true }, conversion, { from, to });
+  }
+
+  /** As `convert`, for a table of bytes. */
+  convertBytes(migration: string, container: string, conversion: Conversion<Uint8Array, Uint8Array>): void {
+    this.#convert(migration, { container, json: false }, conversion, { from: bytesCodec, to: bytesCodec });
+  }
+
+  /**
    * Executes commands until the host ends the stream or SIGTERM arrives. The process then has two seconds
    * for its clean-up. If no host has started the process, it exits with code 2.
    */
@@ -102,7 +135,7 @@ export class Application {
       process.exit(2);
     }
     const declaration = {
-      version: this.#isAtomic ? ATOMIC_PROTOCOL_VERSION : PROTOCOL_VERSION,
+      version: this.#lowestVersion(),
       token,
       name: this.#name,
       commands: this.#commands,
@@ -110,8 +143,47 @@ export class Application {
       hasFallback: this.#handlers.fallback !== undefined,
       ownMemory: this.#handlers.memory !== undefined,
       atomic: this.#isAtomic,
+      schemas: Object.fromEntries(this.#components.schemas),
+      migrations: this.#migrations,
+      readsSamples: this.#readsSamples,
     };
     await liveFor((stop) => attach(address, declaration, this.#handlers, stop));
+  }
+
+  /** A host that would ignore a part of the declaration refuses this version. */
+  #lowestVersion(): number {
+    const isTyped = (each: Command) =>
+      each.parameters.length > 0 || each.resultSchema !== "" || each.isPrivate;
+    if (this.#commands.some(isTyped) || this.#migrations.length > 0) return 3;
+    return this.#isAtomic ? 2 : 1;
+  }
+
+  #declareJson<Value>(container: Omit<Container, "json">, options: ContainerOptions<Value>) {
+    const index = this.#declare({ ...container, json: true });
+    const codec = checkedCodec(jsonCodec<Value>(options), options.schema);
+    this.#handlers.codecs.set(index, codec);
+    this.#readsSamples ||= options.schema !== undefined;
+    return { index, codec };
+  }
+
+  #convert<Old, New>(
+    name: string,
+    { container, json }: { container: string; json: boolean },
+    { forward, reverse }: Conversion<Old, New>,
+    { from, to }: { from: Codec<Old>; to: Codec<New> },
+  ): void {
+    if (typeof forward !== "function") throw new TypeError(`migration "${name}" needs a function forward`);
+    const convert = { container: checkText(container), json, hasReverse: reverse !== undefined };
+    this.#handlers.conversions.set(this.#migrate({ name, convert }), {
+      forward: conversionJob(forward, { from, to }),
+      reverse: reverse && conversionJob(reverse, { from: to, to: from }),
+    });
+  }
+
+  #migrate(migration: Migration): number {
+    this.#checkNotStarted();
+    checkText(migration.name);
+    return this.#migrations.push(migration) - 1;
   }
 
   #declare(container: Container): number {
@@ -134,9 +206,7 @@ export interface ApplicationOptions {
   atomic?: boolean;
 }
 
-export interface CommandOptions {
-  /** Clients that may only read may give this command. It fails if it writes or starts another one. */
-  readsOnly?: boolean;
-  /** The command frees space, or takes none. It still runs while the state exceeds `state_bytes_max`. */
-  freesSpace?: boolean;
+export interface ContainerOptions<Value> extends JsonOptions {
+  /** Checks each value that is read or written. The trial of a release reads stored values with it. */
+  schema?: Schema<unknown, Value>;
 }

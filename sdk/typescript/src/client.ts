@@ -11,6 +11,11 @@ import { setTimeout } from "node:timers/promises";
 import { parse, stringify } from "lossless-json";
 
 import { checkInteger, checkText } from "./encoding.js";
+import { Refusal } from "./errors.js";
+import { readValue, writeValue } from "./json.js";
+
+export { Refusal };
+export { ExactNumber } from "./number.js";
 
 const DEFAULT_DEADLINE_MS = 30_000;
 /** How long after the deadline the gateway may take to say whether the command ran. */
@@ -30,7 +35,7 @@ export class Client {
   /** @param gateway Such as `http://127.0.0.1:8080`. */
   constructor(gateway: string) {
     if (!/^https?:\/\//.test(gateway)) throw new TypeError(`${gateway} must begin with http:// or https://`);
-    this.#url = new URL("v1/call", gateway.endsWith("/") ? gateway : `${gateway}/`);
+    this.#url = new URL(gateway.endsWith("/") ? gateway : `${gateway}/`);
   }
 
   /**
@@ -40,33 +45,65 @@ export class Client {
   call(command: Command, options: CallOptions & { proof: true }): Promise<Reply & { proof: string }>;
   call(command: Command, options?: CallOptions): Promise<Reply>;
   async call(command: Command, options: CallOptions = {}): Promise<Reply> {
-    const { deadlineMs = DEFAULT_DEADLINE_MS, idempotencyKey = randomUUID(), proof = false } = options;
+    const { proof = false } = options;
+    const fields = { ...commandField(command), proof };
+    return this.#repeat(options, {
+      request: (deadlineMs) => ["v1/call", JSON.stringify({ ...fields, deadline_ms: deadlineMs })],
+      read: (body) => readReply(parse(body) as Record<string, unknown>, fields),
+    });
+  }
+
+  /**
+   * Gives a command with named arguments, and repeats it as `call` does. Resolves to its result, or to its
+   * reply as text; a number that a `number` would round is an `ExactNumber`. Rejects with a `Refusal` if the
+   * handler refuses, and with a `CallError` for a wrong argument, an unknown verb or no reply.
+   */
+  async command(
+    verb: string,
+    input: object = {},
+    options: Omit<CallOptions, "proof"> = {},
+  ): Promise<unknown> {
+    const [path, body] = [`v1/commands/${encodeURIComponent(checkText(verb))}`, writeValue(input)];
+    return this.#repeat(options, {
+      request: (deadlineMs) => [`${path}?deadline_ms=${deadlineMs}`, body],
+      read: readValue,
+    });
+  }
+
+  async #repeat<Value>(options: CallOptions, exchange: Exchange<Value>): Promise<Value> {
+    const { deadlineMs = DEFAULT_DEADLINE_MS, idempotencyKey = randomUUID() } = options;
     checkInteger("deadlineMs", deadlineMs, { min: 1, max: MAX_DEADLINE_MS });
     http.validateHeaderValue("Idempotency-Key", idempotencyKey);
-    const fields = { ...commandField(command), proof };
     const deadline = performance.now() + deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadline - performance.now()));
 
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-      const body = { ...fields, deadline_ms: Math.min(leftMs(), MAX_GATEWAY_DEADLINE_MS) };
-      const { outcome, retryAfterMs = 0 } = await this.#attempt(body, idempotencyKey);
+      const attemptMs = Math.min(leftMs(), MAX_GATEWAY_DEADLINE_MS);
+      const { outcome, retryAfterMs = 0 } = await this.#attempt(exchange, attemptMs, idempotencyKey);
       if (!(outcome instanceof CallError)) return outcome;
+      if (outcome.code === "refused") throw new Refusal(outcome.message);
       const waitMs = Math.max(pauseMs, retryAfterMs) * (1 + Math.random() / 4);
       if (outcome.code !== "busy" || waitMs + MIN_ATTEMPT_MS > leftMs()) throw outcome;
       await setTimeout(Math.ceil(waitMs));
     }
   }
 
-  async #attempt(body: Body, idempotencyKey: string): Promise<Attempt> {
-    const bytes = Buffer.from(JSON.stringify(body));
+  async #attempt<Value>(
+    exchange: Exchange<Value>,
+    deadlineMs: number,
+    idempotencyKey: string,
+  ): Promise<Attempt<Value>> {
+    const [path, body] = exchange.request(deadlineMs);
+    const bytes = Buffer.from(body);
     if (bytes.length > MAX_BODY_BYTES) {
       const message = `the call takes ${bytes.length} bytes, and a gateway accepts at most ${MAX_BODY_BYTES}`;
       return { outcome: new CallError(message, { code: "too_large", idempotencyKey }) };
     }
     try {
-      const response = await this.#post(bytes, body.deadline_ms, idempotencyKey);
-      const fields = parse(await text(response)) as Record<string, unknown>;
-      if (response.statusCode === 200) return { outcome: readReply(fields, body) };
+      const response = await this.#post(new URL(path, this.#url), bytes, deadlineMs, idempotencyKey);
+      const answer = await text(response);
+      if (response.statusCode === 200) return { outcome: exchange.read(answer) };
+      const fields = parse(answer) as Record<string, unknown>;
       const outcome = new CallError(checkText(fields.error), {
         code: checkText(fields.code),
         idempotencyKey,
@@ -80,12 +117,12 @@ export class Client {
     }
   }
 
-  #post(body: Buffer, deadlineMs: number, idempotencyKey: string): Promise<http.IncomingMessage> {
+  #post(url: URL, body: Buffer, deadlineMs: number, idempotencyKey: string): Promise<http.IncomingMessage> {
     const { request } = this.#url.protocol === "https:" ? https : http;
     const headers = { "Content-Type": "application/json", "Idempotency-Key": idempotencyKey };
     const signal = AbortSignal.timeout(deadlineMs + VERDICT_MS);
     return new Promise((resolve, reject) => {
-      const post = request(this.#url, { method: "POST", headers, signal }, resolve);
+      const post = request(url, { method: "POST", headers, signal }, resolve);
       post.on("socket", (socket) => post.once("close", ignoreWriteErrors(socket)));
       post.on("error", reject).end(body);
     });
@@ -144,12 +181,16 @@ const NOT_RUN = [
   "unreachable",
 ] as const;
 
-interface Attempt {
-  outcome: Reply | CallError;
-  retryAfterMs?: number;
+interface Exchange<Value> {
+  request(deadlineMs: number): [path: string, body: string];
+  /** For the body of a success. */
+  read(body: string): Value;
 }
 
-type Body = ReturnType<typeof commandField> & { deadline_ms: number; proof: boolean };
+interface Attempt<Value> {
+  outcome: Value | CallError;
+  retryAfterMs?: number;
+}
 
 function commandField(command: Command): { words: string[] } | { command_base64: string } {
   if (command instanceof Uint8Array) return { command_base64: Buffer.from(command).toString("base64") };
@@ -157,7 +198,7 @@ function commandField(command: Command): { words: string[] } | { command_base64:
   return { words: command.map(checkText) };
 }
 
-function readReply(fields: Record<string, unknown>, asked: Body): Reply {
+function readReply(fields: Record<string, unknown>, asked: { proof: boolean }): Reply {
   return {
     text: typeof fields.reply === "string" ? fields.reply : undefined,
     bytes: Buffer.from(checkText(fields.reply_base64), "base64"),

@@ -1,5 +1,6 @@
-import { checkText, copyBytes, encodeDuration } from "./encoding.js";
+import { checkText, copyBytes, encodeDuration, encodeLimit } from "./encoding.js";
 import type { Start } from "./generated/smrcloud/v1/application.js";
+import { writeValue } from "./json.js";
 import { Random } from "./random.js";
 import type { Run } from "./run.js";
 
@@ -41,17 +42,58 @@ export class Context {
     return this.random.uuid();
   }
 
-  /** Starts another command after `delayMs` of agreed time. Its reply is dropped. */
-  after(delayMs: number, words: readonly string[]): void {
-    this.#spawn(words, encodeDuration("the delay", delayMs));
+  /**
+   * Starts another command at once. Its reply is dropped. The words are its verb and its arguments, as text
+   * or as JSON values. `undefined` at the end stands for an optional argument that is not given.
+   */
+  spawn(words: readonly unknown[]): void {
+    this.run.collect({ container: 0, spawn: { words: encodeWords(words) } });
   }
 
-  /** Starts another command at once. Its reply is dropped. */
-  spawn(words: readonly string[]): void {
-    this.#spawn(words, undefined);
+  /** As `spawn`, after `delayMs` of agreed time. */
+  after(delayMs: number, words: readonly unknown[]): void {
+    this.run.collect({ container: 0, spawn: delayed(delayMs, words) });
   }
 
-  #spawn(words: readonly string[], delayMs: bigint | undefined): void {
-    this.run.collect({ container: 0, spawn: { words: [...words.values()].map(checkText), delayMs } });
+  /** As `after`, under a name that all commands share. Replaces a timer with that name. */
+  setTimer(name: string, delayMs: number, words: readonly unknown[]): void {
+    this.run.collect({ container: 0, setTimer: { name: checkText(name), ...delayed(delayMs, words) } });
   }
+
+  /** Resolves to whether there was such a timer. */
+  async cancelTimer(name: string): Promise<boolean> {
+    const { count } = await this.run.request({ container: 0, cancelTimer: checkText(name) });
+    return count === 1n;
+  }
+
+  /** The pending timers whose names begin with `prefix`, sorted by name. */
+  async timers({ prefix = "", limit }: TimerRange = {}): Promise<Timer[]> {
+    const listTimers = { prefix: checkText(prefix), limit: encodeLimit(limit) };
+    const { timers } = await this.run.request({ container: 0, listTimers });
+    return timers.map(({ name, dueMs, words }) => ({ name, due: Number(dueMs), words }));
+  }
+}
+
+export interface TimerRange {
+  prefix?: string | undefined;
+  limit?: number | undefined;
+}
+
+/** A pending command with a name. */
+export interface Timer {
+  name: string;
+  /** The agreed time at which the command starts, in ms since 1970. */
+  due: number;
+  /** An argument that is not text is JSON here. */
+  words: string[];
+}
+
+function delayed(delayMs: number, words: readonly unknown[]) {
+  return { delayMs: encodeDuration("the delay", delayMs), words: encodeWords(words) };
+}
+
+function encodeWords(words: readonly unknown[]): string[] {
+  const all = [...words.values()];
+  const given = all.slice(0, all.findLastIndex((word) => word !== undefined) + 1);
+  return given.map((word) => (typeof word === "string" ? checkText(word) : writeValue(word)));
 }

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { inspect, types } from "node:util";
 
 import { Context } from "./context.js";
-import { copyBytes } from "./encoding.js";
+import { copyBytes, encodeReply } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import type * as wire from "./generated/smrcloud/v1/application.js";
-import type { Handlers, Memory } from "./handler.js";
+import type { Handlers, Job, Memory } from "./handler.js";
 import type { Outbox } from "./outbox.js";
 import { Run } from "./run.js";
 
@@ -37,15 +37,24 @@ export class Dispatcher {
   #start(id: bigint, start: wire.Start): void {
     const run = new Run(id, this.#outbox, () => this.#runs.delete(id));
     this.#runs.set(id, run);
-    void run.execute(() => this.#handle(new Context(run, start), start));
+    const job = this.#jobFor(start);
+    void run.execute(
+      () => job.perform(new Context(run, start), start),
+      (value) => job.end(value),
+    );
   }
 
-  #handle(ctx: Context, start: wire.Start): unknown {
-    const { commands, fallback } = this.#handlers;
-    if (start.raw && fallback) return fallback(ctx, start.raw);
-    const handler = start.command === undefined ? undefined : commands[start.command];
-    assert(handler, "the host starts only declared commands");
-    return handler(ctx, start.arguments);
+  #jobFor({ command, raw, batch, sample }: wire.Start): Job {
+    const { commands, fallback, codecs, conversions } = this.#handlers;
+    if (raw && fallback) return replying((ctx) => fallback(ctx, raw));
+    if (sample) {
+      const codec = codecs.get(sample.container);
+      return replying(() => sample.entries.forEach(({ value = new Uint8Array() }) => codec?.decode(value)));
+    }
+    const job = batch
+      ? conversions.get(batch.migration)?.[batch.reverse ? "reverse" : "forward"]
+      : commands[command ?? -1];
+    return job ?? replying(() => assert.fail("the host starts only declared commands and migrations"));
   }
 
   #answer(outcomeOf: (memory: Memory) => wire.Memory): void {
@@ -56,6 +65,10 @@ export class Dispatcher {
       this.#outbox.send({ steps: [], memory: { failure: inspect(error) } });
     }
   }
+}
+
+function replying(perform: Job["perform"]): Job {
+  return { perform, end: (value) => ({ reply: encodeReply(value) }) };
 }
 
 function restoreInto(memory: { restore(snapshot: Uint8Array): unknown }, snapshot: Uint8Array): wire.Memory {

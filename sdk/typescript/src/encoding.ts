@@ -44,7 +44,9 @@ export function copyBytes(bytes: unknown): Uint8Array {
 export function encodeReply(reply: unknown = "ok"): Uint8Array {
   if (typeof reply === "string") return encodeText(reply);
   if (reply instanceof Uint8Array) return reply;
-  throw new TypeError(`a handler returns a string, a Uint8Array or nothing, not ${typeName(reply)}`);
+  throw new TypeError(
+    `a handler returns a string, a Uint8Array or nothing, not ${typeName(reply)}, unless it has an output schema`,
+  );
 }
 
 export function checkInteger(
@@ -54,6 +56,10 @@ export function checkInteger(
 ): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
   throw new RangeError(`${name} must be an integer from ${min} to ${max}, not ${value}`);
+}
+
+export function encodeLimit(limit: number | undefined): number | undefined {
+  return limit === undefined ? undefined : checkInteger("the limit", limit, { max: 2 ** 32 - 1 });
 }
 
 /** Rounds down, as the other SDKs do. */

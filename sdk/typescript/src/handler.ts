@@ -1,12 +1,19 @@
 // The functions that an application brings.
 
 import type { Context } from "./context.js";
+import type { Codec } from "./encoding.js";
+import type { Start, Step } from "./generated/smrcloud/v1/application.js";
 
 /** Text or bytes. Nothing stands for `ok`. */
 // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- for handlers without `return`
 export type Reply = string | Uint8Array | void;
 
-export type Handler<Rest extends unknown[]> = (ctx: Context, ...rest: Rest) => Reply | Promise<Reply>;
+export type Handler<Rest extends unknown[], Result = Reply> = (
+  ctx: Context,
+  ...rest: Rest
+) => Result | Promise<Result>;
+
+export type AnyHandler = Handler<unknown[], unknown>;
 
 /** The parameters for a usage: `A` is a string, `[A]` may be undefined, `A...` and `[A...]` are arrays. */
 export type Arguments<Usage extends string> = string extends Usage
@@ -31,14 +38,26 @@ export interface Memory {
   restore(snapshot: Uint8Array): undefined;
 }
 
+/** The work of a run. `end` turns the awaited value of `perform` into the end of the last step. */
+export interface Job {
+  perform(ctx: Context, start: Start): unknown;
+  end(value: unknown): End;
+}
+
+export type End = Partial<Pick<Step, "reply" | "result" | "converted" | "failure" | "failureType">>;
+
 export interface Handlers {
-  commands: Handler<[words: string[]]>[];
+  commands: Job[];
+  /** By the index of the container. */
+  codecs: Map<number, Pick<Codec<unknown>, "decode">>;
+  /** By the index of the migration. */
+  conversions: Map<number, { forward: Job; reverse: Job | undefined }>;
   fallback?: Handler<[command: Uint8Array]>;
   memory?: Memory;
 }
 
 /** Repeated words stay one array, since a command may have more words than a call may have arguments. */
-export function bindArguments(usage: string, handler: Handler<Argument[]>): Handler<[words: string[]]> {
+export function bindArguments(usage: string, handler: AnyHandler): Handler<[words: string[]], unknown> {
   const repeatedAt = usage
     .trim()
     .split(/\s+/)

@@ -1,12 +1,15 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-export { Application, type ApplicationOptions, type CommandOptions } from "./application.js";
+export { Application, type ApplicationOptions, type ContainerOptions } from "./application.js";
+export type { CommandOptions, TypedOptions } from "./command.js";
 export type { Cell, Counter, Mutex } from "./containers.js";
-export type { Context } from "./context.js";
+export type { Context, Timer, TimerRange } from "./context.js";
 export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";
 export type { Arguments, Handler, Memory, Reply } from "./handler.js";
 export type { JsonOptions } from "./json.js";
 export type { Condition, Entry, Lock } from "./lock.js";
+export type { Conversion, JsonConversion } from "./migration.js";
 export { ExactNumber } from "./number.js";
 export type { Random } from "./random.js";
+export type { DescribedSchema, Schema } from "./schema.js";
 export type { Range, Table } from "./table.js";

@@ -22,6 +22,18 @@ export function jsonCodec<Value>({ exactNumbers = false }: JsonOptions = {}): Co
   };
 }
 
+/** For results and arguments. Keys are sorted, so that all languages write the same words. */
+export function writeValue(value: unknown): string {
+  if (value === undefined) throw notJson("undefined");
+  return stringifyExactly(value, sortKeys);
+}
+
+/** A number is an `ExactNumber` only if a `number` would round it. */
+export function readValue(json: string): unknown {
+  if (!LONG_NUMBER.test(json)) return JSON.parse(json);
+  return parseExactly(json, (text) => (fitsNumber(text) ? Number(text) : new ExactNumber(text)));
+}
+
 const ADVICE = "declare the table or cell with { exactNumbers: true }";
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** A `number` holds each shorter number that has no exponent. */
@@ -45,25 +57,30 @@ function parse(json: string): unknown {
   return JSON.parse(json);
 }
 
-function stringifyExactly(root: unknown): string {
+function stringifyExactly(root: unknown, arrange = (value: unknown) => value): string {
   const numbers: string[] = [];
   const indexed = JSON.stringify(root, function (this: Record<string, unknown>, key, converted: unknown) {
     const original = this[checkText(key)];
     const value = isExact(original) ? original : checkJson(this, key, converted);
     const isNumber = isExact(value) || typeof value === "number" || value instanceof Number;
-    return isNumber ? numbers.push(String(value)) - 1 : value;
+    return isNumber ? numbers.push(String(value)) - 1 : arrange(value);
   });
   return replaceNumbers(indexed, (index) => String(numbers[Number(index)]));
 }
 
-function parseExactly(json: string): unknown {
-  const numbers: ExactNumber[] = [];
-  const indexed = replaceNumbers(json, (text) => String(numbers.push(new ExactNumber(text)) - 1));
+export function parseExactly(json: string, read = (text: string): unknown => new ExactNumber(text)): unknown {
+  const numbers: unknown[] = [];
+  const indexed = replaceNumbers(json, (text) => String(numbers.push(read(text)) - 1));
   return JSON.parse(indexed, (_, value: unknown) => (typeof value === "number" ? numbers[value] : value));
 }
 
 function replaceNumbers(json: string, replace: (text: string) => string): string {
   return json.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : replace(token)));
+}
+
+function sortKeys(value: unknown): unknown {
+  if (typeName(value) !== "Object") return value;
+  return Object.fromEntries(Object.entries(value as object).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 function isExact(value: unknown): value is ExactNumber | bigint {

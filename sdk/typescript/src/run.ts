@@ -9,9 +9,10 @@
 
 import { inspect } from "node:util";
 
-import { encodeReply } from "./encoding.js";
+import { encodeReply, typeName } from "./encoding.js";
 import { Aborted, MisuseError, Refusal } from "./errors.js";
-import type { Operation, Result, Step } from "./generated/smrcloud/v1/application.js";
+import type { Operation, Result } from "./generated/smrcloud/v1/application.js";
+import type { End } from "./handler.js";
 import type { Outbox } from "./outbox.js";
 
 export class Run {
@@ -30,9 +31,9 @@ export class Run {
   }
 
   /** Runs the handler and sends its outcome. Never rejects. */
-  async execute(handler: () => unknown): Promise<void> {
+  async execute(handler: () => unknown, endOf: (value: unknown) => End): Promise<void> {
     try {
-      this.#end({ reply: encodeReply(await handler()) });
+      this.#end(endOf(await handler()));
     } catch (error) {
       if (this.#mayAct()) this.#endByError(error);
     }
@@ -97,7 +98,7 @@ export class Run {
 
   #endByError(error: unknown): void {
     const isRefusal = error instanceof Refusal && error.message.isWellFormed();
-    this.#end(isRefusal ? { reply: encodeReply(`error: ${error.message}`) } : { failure: inspect(error) });
+    this.#end(isRefusal ? { reply: encodeReply(`error: ${error.message}`) } : failureOf(error));
   }
 
   #end(end: End): void {
@@ -107,11 +108,13 @@ export class Run {
   /** Returns false if the step does not fit into a message. The command has failed then. */
   #send(end: End): boolean {
     try {
-      this.#outbox.send({ steps: [{ run: this.#id, operations: this.#operations, ...end }] });
+      this.#outbox.send({
+        steps: [{ run: this.#id, operations: this.#operations, failureType: "", ...end }],
+      });
       this.#operations = [];
       return true;
     } catch (error) {
-      this.#outbox.send({ steps: [{ run: this.#id, operations: [], failure: inspect(error) }] });
+      this.#outbox.send({ steps: [{ run: this.#id, operations: [], ...failureOf(error) }] });
       this.#close("aborted");
       return false;
     }
@@ -123,7 +126,11 @@ export class Run {
   }
 }
 
-type End = Pick<Step, "reply" | "failure">;
+/** The class names the type, since `name` is `Error` in a subclass that does not set it. */
+function failureOf(error: unknown): { failure: string; failureType: string } {
+  const failureType = error instanceof Error ? error.constructor.name : typeName(error);
+  return { failure: inspect(error), failureType };
+}
 
 type State = { is: "running" | "aborted" | "ended" } | Asking;
 

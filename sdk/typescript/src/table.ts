@@ -1,9 +1,10 @@
 import { Access, Grant, LockedEntry } from "./access.js";
 import type { Context } from "./context.js";
-import { checkInteger, type Codec, decodeText, encodeText } from "./encoding.js";
+import { type Codec, decodeText, encodeLimit, encodeText } from "./encoding.js";
 import type { Entry, Lock } from "./lock.js";
 
-const MAX_SCAN_LIMIT = 2 ** 32 - 1;
+/** No text in UTF-8 has this byte. */
+const ABOVE_UTF8 = Uint8Array.of(0xff);
 
 /**
  * Values by key, sorted by the UTF-8 bytes of the keys. A command holds at most one explicit lock of a table.
@@ -32,11 +33,12 @@ export class Table<Value> {
   }
 
   /** The entries of a range at one moment, sorted by key. */
-  async scan(ctx: Context, { start = "", end, limit }: Range = {}): Promise<[key: string, value: Value][]> {
+  async scan(ctx: Context, range: Range = {}): Promise<[key: string, value: Value][]> {
     const { container, codec } = this.#access;
-    if (limit !== undefined) checkInteger("the limit", limit, { max: MAX_SCAN_LIMIT });
-    const scan = { start: encodeText(start), end: end === undefined ? undefined : encodeText(end), limit };
-    const { entries } = await ctx.run.request({ container, scan });
+    const scan = { ...boundsOf(range), limit: encodeLimit(range.limit) };
+    const { entries } = await ctx.run.request(
+      range.backwards ? { container, scanBack: scan } : { container, scan },
+    );
     return entries.map(({ key, value = new Uint8Array() }) => [decodeText(key), codec.decode(value)]);
   }
 
@@ -69,5 +71,17 @@ export interface Range {
   start?: string | undefined;
   /** Excluded. */
   end?: string | undefined;
+  /** Only the keys that begin with this. */
+  prefix?: string | undefined;
+  /** The last key comes first, and `limit` counts from there. */
+  backwards?: boolean | undefined;
   limit?: number | undefined;
+}
+
+function boundsOf({ start = "", end, prefix = "" }: Range) {
+  const starts = [start, prefix].map(encodeText);
+  const ends = end === undefined ? [] : [encodeText(end)];
+  if (prefix) ends.push(Buffer.concat([encodeText(prefix), ABOVE_UTF8]));
+  const sorted = (keys: Uint8Array[]) => keys.sort((a, b) => Buffer.compare(a, b));
+  return { start: sorted(starts)[1] ?? new Uint8Array(), end: sorted(ends)[0] };
 }

@@ -4,7 +4,10 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 
 import { checkInteger, checkText } from "./encoding.js";
+import { Refusal } from "./errors.js";
+import { readValue, writeValue } from "./json.js";
 
+const REFUSAL = "error: ";
 const MAX_CLIENT = 255;
 const MAX_LOG_CHARACTERS = 16_384;
 
@@ -38,13 +41,29 @@ export class Service implements AsyncDisposable {
 
   /** The reply, or `undefined` if the command waits. Rejects with a `FaultError` if the command fails. */
   async call(command: readonly string[] | Uint8Array): Promise<string | undefined> {
-    const { reply, fault } = await this.#exchange(
+    return this.#reply(
       command instanceof Uint8Array
         ? `!hex ${Buffer.from(command).toString("hex")}`
         : `!words ${JSON.stringify(command.map(checkText))}`,
     );
-    if (fault !== null) throw new FaultError(`${fault}\n${this.#log}`.trimEnd());
-    return reply ?? undefined;
+  }
+
+  /** As `Client.command`. Gives `undefined` if the command waits, and a `FaultError` if it fails. */
+  async command(verb: string, input: object = {}): Promise<unknown> {
+    if (!/^\S+$/.test(verb)) throw new TypeError(`a verb is one word, not "${verb}"`);
+    const reply = await this.#reply(`!named ${verb} ${writeValue(input)}`);
+    if (reply?.startsWith(REFUSAL)) throw new Refusal(reply.slice(REFUSAL.length));
+    return reply === undefined ? undefined : readValue(reply);
+  }
+
+  /**
+   * Releases the application with these further arguments: its trial, and its migrations or reverses. Rejects
+   * with a `ReleaseError` if the current version stays.
+   */
+  async release(further: readonly string[] = []): Promise<void> {
+    const words = further.map((word) => JSON.stringify(checkText(word)));
+    const reply = await this.#reply(["!release", ...words].join(" "));
+    if (reply?.startsWith(REFUSAL)) throw new ReleaseError(reply.slice(REFUSAL.length));
   }
 
   /** Lets agreed time pass, for timers and for waits with a timeout. */
@@ -76,6 +95,12 @@ export class Service implements AsyncDisposable {
     return this.close();
   }
 
+  async #reply(directive: string): Promise<string | undefined> {
+    const { reply, fault } = await this.#exchange(directive);
+    if (fault !== null) throw new FaultError(`${fault}\n${this.#log}`.trimEnd());
+    return reply ?? undefined;
+  }
+
   async #exchange(directive: string): Promise<Report> {
     this.#process.stdin.write(`${directive}\n`);
     const line = await this.#lines.next();
@@ -102,6 +127,11 @@ export interface Outcome {
 /** The command failed in both processes. */
 export class FaultError extends Error {
   override readonly name = "FaultError";
+}
+
+/** The trial or a migration failed. The state and the version are unchanged. */
+export class ReleaseError extends Error {
+  override readonly name = "ReleaseError";
 }
 
 /** The application is not deterministic. */

@@ -72,7 +72,10 @@ test("messages are split at their limit, and a larger step fails its command", a
   const messages: Step[][] = [];
   const outbox = new Outbox((message) => messages.push(FromApplication.decode(message).steps), 100_000);
   for (const [id, bytes] of [40_000, 40_000, 40_000, 100_000].entries()) {
-    await new Run(BigInt(id), outbox, () => undefined).execute(() => new Uint8Array(bytes));
+    await new Run(BigInt(id), outbox, () => undefined).execute(
+      () => undefined,
+      () => ({ reply: new Uint8Array(bytes) }),
+    );
   }
   await setImmediate();
   assert.deepEqual(

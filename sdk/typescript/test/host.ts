@@ -52,7 +52,15 @@ export async function startHost() {
       const zeros = new Uint8Array(32);
       return {
         run,
-        start: { command, arguments: words, caller: zeros, seed: zeros, nowMs: 0n, decidedMs: 0n },
+        start: {
+          command,
+          arguments: words,
+          typedArguments: "",
+          caller: zeros,
+          seed: zeros,
+          nowMs: 0n,
+          decidedMs: 0n,
+        },
       };
     },
     /** Sends one message, and returns the steps of the next one. */
@@ -82,5 +90,5 @@ export async function startHost() {
 }
 
 export function emptyResult(run: bigint): Turn {
-  return { run, result: { entries: [{ key: new Uint8Array() }] } };
+  return { run, result: { entries: [{ key: new Uint8Array() }], timers: [] } };
 }

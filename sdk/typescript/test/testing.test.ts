@@ -52,3 +52,18 @@ test("a missing smrcloud is reported with the remedy", async (t) => {
   await using service = new Service([".build/stub"]);
   await assert.rejects(service.call(["echo"]), /put smrcloud on PATH/);
 });
+
+test("a test calls typed commands and releases versions", async () => {
+  await using stub = new Service([".build/stub", "releases"]);
+  assert.equal(await stub.command("set", { key: "pen", euros: 3 }), "ok");
+  await assert.rejects(stub.command("set", { key: "pen", euros: 0.5 }), {
+    name: "Refusal",
+    message: /^argument `euros`/,
+  });
+  await stub.release(["3"]);
+  await assert.rejects(stub.release(["a version with spaces", "2"]), {
+    name: "ReleaseError",
+    message: /no-drafts/,
+  });
+  assert.deepEqual(await stub.command("show"), { motto: ["pen"], offers: { pen: { cents: 300 } } });
+});

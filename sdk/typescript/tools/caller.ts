@@ -2,15 +2,21 @@
 
 import { createInterface } from "node:readline";
 
-import { CallError, Client } from "smrcloud/client";
+import { CallError, Client, Refusal } from "smrcloud/client";
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const [url = "", deadlineMs, size] = line.split(" ");
+  const [url = "", deadlineMs, size, form] = line.split(" ");
+  const [client, value, options] = [
+    new Client(url),
+    "x".repeat(Number(size)),
+    { deadlineMs: Number(deadlineMs) },
+  ];
   try {
-    const words = ["put", "x".repeat(Number(size))];
-    console.log((await new Client(url).call(words, { deadlineMs: Number(deadlineMs) })).text);
+    if (form === "typed") console.log(await client.command("put", { value }, options));
+    else console.log((await client.call(["put", value], options)).text);
   } catch (error) {
-    if (!(error instanceof CallError)) throw error;
-    console.log(error.mayHaveRun && error.code !== "fault" ? "unknown" : error.code);
+    if (error instanceof Refusal) console.log(`refused: ${error.message}`);
+    else if (!(error instanceof CallError)) throw error;
+    else console.log(error.mayHaveRun && error.code !== "fault" ? "unknown" : error.code);
   }
 }

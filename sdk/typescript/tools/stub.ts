@@ -21,7 +21,14 @@ if (process.argv[2] === "memory") {
   declareOtherContainers();
   declareStateless();
 }
-await (process.argv[2] === "atomic" ? atomicApp : app).run();
+await (await chosen(process.argv.slice(2))).run();
+
+/** Only the variants with schemas load Zod. */
+async function chosen([variant, ...further]: string[]): Promise<Application> {
+  if (variant === "typed") return (await import("./typed-stub.js")).typedApp;
+  if (variant === "releases") return (await import("./releases-stub.js")).version(further.at(-1) ?? "1");
+  return variant === "atomic" ? atomicApp : app;
+}
 
 function declareItems(): void {
   const items = app.bytesTable("items");
