@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -65,6 +65,14 @@ impl World {
         let said = text(&[output.stdout, output.stderr].concat());
         assert_eq!(output.status.success(), success, "{line}: {said}");
         said.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn begin(&self, line: &str) -> Child {
+        let (home, mut command) =
+            (self.site.home.path(), self.site.user.command(env!("CARGO_BIN_EXE_smrcloud")));
+        let path = format!("{}:{}", home.display(), std::env::var("PATH").expect("a path"));
+        command.env("SMRCLOUD_HOME", home).env("PATH", path).args(self.arguments(line));
+        command.stdout(Stdio::null()).spawn().expect("the program runs")
     }
 
     fn succeeds(&self, line: &str) -> String {
@@ -166,10 +174,7 @@ async fn extended_a_restore_spares_the_old_service_and_leaves_nothing_if_it_is_i
     world.fails(&format!("{RESTORE} --to ~/other.toml"), "replicas is 3, not 4");
 
     let line = format!("{RESTORE} --to ~/new.toml");
-    let mut command = world.site.user.command(env!("CARGO_BIN_EXE_smrcloud"));
-    let path = format!("{}:{}", home.display(), std::env::var("PATH").expect("a path"));
-    command.env("SMRCLOUD_HOME", home).env("PATH", path).args(world.arguments(&line));
-    let mut restore = command.stdout(Stdio::null()).spawn().expect("the program runs");
+    let mut restore = world.begin(&line);
     until("a replica has arrived", || world.agents(3).iter().any(|it| it.join("replica").exists())).await;
     kill_process(Pid::from_child(&restore), Signal::INT).expect("it runs");
     assert!(!restore.wait().expect("it ends").success());
@@ -270,4 +275,27 @@ async fn extended_an_old_record_changes_nothing_and_an_abandoned_replica_is_eras
     fs::remove_file(home.join("services/kv/behind.json")).expect("a note");
     world.fails("down kv --erase", "do not obey the key of this machine");
     assert!((0..3).all(|old| world.agents(old)[0].join("replica/store").exists()));
+}
+
+#[tokio::test]
+#[ignore = "needs root, Docker and sshd; .ci/full runs it"]
+async fn extended_a_withdrawal_erases_a_further_replica_whose_start_was_interrupted() {
+    let network = Network::new();
+    let world = World::new(&network, "faults = 1\nagainst = 'crash'");
+    let home = world.site.home.path();
+    world.succeeds("up ~/old.toml --detach --no-supervisor");
+    let places = [0, 1].map(|n| format!("[[place]]\nname = 'new{n}'\nssh = 'root@new{n}'\n")).concat();
+    let five = fs::read_to_string(home.join("old.toml")).expect("it").replace("faults = 1", "faults = 2");
+    fs::write(home.join("five.toml"), five + &places).expect("a file");
+
+    let mut apply = world.begin("apply ~/five.toml");
+    until("the agent has arrived", || !world.agents(3).is_empty()).await;
+    apply.kill().expect("it runs");
+    apply.wait().expect("it ends");
+    let record = fs::read_to_string(home.join("services/kv/service.json")).expect("a record");
+    assert!(record.contains("unrecorded"), "the start was not interrupted");
+
+    world.succeeds("apply kv --withdraw");
+    assert!(world.agents(3).is_empty() && world.agents(4).is_empty());
+    assert_eq!(world.succeeds("call kv put k kept"), "ok");
 }
