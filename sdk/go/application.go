@@ -1,6 +1,7 @@
 package smrcloud
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 	"github.com/smrcloud/smrcloud/sdk/go/internal/stream"
 )
@@ -20,16 +22,22 @@ const (
 	protocolVersion = 1
 	// A host that would ignore that an application is atomic refuses this version.
 	atomicProtocolVersion = 2
+	// typedProtocolVersion has parameters, results, private commands and migrations.
+	typedProtocolVersion = 3
 )
 
 // Application is a set of commands and containers. Declare all of them before [Application.Run], in the same
 // order at each start.
 type Application struct {
 	declaration *pb.Declaration
-	handlers    []Handler
-	fallback    func(*Context, []byte) ([]byte, error)
-	memory      stream.Memory
-	started     bool
+	// handlers, samplers and converters have the indices of commands, containers and migrations.
+	handlers   []func(*Context, *pb.Start) (*pb.Step, error)
+	samplers   []func(stored []byte) error
+	converters []converter
+	schemas    jsonvalue.Schemas
+	fallback   func(*Context, []byte) ([]byte, error)
+	memory     stream.Memory
+	started    bool
 }
 
 // NewAtomic returns an application whose commands are transactions. Reads and writes lock their keys until
@@ -47,6 +55,7 @@ func New(name string) *Application {
 
 // Command declares a command by its verb and arguments: "book SLOT PATIENT", "list [DOCTOR]",
 // "tag SLOT WORD..." (one or more) or "sum [NUMBER...]". The host refuses a wrong number of arguments.
+// They are text. [Handle] declares a command with types.
 func (a *Application) Command(usage string, handler Handler) {
 	a.addCommand(&pb.Command{Usage: usage}, handler)
 }
@@ -112,35 +121,66 @@ func (r Refusal) Error() string { return string(r) }
 func (a *Application) serve(ctx context.Context, address string) error {
 	a.started = true
 	a.declaration.Token = os.Getenv("SMRCLOUD_TOKEN")
+	a.declaration.Schemas = a.schemas.Named()
+	a.declaration.ReadsSamples = true
 	served := stream.Application{Declaration: a.declaration, Execute: a.execute, Memory: a.memory}
 	return stream.Serve(ctx, address, served)
 }
 
-func (a *Application) execute(run *stream.Run) ([]byte, error) {
-	reply, err := a.handle(&Context{run: run}, run.Start)
-	if refusal, ok := errors.AsType[Refusal](err); ok {
-		return []byte("error: " + refusal), nil
+func (a *Application) execute(run *stream.Run) (*pb.Step, error) {
+	ctx := &Context{run: run}
+	switch handler := run.Start.Handler.(type) {
+	case *pb.Start_Batch:
+		return a.converters[handler.Batch.Migration].convert(ctx, handler.Batch)
+	case *pb.Start_Sample:
+		return replyWith([]byte(OK)), a.readSample(handler.Sample)
+	case *pb.Start_Raw:
+		reply, err := a.fallback(ctx, handler.Raw)
+		return orRefusal(replyWith(bytes.Clone(reply)), err)
+	default:
+		return orRefusal(a.handlers[run.Start.GetCommand()](ctx, run.Start))
 	}
-	return reply, err
 }
 
-func (a *Application) handle(ctx *Context, start *pb.Start) ([]byte, error) {
-	if raw, ok := start.Handler.(*pb.Start_Raw); ok {
-		return a.fallback(ctx, raw.Raw)
+func (a *Application) readSample(sample *pb.Sample) error {
+	for _, entry := range sample.Entries {
+		if err := a.samplers[sample.Container](entry.Value); err != nil {
+			return err
+		}
 	}
-	reply, err := a.handlers[start.GetCommand()](ctx, start.Arguments)
-	return []byte(reply), err
+	return nil
+}
+
+func replyWith(reply []byte) *pb.Step { return &pb.Step{End: &pb.Step_Reply{Reply: reply}} }
+
+func orRefusal(last *pb.Step, err error) (*pb.Step, error) {
+	if refusal, ok := errors.AsType[Refusal](err); ok {
+		return replyWith([]byte("error: " + refusal)), nil
+	}
+	return last, err
 }
 
 func (a *Application) addCommand(command *pb.Command, handler Handler) {
 	a.requireNotStarted()
 	a.declaration.Commands = append(a.declaration.Commands, command)
-	a.handlers = append(a.handlers, handler)
+	a.handlers = append(a.handlers, func(ctx *Context, start *pb.Start) (*pb.Step, error) {
+		reply, err := handler(ctx, start.Arguments)
+		return replyWith([]byte(reply)), err
+	})
 }
 
+// addContainer declares a container whose values have no type.
 func (a *Application) addContainer(declared *pb.Container) container {
+	return addTypedContainer[[]byte](a, declared, bytesCodec{})
+}
+
+func addTypedContainer[V any](a *Application, declared *pb.Container, codec codec[V]) container {
 	a.requireNotStarted()
 	a.declaration.Containers = append(a.declaration.Containers, declared)
+	a.samplers = append(a.samplers, func(stored []byte) error {
+		_, err := codec.parse(stored)
+		return err
+	})
 	return container{name: declared.Name, index: uint32(len(a.declaration.Containers) - 1)}
 }
 

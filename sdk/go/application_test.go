@@ -43,8 +43,9 @@ func TestAMistakeFailsOnlyItsCommand(t *testing.T) {
 func TestOnlyARefusalReachesTheCaller(t *testing.T) {
 	for err, want := range map[error]string{
 		fmt.Errorf("private: %w", Refusal("no")): `reply: "error: no"`,
-		errors.New("broken"):                     `failure: "broken"`,
-		errors.New(""):                           `failure: ""`,
+		errors.New("broken"):                     `failure: "broken" failure_type: "error"`,
+		errors.New(""):                           `failure: "" failure_type: "error"`,
+		fmt.Errorf("%w", syscall.EPIPE):          `failure: "broken pipe" failure_type: "Errno"`,
 	} {
 		app := New("test")
 		app.Fallback(func(*Context, []byte) ([]byte, error) { return []byte("dropped"), err })

@@ -18,7 +18,7 @@ func NewCell[V any](app *Application, name string, first V) *Cell[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_CELL, Json: true}
 	codec := newJSONCodec[V](name)
 	codec.allowsNull = true
-	return &Cell[V]{app.addContainer(declared), codec, codec.encode(first)}
+	return &Cell[V]{addTypedContainer(app, declared, codec), codec, codec.encode(first)}
 }
 
 // Get returns a copy of the value.

@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"reflect"
 	"unicode/utf8"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 )
 
 // codec converts between values and stored bytes. The two never share memory, and stored bytes are never nil,
 // which stands for a missing value.
 type codec[V any] interface {
 	encode(V) []byte
+	// decode panics where parse returns an error.
 	decode([]byte) V
+	parse([]byte) (V, error)
 }
 
 func decodeIfPresent[V any](codec codec[V], stored []byte) (value V, found bool) {
@@ -27,16 +31,17 @@ type bytesCodec struct{}
 func (bytesCodec) encode(value []byte) []byte  { return append([]byte{}, value...) }
 func (bytesCodec) decode(stored []byte) []byte { return bytes.Clone(stored) }
 
+func (c bytesCodec) parse(stored []byte) ([]byte, error) { return c.decode(stored), nil }
+
 type jsonCodec[V any] struct {
 	container  string
 	allowsNull bool
-	// floatBits is the result of [narrowestFloat] for V.
+	// floatBits is the result of [jsonvalue.NarrowestFloat] for V.
 	floatBits int
 }
 
 func newJSONCodec[V any](container string) jsonCodec[V] {
-	floatBits := narrowestFloat(reflect.TypeFor[V](), map[reflect.Type]bool{})
-	return jsonCodec[V]{container: container, floatBits: floatBits}
+	return jsonCodec[V]{container: container, floatBits: jsonvalue.NarrowestFloat(reflect.TypeFor[V]())}
 }
 
 func (c jsonCodec[V]) encode(value V) []byte {
@@ -49,17 +54,25 @@ func (c jsonCodec[V]) encode(value V) []byte {
 	if !c.allowsNull && string(stored) == "null" {
 		panic(fmt.Sprintf("smrcloud: the table %q cannot hold null; delete the key instead", c.container))
 	}
-	if hasReplacedBytes(stored) {
+	if jsonvalue.HasReplacedBytes(stored) {
 		panic(fmt.Sprintf("smrcloud: a value for %q has a string that is not UTF-8; use []byte", c.container))
 	}
 	return stored
 }
 
-func (c jsonCodec[V]) decode(stored []byte) (value V) {
-	if err := unmarshalExactly(stored, &value, c.floatBits); err != nil {
-		panic(fmt.Sprintf("smrcloud: a value in %q does not fit the type %T: %v", c.container, value, err))
+func (c jsonCodec[V]) decode(stored []byte) V {
+	value, err := c.parse(stored)
+	if err != nil {
+		panic("smrcloud: " + err.Error())
 	}
 	return value
+}
+
+func (c jsonCodec[V]) parse(stored []byte) (value V, err error) {
+	if err := jsonvalue.UnmarshalExactly(stored, &value, c.floatBits); err != nil {
+		return value, fmt.Errorf("a value in %q does not fit the type %T: %w", c.container, value, err)
+	}
+	return value, nil
 }
 
 // emptyIfNil keeps the usual empty slice or map of Go from becoming null.
@@ -70,14 +83,6 @@ func emptyIfNil(value reflect.Value) {
 	case value.Kind() == reflect.Map && value.IsNil():
 		value.Set(reflect.MakeMap(value.Type()))
 	}
-}
-
-// hasReplacedBytes reports whether json.Marshal lost data. It silently writes the escape \ufffd for a byte
-// that is not UTF-8, and leaves the real character U+FFFD unescaped.
-func hasReplacedBytes(encoded []byte) bool {
-	escape := []byte(`\ufffd`)
-	return bytes.Contains(encoded, escape) &&
-		bytes.Contains(bytes.ReplaceAll(encoded, []byte(`\\`), nil), escape)
 }
 
 func encodeKey(key string) []byte {

@@ -1,10 +1,12 @@
 package smrcloud
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 	"github.com/smrcloud/smrcloud/sdk/go/internal/stream"
 )
@@ -36,7 +38,8 @@ func (c *Context) Caller() [32]byte {
 	return [32]byte(c.start().Caller)
 }
 
-// Spawn starts another command of the same client, whose reply is dropped.
+// Spawn starts another command of the same client, whose reply is dropped. [Words] gives the words for
+// arguments that are not text.
 func (c *Context) Spawn(words ...string) {
 	c.spawn(words, nil)
 }
@@ -47,11 +50,36 @@ func (c *Context) After(delay time.Duration, words ...string) {
 }
 
 func (c *Context) spawn(words []string, delayMs *uint64) {
+	spawn := &pb.Spawn{Words: encodeWords(words), DelayMs: delayMs}
+	c.run.Record(&pb.Operation{Operation: &pb.Operation_Spawn{Spawn: spawn}})
+}
+
+// Words returns a command for [Context.Spawn], [Context.After] and [Context.SetTimer]. An argument whose JSON
+// form is a string becomes that text, and any other its JSON. Nil pointers at the end are left out.
+func Words(verb string, arguments ...any) []string {
+	words, given := []string{verb}, 1
+	for i, argument := range arguments {
+		encoded, err := jsonvalue.Marshal(argument)
+		if err != nil {
+			panic(fmt.Sprintf("smrcloud: argument %d of %q has no JSON form: %v", i+1, verb, err))
+		}
+		word := string(encoded)
+		if word != "null" {
+			given = len(words) + 1
+		}
+		if encoded[0] == '"' {
+			_ = json.Unmarshal(encoded, &word)
+		}
+		words = append(words, word)
+	}
+	return words[:given]
+}
+
+func encodeWords(words []string) []string {
 	for _, word := range words {
 		requireText("word", word)
 	}
-	spawn := &pb.Spawn{Words: slices.Clone(words), DelayMs: delayMs}
-	c.run.Record(&pb.Operation{Operation: &pb.Operation_Spawn{Spawn: spawn}})
+	return slices.Clone(words)
 }
 
 func (c *Context) start() *pb.Start {

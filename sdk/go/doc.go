@@ -3,10 +3,10 @@
 //
 //	app := smrcloud.NewAtomic("stock")
 //	items := smrcloud.NewTable[int](app, "items")
-//	app.Command("add ITEM", func(ctx *smrcloud.Context, args []string) (string, error) {
-//		count, _ := items.Get(ctx, args[0])
-//		items.Put(ctx, args[0], count+1)
-//		return smrcloud.OK, nil
+//	smrcloud.Handle(app, "add", func(ctx *smrcloud.Context, add struct{ Item string }) (int, error) {
+//		count, _ := items.Get(ctx, add.Item)
+//		items.Put(ctx, add.Item, count+1)
+//		return count + 1, nil
 //	})
 //	app.Run()
 //

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"reflect"
 	"testing"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 )
 
 func read[V any](stored string) (value V, err error) {
-	err = unmarshalExactly([]byte(stored), &value, newJSONCodec[V]("test").floatBits)
+	err = jsonvalue.UnmarshalExactly([]byte(stored), &value, newJSONCodec[V]("test").floatBits)
 	return value, err
 }
 
@@ -32,11 +34,11 @@ func TestAnInterfaceGetsAFloatOnlyIfThatHoldsTheNumber(t *testing.T) {
 
 func TestAFloatRefusesANumberThatItWouldRound(t *testing.T) {
 	for _, number := range []string{"98765432109876.54", "-9007199254740993", "0.10000000000000001", "1e-400"} {
-		if _, err := read[struct{ Fees []float64 }](`{"fees": [` + number + `]}`); !errors.Is(err, errRounded) {
+		if _, err := read[struct{ Fees []float64 }](`{"fees": [` + number + `]}`); !errors.Is(err, jsonvalue.ErrRounded) {
 			t.Errorf("%s: got %v", number, err)
 		}
 	}
-	if _, err := read[map[string]float32](`{"a": 16777217}`); !errors.Is(err, errRounded) {
+	if _, err := read[map[string]float32](`{"a": 16777217}`); !errors.Is(err, jsonvalue.ErrRounded) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -1,11 +1,6 @@
 package smrcloud
 
-import (
-	"fmt"
-	"math"
-
-	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
-)
+import "github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 
 // Table holds values by key. Keys are UTF-8, and sorted by their bytes. Values are copied in and out.
 //
@@ -20,7 +15,8 @@ type Table[V any] struct {
 // which other languages cannot distinguish from a missing one. A nil slice or map is stored as an empty one.
 func NewTable[V any](app *Application, name string) *Table[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
-	return &Table[V]{app.addContainer(declared), newJSONCodec[V](name)}
+	codec := newJSONCodec[V](name)
+	return &Table[V]{addTypedContainer(app, declared, codec), codec}
 }
 
 // NewBytesTable declares a table whose values are stored unchanged. A nil slice is an empty value.
@@ -43,13 +39,10 @@ func (t *Table[V]) Delete(ctx *Context, key string) {
 	t.container.write(ctx, &pb.Entry{Key: encodeKey(key)})
 }
 
-// Scan returns the rows at one moment, sorted by key. [From], [Before] and [Limit] narrow it.
+// Scan returns the rows at one moment, sorted by key. [From], [Before], [Prefix] and [Limit] narrow it, and
+// [Backward] reverses it.
 func (t *Table[V]) Scan(ctx *Context, options ...ScanOption) []Row[V] {
-	scan := &pb.Scan{}
-	for _, option := range options {
-		option.apply(scan)
-	}
-	found := t.container.ask(ctx, &pb.Operation{Operation: &pb.Operation_Scan{Scan: scan}}).Entries
+	found := t.container.ask(ctx, scanOperation(options)).Entries
 	rows := make([]Row[V], len(found))
 	for i, entry := range found {
 		rows[i] = Row[V]{Key: string(entry.Key), Value: t.codec.decode(entry.Value)}
@@ -90,25 +83,4 @@ func (t *Table[V]) LockAll(ctx *Context) *Lock {
 type Row[V any] struct {
 	Key   string
 	Value V
-}
-
-// ScanOption narrows a [Table.Scan].
-type ScanOption struct{ apply func(*pb.Scan) }
-
-// From starts a scan at a key, which is included.
-func From(start string) ScanOption {
-	return ScanOption{func(scan *pb.Scan) { scan.Start = encodeKey(start) }}
-}
-
-// Before ends a scan at a key, which is excluded.
-func Before(end string) ScanOption {
-	return ScanOption{func(scan *pb.Scan) { scan.End = encodeKey(end) }}
-}
-
-// Limit ends a scan after a number of rows.
-func Limit(rows int) ScanOption {
-	if rows < 0 || int64(rows) > math.MaxUint32 {
-		panic(fmt.Sprintf("smrcloud: the limit %d of a scan is not between 0 and 2^32 - 1", rows))
-	}
-	return ScanOption{func(scan *pb.Scan) { scan.Limit = new(uint32(rows)) }}
 }

@@ -3,10 +3,10 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/rand"
 	"fmt"
-	mathrand "math/rand/v2"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -30,7 +30,7 @@ const (
 
 // Client is safe for concurrent use. It follows no redirects and ignores proxy variables.
 type Client struct {
-	endpoint  string
+	base      *url.URL
 	transport *http.Transport
 }
 
@@ -41,7 +41,7 @@ func New(gateway string) (*Client, error) {
 		return nil, fmt.Errorf("the gateway %q is not a URL such as http://127.0.0.1:8080", gateway)
 	}
 	return &Client{
-		endpoint: base.JoinPath("v1/call").String(),
+		base: base,
 		transport: &http.Transport{
 			DialContext:         dial,
 			MaxIdleConnsPerHost: maxIdleConnections,
@@ -65,21 +65,34 @@ func (c *Client) Call(ctx context.Context, words ...string) (string, error) {
 // Do runs a command at most once. It repeats the request only while the gateway is [Busy], not before its
 // Retry-After, and until the deadline of ctx. Each error is an [*Error].
 func (c *Client) Do(ctx context.Context, request Request) (*Reply, error) {
+	reply, failure := c.send(ctx, request.key(), request)
+	if failure != nil {
+		return nil, failure
+	}
+	return reply, nil
+}
+
+// call is a command in the form of one route of the gateway.
+type call interface {
+	// encode returns the path below the gateway's URL, and the query.
+	encode(left time.Duration) (path, query string, body []byte, err error)
+	// decode reads the body of a response with the status 200.
+	decode(body []byte) (*Reply, error)
+}
+
+func (c *Client) send(ctx context.Context, key string, call call) (*Reply, *Error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
 		defer cancel()
 	}
-	if request.IdempotencyKey == "" && !request.WithoutKey {
-		request.IdempotencyKey = rand.Text()
-	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		reply, failure, wait := c.attempt(ctx, request)
+		reply, failure, wait := c.attempt(ctx, key, call)
 		if failure == nil {
 			return reply, nil
 		}
 		if failure.Code != Busy || !backOff(ctx, max(pause, wait)) {
-			failure.IdempotencyKey = request.IdempotencyKey
+			failure.IdempotencyKey = key
 			return nil, failure
 		}
 	}
@@ -89,22 +102,22 @@ func (c *Client) Do(ctx context.Context, request Request) (*Reply, error) {
 func (c *Client) CloseIdleConnections() { c.transport.CloseIdleConnections() }
 
 // attempt also returns the pause that the gateway asks for.
-func (c *Client) attempt(ctx context.Context, request Request) (*Reply, *Error, time.Duration) {
+func (c *Client) attempt(ctx context.Context, key string, call call) (*Reply, *Error, time.Duration) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	body, failure := request.encode(timeLeft(ctx))
-	if failure != nil {
-		return nil, failure, 0
-	}
-	post, err := c.newPost(httptrace.WithClientTrace(ctx, trace), body, request.IdempotencyKey)
+	post, err := c.newPost(httptrace.WithClientTrace(ctx, trace), key, call)
 	if err != nil {
 		return nil, &Error{Code: Invalid, Err: err}, 0
+	}
+	if size := post.ContentLength; size > maxBodyBytes {
+		err := fmt.Errorf("the call takes %d bytes, and a gateway accepts at most %d", size, maxBodyBytes)
+		return nil, &Error{Code: TooLarge, Err: err}, 0
 	}
 	response, err := c.transport.RoundTrip(post)
 	switch {
 	case err == nil:
 		defer response.Body.Close()
-		reply, failure := readReply(response)
+		reply, failure := readReply(response, call)
 		return reply, failure, retryAfter(response)
 	case connected.Load():
 		return nil, &Error{Code: Unknown, Err: fmt.Errorf("the command may have run: %w", err)}, 0
@@ -115,8 +128,17 @@ func (c *Client) attempt(ctx context.Context, request Request) (*Reply, *Error, 
 	}
 }
 
-func (c *Client) newPost(ctx context.Context, body []byte, key string) (*http.Request, error) {
-	post, err := http.NewRequestWithContext(ctx, http.MethodPost, c.endpoint, bytes.NewReader(body))
+func (c *Client) newPost(ctx context.Context, key string, call call) (*http.Request, error) {
+	path, query, body, err := call.encode(timeLeft(ctx))
+	if err != nil {
+		return nil, err
+	}
+	if strings.ContainsFunc(key, func(c rune) bool { return c < ' ' || c > '~' }) {
+		return nil, fmt.Errorf("the idempotency key %q is not printable ASCII", key)
+	}
+	target := c.base.JoinPath(path)
+	target.RawQuery = cmp.Or(query, target.RawQuery)
+	post, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +154,7 @@ func (c *Client) newPost(ctx context.Context, body []byte, key string) (*http.Re
 
 // backOff pauses, and reports whether to try again.
 func backOff(ctx context.Context, pause time.Duration) bool {
-	pause += mathrand.N(pause / 4)
+	pause += rand.N(pause / 4)
 	if timeLeft(ctx) < pause+shortestAttempt {
 		return false
 	}

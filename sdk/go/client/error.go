@@ -20,9 +20,9 @@ type Code string
 
 // After Fault the command ran, and after Unknown it may have. The other requests ran no command.
 const (
-	Invalid     Code = "invalid"     // The request is malformed.
+	Invalid     Code = "invalid"     // The request is malformed, or has a wrong argument.
 	Forbidden   Code = "forbidden"   // The client may not give this command.
-	NotFound    Code = "not_found"   // The URL of the gateway has a wrong path.
+	NotFound    Code = "not_found"   // The URL of the gateway has a wrong path, or the verb is unknown.
 	TooLarge    Code = "too_large"   // The command exceeds the limit of the service.
 	KeyReused   Code = "key_reused"  // The idempotency key belongs to another command.
 	Busy        Code = "busy"        // The gateway had no room, or did not reach the service.

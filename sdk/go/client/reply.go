@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,21 +23,22 @@ type Reply struct {
 	Proof json.RawMessage `json:"proof"`
 }
 
-func readReply(response *http.Response) (*Reply, *Error) {
-	var body struct {
-		Reply
-		Code     Code   `json:"code"`
-		Sentence string `json:"error"`
-	}
-	err := json.NewDecoder(io.LimitReader(response.Body, maxResponseBytes)).Decode(&body)
-	if err == nil {
-		if response.StatusCode == http.StatusOK && body.Bytes != nil {
-			return &body.Reply, nil
+func readReply(response *http.Response, call call) (*Reply, *Error) {
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	if response.StatusCode != http.StatusOK {
+		var failure struct {
+			Code     Code   `json:"code"`
+			Sentence string `json:"error"`
 		}
-		if response.StatusCode != http.StatusOK && body.Code != "" {
-			return nil, &Error{Code: body.Code, Err: errors.New(body.Sentence)}
+		if json.Unmarshal(body, &failure) == nil && failure.Code != "" {
+			return nil, &Error{Code: failure.Code, Err: errors.New(failure.Sentence)}
 		}
-		err = errors.New("it has neither a reply nor a code")
+		err = cmp.Or(err, errors.New("it has no code"))
+	} else if err == nil {
+		var reply *Reply
+		if reply, err = call.decode(body); err == nil {
+			return reply, nil
+		}
 	}
 	err = fmt.Errorf("the command may have run: cannot read the response %q: %w", response.Status, err)
 	return nil, &Error{Code: Unknown, Err: err}

@@ -2,10 +2,10 @@ package client
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -40,21 +40,33 @@ type requestBody struct {
 	Proof      bool     `json:"proof,omitzero"`
 }
 
-func (r Request) encode(left time.Duration) ([]byte, *Error) {
+func (r Request) key() string {
+	if r.IdempotencyKey == "" && !r.WithoutKey {
+		return rand.Text()
+	}
+	return r.IdempotencyKey
+}
+
+func (r Request) encode(left time.Duration) (path, query string, body []byte, err error) {
 	if err := r.validate(); err != nil {
-		return nil, &Error{Code: Invalid, Err: err}
+		return "", "", nil, err
 	}
-	var body bytes.Buffer
-	encoder := json.NewEncoder(&body)
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(r.body(left)); err != nil {
-		return nil, &Error{Code: Invalid, Err: err}
+	err = encoder.Encode(r.body(left))
+	return "v1/call", "", encoded.Bytes(), err
+}
+
+func (Request) decode(body []byte) (*Reply, error) {
+	var reply Reply
+	if err := json.Unmarshal(body, &reply); err != nil {
+		return nil, err
 	}
-	if body.Len() > maxBodyBytes {
-		err := fmt.Errorf("the call takes %d bytes, and a gateway accepts at most %d", body.Len(), maxBodyBytes)
-		return nil, &Error{Code: TooLarge, Err: err}
+	if reply.Bytes == nil {
+		return nil, errors.New("it has no reply")
 	}
-	return body.Bytes(), nil
+	return &reply, nil
 }
 
 func (r Request) validate() error {
@@ -66,13 +78,13 @@ func (r Request) validate() error {
 			return fmt.Errorf("word %d is not UTF-8; send bytes as Raw", i+1)
 		}
 	}
-	if strings.ContainsFunc(r.IdempotencyKey, func(c rune) bool { return c < ' ' || c > '~' }) {
-		return fmt.Errorf("the idempotency key %q is not printable ASCII", r.IdempotencyKey)
-	}
 	return nil
 }
 
 func (r Request) body(left time.Duration) requestBody {
-	deadline := min(max(left-verdictTime, left/2, time.Millisecond), maxDeadline)
-	return requestBody{Words: r.Words, Raw: r.Raw, DeadlineMs: deadline.Milliseconds(), Proof: r.WithProof}
+	return requestBody{Words: r.Words, Raw: r.Raw, DeadlineMs: gatewayDeadlineMs(left), Proof: r.WithProof}
+}
+
+func gatewayDeadlineMs(left time.Duration) int64 {
+	return min(max(left-verdictTime, left/2, time.Millisecond), maxDeadline).Milliseconds()
 }

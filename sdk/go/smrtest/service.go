@@ -13,7 +13,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 	"unicode/utf8"
+
+	"github.com/smrcloud/smrcloud/sdk/go/client"
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 )
 
 // stopTimeout is the time that smrcloud has to end before it is killed.
@@ -63,11 +67,40 @@ func Start(t testing.TB, command ...string) *Service {
 // Call returns the reply to a verb and its arguments. It fails the test on a fault, or if the command waits.
 func (s *Service) Call(words ...string) string {
 	s.t.Helper()
-	outcome := s.Send(words...)
-	if outcome.Waits || outcome.Fault != "" {
-		s.t.Fatalf("%q has no reply: %+v; use Send if that is expected", words, outcome)
+	return s.replyOf(words, s.Send(words...))
+}
+
+// Invoke calls a command with a struct or map of named arguments, or nil. It decodes the result into the
+// pointer result, unless that is nil. An error is a [client.Refusal]. A fault or a wait fails the test.
+func (s *Service) Invoke(verb string, arguments, result any) error {
+	s.t.Helper()
+	object, err := jsonvalue.MarshalArguments(arguments)
+	if err != nil {
+		s.t.Fatalf("cannot call %q: %v", verb, err)
 	}
-	return outcome.Reply
+	if verb == "" || strings.ContainsFunc(verb, unicode.IsSpace) {
+		s.t.Fatalf("the verb %q is not one word", verb)
+	}
+	reply := s.replyOf([]string{verb, string(object)}, s.exchange(fmt.Sprintf("!named %s %s", verb, object)))
+	if err := refusalIn(reply); err != nil || result == nil {
+		return err
+	}
+	if err := jsonvalue.Unmarshal([]byte(reply), result); err != nil {
+		s.t.Fatalf("the result %.200s of %q does not fit %T: %v", reply, verb, result, err)
+	}
+	return nil
+}
+
+// Release releases the application with further arguments on its command line, which choose another version.
+// It runs the trial, and the migrations or their reverses. After an error, version and state are unchanged.
+func (s *Service) Release(arguments ...string) error {
+	s.t.Helper()
+	line := "!release"
+	for _, argument := range arguments {
+		quoted, _ := jsonvalue.Marshal(argument)
+		line += " " + string(quoted)
+	}
+	return refusalIn(s.exchange(line).Reply)
 }
 
 // Send returns the outcome of a verb and its arguments.
@@ -116,6 +149,21 @@ type Outcome struct {
 	Reply string `json:"reply"`
 	Fault string `json:"fault"`
 	Waits bool   `json:"waits"`
+}
+
+func (s *Service) replyOf(words []string, outcome Outcome) string {
+	s.t.Helper()
+	if outcome.Waits || outcome.Fault != "" {
+		s.t.Fatalf("%q has no reply: %+v; use Send if that is expected", words, outcome)
+	}
+	return outcome.Reply
+}
+
+func refusalIn(reply string) error {
+	if reason, ok := strings.CutPrefix(reply, "error: "); ok {
+		return client.Refusal(reason)
+	}
+	return nil
 }
 
 func (s *Service) exchange(line string) Outcome {

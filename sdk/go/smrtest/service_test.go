@@ -1,6 +1,7 @@
 package smrtest_test
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -41,6 +42,26 @@ func TestCommandsComeFromTheChosenClient(t *testing.T) {
 func TestRawBytesReachTheFallback(t *testing.T) {
 	if got := smrtest.Start(t, stub).SendRaw([]byte("\x00\na")); got.Reply != "a\n\x00" {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestTypedCommandsAreCalledAndOtherVersionsReleased(t *testing.T) {
+	service := smrtest.Start(t, stub, "releases")
+	if err := service.Invoke("set", map[string]any{"key": "a", "euros": 2}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := service.Invoke("set", nil, nil); err == nil || !strings.HasPrefix(err.Error(), "argument `") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	if service.Release("mistyped") == nil {
+		t.Error("a version that cannot read the state was released")
+	}
+	var shown struct {
+		Offers map[string]struct{ Cents int }
+	}
+	err := errors.Join(service.Release("2"), service.Invoke("show", nil, &shown))
+	if err != nil || shown.Offers["a"].Cents != 200 {
+		t.Errorf("got %+v, %v", shown, err)
 	}
 }
 

@@ -70,7 +70,7 @@ func (x Container_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Container_Kind.Descriptor instead.
 func (Container_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{6, 0}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{10, 0}
 }
 
 type FromApplication struct {
@@ -375,6 +375,9 @@ type Declaration struct {
 	HasFallback   bool                   `protobuf:"varint,6,opt,name=has_fallback,json=hasFallback,proto3" json:"has_fallback,omitempty"`
 	OwnMemory     bool                   `protobuf:"varint,7,opt,name=own_memory,json=ownMemory,proto3" json:"own_memory,omitempty"`
 	Atomic        bool                   `protobuf:"varint,8,opt,name=atomic,proto3" json:"atomic,omitempty"`
+	Schemas       map[string]string      `protobuf:"bytes,9,rep,name=schemas,proto3" json:"schemas,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Migrations    []*Migration           `protobuf:"bytes,10,rep,name=migrations,proto3" json:"migrations,omitempty"`
+	ReadsSamples  bool                   `protobuf:"varint,11,opt,name=reads_samples,json=readsSamples,proto3" json:"reads_samples,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -465,11 +468,36 @@ func (x *Declaration) GetAtomic() bool {
 	return false
 }
 
+func (x *Declaration) GetSchemas() map[string]string {
+	if x != nil {
+		return x.Schemas
+	}
+	return nil
+}
+
+func (x *Declaration) GetMigrations() []*Migration {
+	if x != nil {
+		return x.Migrations
+	}
+	return nil
+}
+
+func (x *Declaration) GetReadsSamples() bool {
+	if x != nil {
+		return x.ReadsSamples
+	}
+	return false
+}
+
 type Command struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Usage         string                 `protobuf:"bytes,1,opt,name=usage,proto3" json:"usage,omitempty"`
 	ReadsOnly     bool                   `protobuf:"varint,2,opt,name=reads_only,json=readsOnly,proto3" json:"reads_only,omitempty"`
 	FreesSpace    bool                   `protobuf:"varint,3,opt,name=frees_space,json=freesSpace,proto3" json:"frees_space,omitempty"`
+	Parameters    []*Parameter           `protobuf:"bytes,4,rep,name=parameters,proto3" json:"parameters,omitempty"`
+	ResultSchema  string                 `protobuf:"bytes,5,opt,name=result_schema,json=resultSchema,proto3" json:"result_schema,omitempty"`
+	IsPrivate     bool                   `protobuf:"varint,6,opt,name=is_private,json=isPrivate,proto3" json:"is_private,omitempty"`
+	Description   string                 `protobuf:"bytes,7,opt,name=description,proto3" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +553,304 @@ func (x *Command) GetFreesSpace() bool {
 	return false
 }
 
+func (x *Command) GetParameters() []*Parameter {
+	if x != nil {
+		return x.Parameters
+	}
+	return nil
+}
+
+func (x *Command) GetResultSchema() string {
+	if x != nil {
+		return x.ResultSchema
+	}
+	return ""
+}
+
+func (x *Command) GetIsPrivate() bool {
+	if x != nil {
+		return x.IsPrivate
+	}
+	return false
+}
+
+func (x *Command) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+type Parameter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Schema        string                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Parameter) Reset() {
+	*x = Parameter{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Parameter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Parameter) ProtoMessage() {}
+
+func (x *Parameter) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Parameter.ProtoReflect.Descriptor instead.
+func (*Parameter) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Parameter) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Parameter) GetSchema() string {
+	if x != nil {
+		return x.Schema
+	}
+	return ""
+}
+
+type Migration struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Types that are valid to be assigned to Change:
+	//
+	//	*Migration_Drop
+	//	*Migration_Rename
+	//	*Migration_Convert
+	Change        isMigration_Change `protobuf_oneof:"change"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Migration) Reset() {
+	*x = Migration{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Migration) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Migration) ProtoMessage() {}
+
+func (x *Migration) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Migration.ProtoReflect.Descriptor instead.
+func (*Migration) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Migration) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Migration) GetChange() isMigration_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *Migration) GetDrop() string {
+	if x != nil {
+		if x, ok := x.Change.(*Migration_Drop); ok {
+			return x.Drop
+		}
+	}
+	return ""
+}
+
+func (x *Migration) GetRename() *Rename {
+	if x != nil {
+		if x, ok := x.Change.(*Migration_Rename); ok {
+			return x.Rename
+		}
+	}
+	return nil
+}
+
+func (x *Migration) GetConvert() *Convert {
+	if x != nil {
+		if x, ok := x.Change.(*Migration_Convert); ok {
+			return x.Convert
+		}
+	}
+	return nil
+}
+
+type isMigration_Change interface {
+	isMigration_Change()
+}
+
+type Migration_Drop struct {
+	Drop string `protobuf:"bytes,2,opt,name=drop,proto3,oneof"`
+}
+
+type Migration_Rename struct {
+	Rename *Rename `protobuf:"bytes,3,opt,name=rename,proto3,oneof"`
+}
+
+type Migration_Convert struct {
+	Convert *Convert `protobuf:"bytes,4,opt,name=convert,proto3,oneof"`
+}
+
+func (*Migration_Drop) isMigration_Change() {}
+
+func (*Migration_Rename) isMigration_Change() {}
+
+func (*Migration_Convert) isMigration_Change() {}
+
+type Rename struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rename) Reset() {
+	*x = Rename{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rename) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rename) ProtoMessage() {}
+
+func (x *Rename) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rename.ProtoReflect.Descriptor instead.
+func (*Rename) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Rename) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *Rename) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type Convert struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Container     string                 `protobuf:"bytes,1,opt,name=container,proto3" json:"container,omitempty"`
+	Json          bool                   `protobuf:"varint,2,opt,name=json,proto3" json:"json,omitempty"`
+	HasReverse    bool                   `protobuf:"varint,3,opt,name=has_reverse,json=hasReverse,proto3" json:"has_reverse,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Convert) Reset() {
+	*x = Convert{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Convert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Convert) ProtoMessage() {}
+
+func (x *Convert) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Convert.ProtoReflect.Descriptor instead.
+func (*Convert) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Convert) GetContainer() string {
+	if x != nil {
+		return x.Container
+	}
+	return ""
+}
+
+func (x *Convert) GetJson() bool {
+	if x != nil {
+		return x.Json
+	}
+	return false
+}
+
+func (x *Convert) GetHasReverse() bool {
+	if x != nil {
+		return x.HasReverse
+	}
+	return false
+}
+
 type Container struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -536,7 +862,7 @@ type Container struct {
 
 func (x *Container) Reset() {
 	*x = Container{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +874,7 @@ func (x *Container) String() string {
 func (*Container) ProtoMessage() {}
 
 func (x *Container) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +887,7 @@ func (x *Container) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Container.ProtoReflect.Descriptor instead.
 func (*Container) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{6}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Container) GetName() string {
@@ -600,7 +926,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +938,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +951,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{7}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Turn) GetRun() uint64 {
@@ -697,19 +1023,22 @@ type Start struct {
 	//
 	//	*Start_Command
 	//	*Start_Raw
-	Handler       isStart_Handler `protobuf_oneof:"handler"`
-	Arguments     []string        `protobuf:"bytes,3,rep,name=arguments,proto3" json:"arguments,omitempty"`
-	Caller        []byte          `protobuf:"bytes,4,opt,name=caller,proto3" json:"caller,omitempty"`
-	NowMs         uint64          `protobuf:"varint,5,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
-	DecidedMs     uint64          `protobuf:"varint,6,opt,name=decided_ms,json=decidedMs,proto3" json:"decided_ms,omitempty"`
-	Seed          []byte          `protobuf:"bytes,7,opt,name=seed,proto3" json:"seed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	//	*Start_Batch
+	//	*Start_Sample
+	Handler        isStart_Handler `protobuf_oneof:"handler"`
+	Arguments      []string        `protobuf:"bytes,3,rep,name=arguments,proto3" json:"arguments,omitempty"`
+	TypedArguments string          `protobuf:"bytes,10,opt,name=typed_arguments,json=typedArguments,proto3" json:"typed_arguments,omitempty"`
+	Caller         []byte          `protobuf:"bytes,4,opt,name=caller,proto3" json:"caller,omitempty"`
+	NowMs          uint64          `protobuf:"varint,5,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
+	DecidedMs      uint64          `protobuf:"varint,6,opt,name=decided_ms,json=decidedMs,proto3" json:"decided_ms,omitempty"`
+	Seed           []byte          `protobuf:"bytes,7,opt,name=seed,proto3" json:"seed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +1050,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +1063,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{8}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Start) GetHandler() isStart_Handler {
@@ -762,11 +1091,36 @@ func (x *Start) GetRaw() []byte {
 	return nil
 }
 
+func (x *Start) GetBatch() *Batch {
+	if x != nil {
+		if x, ok := x.Handler.(*Start_Batch); ok {
+			return x.Batch
+		}
+	}
+	return nil
+}
+
+func (x *Start) GetSample() *Sample {
+	if x != nil {
+		if x, ok := x.Handler.(*Start_Sample); ok {
+			return x.Sample
+		}
+	}
+	return nil
+}
+
 func (x *Start) GetArguments() []string {
 	if x != nil {
 		return x.Arguments
 	}
 	return nil
+}
+
+func (x *Start) GetTypedArguments() string {
+	if x != nil {
+		return x.TypedArguments
+	}
+	return ""
 }
 
 func (x *Start) GetCaller() []byte {
@@ -809,9 +1163,133 @@ type Start_Raw struct {
 	Raw []byte `protobuf:"bytes,2,opt,name=raw,proto3,oneof"`
 }
 
+type Start_Batch struct {
+	Batch *Batch `protobuf:"bytes,8,opt,name=batch,proto3,oneof"`
+}
+
+type Start_Sample struct {
+	Sample *Sample `protobuf:"bytes,9,opt,name=sample,proto3,oneof"`
+}
+
 func (*Start_Command) isStart_Handler() {}
 
 func (*Start_Raw) isStart_Handler() {}
+
+func (*Start_Batch) isStart_Handler() {}
+
+func (*Start_Sample) isStart_Handler() {}
+
+type Batch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Migration     uint32                 `protobuf:"varint,1,opt,name=migration,proto3" json:"migration,omitempty"`
+	Reverse       bool                   `protobuf:"varint,2,opt,name=reverse,proto3" json:"reverse,omitempty"`
+	Entries       []*Entry               `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Batch) Reset() {
+	*x = Batch{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Batch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Batch) ProtoMessage() {}
+
+func (x *Batch) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Batch.ProtoReflect.Descriptor instead.
+func (*Batch) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Batch) GetMigration() uint32 {
+	if x != nil {
+		return x.Migration
+	}
+	return 0
+}
+
+func (x *Batch) GetReverse() bool {
+	if x != nil {
+		return x.Reverse
+	}
+	return false
+}
+
+func (x *Batch) GetEntries() []*Entry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+type Sample struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Container     uint32                 `protobuf:"varint,1,opt,name=container,proto3" json:"container,omitempty"`
+	Entries       []*Entry               `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sample) Reset() {
+	*x = Sample{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sample) ProtoMessage() {}
+
+func (x *Sample) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sample.ProtoReflect.Descriptor instead.
+func (*Sample) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Sample) GetContainer() uint32 {
+	if x != nil {
+		return x.Container
+	}
+	return 0
+}
+
+func (x *Sample) GetEntries() []*Entry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
 
 type Step struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -821,14 +1299,17 @@ type Step struct {
 	//
 	//	*Step_Reply
 	//	*Step_Failure
+	//	*Step_Result
+	//	*Step_Converted
 	End           isStep_End `protobuf_oneof:"end"`
+	FailureType   string     `protobuf:"bytes,7,opt,name=failure_type,json=failureType,proto3" json:"failure_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -840,7 +1321,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -853,7 +1334,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{9}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Step) GetRun() uint64 {
@@ -895,6 +1376,31 @@ func (x *Step) GetFailure() string {
 	return ""
 }
 
+func (x *Step) GetResult() string {
+	if x != nil {
+		if x, ok := x.End.(*Step_Result); ok {
+			return x.Result
+		}
+	}
+	return ""
+}
+
+func (x *Step) GetConverted() *Converted {
+	if x != nil {
+		if x, ok := x.End.(*Step_Converted); ok {
+			return x.Converted
+		}
+	}
+	return nil
+}
+
+func (x *Step) GetFailureType() string {
+	if x != nil {
+		return x.FailureType
+	}
+	return ""
+}
+
 type isStep_End interface {
 	isStep_End()
 }
@@ -907,9 +1413,65 @@ type Step_Failure struct {
 	Failure string `protobuf:"bytes,4,opt,name=failure,proto3,oneof"`
 }
 
+type Step_Result struct {
+	Result string `protobuf:"bytes,5,opt,name=result,proto3,oneof"`
+}
+
+type Step_Converted struct {
+	Converted *Converted `protobuf:"bytes,6,opt,name=converted,proto3,oneof"`
+}
+
 func (*Step_Reply) isStep_End() {}
 
 func (*Step_Failure) isStep_End() {}
+
+func (*Step_Result) isStep_End() {}
+
+func (*Step_Converted) isStep_End() {}
+
+type Converted struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entries       []*Entry               `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Converted) Reset() {
+	*x = Converted{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Converted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Converted) ProtoMessage() {}
+
+func (x *Converted) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Converted.ProtoReflect.Descriptor instead.
+func (*Converted) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Converted) GetEntries() []*Entry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
 
 type Operation struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -926,6 +1488,10 @@ type Operation struct {
 	//	*Operation_Wait
 	//	*Operation_Notify
 	//	*Operation_Spawn
+	//	*Operation_ScanBack
+	//	*Operation_SetTimer
+	//	*Operation_CancelTimer
+	//	*Operation_ListTimers
 	Operation     isOperation_Operation `protobuf_oneof:"operation"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -933,7 +1499,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1511,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1524,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{10}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Operation) GetContainer() uint32 {
@@ -1065,6 +1631,42 @@ func (x *Operation) GetSpawn() *Spawn {
 	return nil
 }
 
+func (x *Operation) GetScanBack() *Scan {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_ScanBack); ok {
+			return x.ScanBack
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetSetTimer() *SetTimer {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_SetTimer); ok {
+			return x.SetTimer
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetCancelTimer() string {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_CancelTimer); ok {
+			return x.CancelTimer
+		}
+	}
+	return ""
+}
+
+func (x *Operation) GetListTimers() *ListTimers {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_ListTimers); ok {
+			return x.ListTimers
+		}
+	}
+	return nil
+}
+
 type isOperation_Operation interface {
 	isOperation_Operation()
 }
@@ -1109,6 +1711,22 @@ type Operation_Spawn struct {
 	Spawn *Spawn `protobuf:"bytes,11,opt,name=spawn,proto3,oneof"`
 }
 
+type Operation_ScanBack struct {
+	ScanBack *Scan `protobuf:"bytes,12,opt,name=scan_back,json=scanBack,proto3,oneof"`
+}
+
+type Operation_SetTimer struct {
+	SetTimer *SetTimer `protobuf:"bytes,13,opt,name=set_timer,json=setTimer,proto3,oneof"`
+}
+
+type Operation_CancelTimer struct {
+	CancelTimer string `protobuf:"bytes,14,opt,name=cancel_timer,json=cancelTimer,proto3,oneof"`
+}
+
+type Operation_ListTimers struct {
+	ListTimers *ListTimers `protobuf:"bytes,15,opt,name=list_timers,json=listTimers,proto3,oneof"`
+}
+
 func (*Operation_Lock) isOperation_Operation() {}
 
 func (*Operation_LockAll) isOperation_Operation() {}
@@ -1129,6 +1747,14 @@ func (*Operation_Notify) isOperation_Operation() {}
 
 func (*Operation_Spawn) isOperation_Operation() {}
 
+func (*Operation_ScanBack) isOperation_Operation() {}
+
+func (*Operation_SetTimer) isOperation_Operation() {}
+
+func (*Operation_CancelTimer) isOperation_Operation() {}
+
+func (*Operation_ListTimers) isOperation_Operation() {}
+
 type Lock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          [][]byte               `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -1138,7 +1764,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1776,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1789,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Lock) GetKeys() [][]byte {
@@ -1183,7 +1809,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1821,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1834,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -1236,7 +1862,7 @@ type Scan struct {
 
 func (x *Scan) Reset() {
 	*x = Scan{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1874,7 @@ func (x *Scan) String() string {
 func (*Scan) ProtoMessage() {}
 
 func (x *Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1887,7 @@ func (x *Scan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scan.ProtoReflect.Descriptor instead.
 func (*Scan) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Scan) GetStart() []byte {
@@ -1294,7 +1920,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1932,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1945,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Wait) GetUntilMs() uint64 {
@@ -1339,7 +1965,7 @@ type Spawn struct {
 
 func (x *Spawn) Reset() {
 	*x = Spawn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1977,7 @@ func (x *Spawn) String() string {
 func (*Spawn) ProtoMessage() {}
 
 func (x *Spawn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1990,7 @@ func (x *Spawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spawn.ProtoReflect.Descriptor instead.
 func (*Spawn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Spawn) GetWords() []string {
@@ -1381,17 +2007,190 @@ func (x *Spawn) GetDelayMs() uint64 {
 	return 0
 }
 
+type SetTimer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Words         []string               `protobuf:"bytes,2,rep,name=words,proto3" json:"words,omitempty"`
+	DelayMs       uint64                 `protobuf:"varint,3,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTimer) Reset() {
+	*x = SetTimer{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTimer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTimer) ProtoMessage() {}
+
+func (x *SetTimer) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTimer.ProtoReflect.Descriptor instead.
+func (*SetTimer) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *SetTimer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetTimer) GetWords() []string {
+	if x != nil {
+		return x.Words
+	}
+	return nil
+}
+
+func (x *SetTimer) GetDelayMs() uint64 {
+	if x != nil {
+		return x.DelayMs
+	}
+	return 0
+}
+
+type ListTimers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Limit         *uint32                `protobuf:"varint,2,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTimers) Reset() {
+	*x = ListTimers{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTimers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTimers) ProtoMessage() {}
+
+func (x *ListTimers) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTimers.ProtoReflect.Descriptor instead.
+func (*ListTimers) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ListTimers) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *ListTimers) GetLimit() uint32 {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return 0
+}
+
+type Timer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	DueMs         uint64                 `protobuf:"varint,2,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`
+	Words         []string               `protobuf:"bytes,3,rep,name=words,proto3" json:"words,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Timer) Reset() {
+	*x = Timer{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Timer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Timer) ProtoMessage() {}
+
+func (x *Timer) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Timer.ProtoReflect.Descriptor instead.
+func (*Timer) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Timer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Timer) GetDueMs() uint64 {
+	if x != nil {
+		return x.DueMs
+	}
+	return 0
+}
+
+func (x *Timer) GetWords() []string {
+	if x != nil {
+		return x.Words
+	}
+	return nil
+}
+
 type Result struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entries       []*Entry               `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	Count         *uint64                `protobuf:"varint,2,opt,name=count,proto3,oneof" json:"count,omitempty"`
+	Timers        []*Timer               `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +2202,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +2215,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Result) GetEntries() []*Entry {
@@ -1431,6 +2230,13 @@ func (x *Result) GetCount() uint64 {
 		return *x.Count
 	}
 	return 0
+}
+
+func (x *Result) GetTimers() []*Timer {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
 }
 
 var File_smrcloud_v1_application_proto protoreflect.FileDescriptor
@@ -1453,7 +2259,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\bsnapshot\x18\x01 \x01(\fH\x00R\bsnapshot\x122\n" +
 	"\brestored\x18\x02 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\brestored\x12\x1a\n" +
 	"\afailure\x18\x03 \x01(\tH\x00R\afailureB\t\n" +
-	"\aoutcome\"\x95\x02\n" +
+	"\aoutcome\"\xef\x03\n" +
 	"\vDeclaration\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
@@ -1465,13 +2271,46 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\fhas_fallback\x18\x06 \x01(\bR\vhasFallback\x12\x1d\n" +
 	"\n" +
 	"own_memory\x18\a \x01(\bR\townMemory\x12\x16\n" +
-	"\x06atomic\x18\b \x01(\bR\x06atomic\"_\n" +
+	"\x06atomic\x18\b \x01(\bR\x06atomic\x12?\n" +
+	"\aschemas\x18\t \x03(\v2%.smrcloud.v1.Declaration.SchemasEntryR\aschemas\x126\n" +
+	"\n" +
+	"migrations\x18\n" +
+	" \x03(\v2\x16.smrcloud.v1.MigrationR\n" +
+	"migrations\x12#\n" +
+	"\rreads_samples\x18\v \x01(\bR\freadsSamples\x1a:\n" +
+	"\fSchemasEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x01\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05usage\x18\x01 \x01(\tR\x05usage\x12\x1d\n" +
 	"\n" +
 	"reads_only\x18\x02 \x01(\bR\treadsOnly\x12\x1f\n" +
 	"\vfrees_space\x18\x03 \x01(\bR\n" +
-	"freesSpace\"\x99\x01\n" +
+	"freesSpace\x126\n" +
+	"\n" +
+	"parameters\x18\x04 \x03(\v2\x16.smrcloud.v1.ParameterR\n" +
+	"parameters\x12#\n" +
+	"\rresult_schema\x18\x05 \x01(\tR\fresultSchema\x12\x1d\n" +
+	"\n" +
+	"is_private\x18\x06 \x01(\bR\tisPrivate\x12 \n" +
+	"\vdescription\x18\a \x01(\tR\vdescription\"7\n" +
+	"\tParameter\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06schema\x18\x02 \x01(\tR\x06schema\"\xa0\x01\n" +
+	"\tMigration\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x04drop\x18\x02 \x01(\tH\x00R\x04drop\x12-\n" +
+	"\x06rename\x18\x03 \x01(\v2\x13.smrcloud.v1.RenameH\x00R\x06rename\x120\n" +
+	"\aconvert\x18\x04 \x01(\v2\x14.smrcloud.v1.ConvertH\x00R\aconvertB\b\n" +
+	"\x06change\",\n" +
+	"\x06Rename\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"\\\n" +
+	"\aConvert\x12\x1c\n" +
+	"\tcontainer\x18\x01 \x01(\tR\tcontainer\x12\x12\n" +
+	"\x04json\x18\x02 \x01(\bR\x04json\x12\x1f\n" +
+	"\vhas_reverse\x18\x03 \x01(\bR\n" +
+	"hasReverse\"\x99\x01\n" +
 	"\tContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1b.smrcloud.v1.Container.KindR\x04kind\x12\x12\n" +
@@ -1486,25 +2325,41 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\v2\x12.smrcloud.v1.StartH\x00R\x05start\x12-\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.smrcloud.v1.ResultH\x00R\x06result\x12,\n" +
 	"\x05abort\x18\x04 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\x05abortB\x06\n" +
-	"\x04turn\"\xc2\x01\n" +
+	"\x04turn\"\xc6\x02\n" +
 	"\x05Start\x12\x1a\n" +
 	"\acommand\x18\x01 \x01(\rH\x00R\acommand\x12\x12\n" +
-	"\x03raw\x18\x02 \x01(\fH\x00R\x03raw\x12\x1c\n" +
-	"\targuments\x18\x03 \x03(\tR\targuments\x12\x16\n" +
+	"\x03raw\x18\x02 \x01(\fH\x00R\x03raw\x12*\n" +
+	"\x05batch\x18\b \x01(\v2\x12.smrcloud.v1.BatchH\x00R\x05batch\x12-\n" +
+	"\x06sample\x18\t \x01(\v2\x13.smrcloud.v1.SampleH\x00R\x06sample\x12\x1c\n" +
+	"\targuments\x18\x03 \x03(\tR\targuments\x12'\n" +
+	"\x0ftyped_arguments\x18\n" +
+	" \x01(\tR\x0etypedArguments\x12\x16\n" +
 	"\x06caller\x18\x04 \x01(\fR\x06caller\x12\x15\n" +
 	"\x06now_ms\x18\x05 \x01(\x04R\x05nowMs\x12\x1d\n" +
 	"\n" +
 	"decided_ms\x18\x06 \x01(\x04R\tdecidedMs\x12\x12\n" +
 	"\x04seed\x18\a \x01(\fR\x04seedB\t\n" +
-	"\ahandler\"\x8b\x01\n" +
+	"\ahandler\"m\n" +
+	"\x05Batch\x12\x1c\n" +
+	"\tmigration\x18\x01 \x01(\rR\tmigration\x12\x18\n" +
+	"\areverse\x18\x02 \x01(\bR\areverse\x12,\n" +
+	"\aentries\x18\x03 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"T\n" +
+	"\x06Sample\x12\x1c\n" +
+	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12,\n" +
+	"\aentries\x18\x02 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\x80\x02\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x126\n" +
 	"\n" +
 	"operations\x18\x02 \x03(\v2\x16.smrcloud.v1.OperationR\n" +
 	"operations\x12\x16\n" +
 	"\x05reply\x18\x03 \x01(\fH\x00R\x05reply\x12\x1a\n" +
-	"\afailure\x18\x04 \x01(\tH\x00R\afailureB\x05\n" +
-	"\x03end\"\xb4\x03\n" +
+	"\afailure\x18\x04 \x01(\tH\x00R\afailure\x12\x18\n" +
+	"\x06result\x18\x05 \x01(\tH\x00R\x06result\x126\n" +
+	"\tconverted\x18\x06 \x01(\v2\x16.smrcloud.v1.ConvertedH\x00R\tconverted\x12!\n" +
+	"\ffailure_type\x18\a \x01(\tR\vfailureTypeB\x05\n" +
+	"\x03end\"9\n" +
+	"\tConverted\x12,\n" +
+	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\xfd\x04\n" +
 	"\tOperation\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12'\n" +
 	"\x04lock\x18\x02 \x01(\v2\x11.smrcloud.v1.LockH\x00R\x04lock\x121\n" +
@@ -1517,7 +2372,12 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x04wait\x18\t \x01(\v2\x11.smrcloud.v1.WaitH\x00R\x04wait\x12\x18\n" +
 	"\x06notify\x18\n" +
 	" \x01(\fH\x00R\x06notify\x12*\n" +
-	"\x05spawn\x18\v \x01(\v2\x12.smrcloud.v1.SpawnH\x00R\x05spawnB\v\n" +
+	"\x05spawn\x18\v \x01(\v2\x12.smrcloud.v1.SpawnH\x00R\x05spawn\x120\n" +
+	"\tscan_back\x18\f \x01(\v2\x11.smrcloud.v1.ScanH\x00R\bscanBack\x124\n" +
+	"\tset_timer\x18\r \x01(\v2\x15.smrcloud.v1.SetTimerH\x00R\bsetTimer\x12#\n" +
+	"\fcancel_timer\x18\x0e \x01(\tH\x00R\vcancelTimer\x12:\n" +
+	"\vlist_timers\x18\x0f \x01(\v2\x17.smrcloud.v1.ListTimersH\x00R\n" +
+	"listTimersB\v\n" +
 	"\toperation\"\x1a\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\">\n" +
@@ -1537,10 +2397,24 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05Spawn\x12\x14\n" +
 	"\x05words\x18\x01 \x03(\tR\x05words\x12\x1e\n" +
 	"\bdelay_ms\x18\x02 \x01(\x04H\x00R\adelayMs\x88\x01\x01B\v\n" +
-	"\t_delay_ms\"[\n" +
+	"\t_delay_ms\"O\n" +
+	"\bSetTimer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05words\x18\x02 \x03(\tR\x05words\x12\x19\n" +
+	"\bdelay_ms\x18\x03 \x01(\x04R\adelayMs\"I\n" +
+	"\n" +
+	"ListTimers\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x19\n" +
+	"\x05limit\x18\x02 \x01(\rH\x00R\x05limit\x88\x01\x01B\b\n" +
+	"\x06_limit\"H\n" +
+	"\x05Timer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x15\n" +
+	"\x06due_ms\x18\x02 \x01(\x04R\x05dueMs\x12\x14\n" +
+	"\x05words\x18\x03 \x03(\tR\x05words\"\x87\x01\n" +
 	"\x06Result\x12,\n" +
 	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12\x19\n" +
-	"\x05count\x18\x02 \x01(\x04H\x00R\x05count\x88\x01\x01B\b\n" +
+	"\x05count\x18\x02 \x01(\x04H\x00R\x05count\x88\x01\x01\x12*\n" +
+	"\x06timers\x18\x03 \x03(\v2\x12.smrcloud.v1.TimerR\x06timersB\b\n" +
 	"\x06_count2I\n" +
 	"\x04Host\x12A\n" +
 	"\x06Attach\x12\x1c.smrcloud.v1.FromApplication\x1a\x15.smrcloud.v1.FromHost(\x010\x01BF\n" +
@@ -1559,7 +2433,7 @@ func file_smrcloud_v1_application_proto_rawDescGZIP() []byte {
 }
 
 var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_smrcloud_v1_application_proto_goTypes = []any{
 	(Container_Kind)(0),     // 0: smrcloud.v1.Container.Kind
 	(*FromApplication)(nil), // 1: smrcloud.v1.FromApplication
@@ -1568,48 +2442,74 @@ var file_smrcloud_v1_application_proto_goTypes = []any{
 	(*Memory)(nil),          // 4: smrcloud.v1.Memory
 	(*Declaration)(nil),     // 5: smrcloud.v1.Declaration
 	(*Command)(nil),         // 6: smrcloud.v1.Command
-	(*Container)(nil),       // 7: smrcloud.v1.Container
-	(*Turn)(nil),            // 8: smrcloud.v1.Turn
-	(*Start)(nil),           // 9: smrcloud.v1.Start
-	(*Step)(nil),            // 10: smrcloud.v1.Step
-	(*Operation)(nil),       // 11: smrcloud.v1.Operation
-	(*Lock)(nil),            // 12: smrcloud.v1.Lock
-	(*Entry)(nil),           // 13: smrcloud.v1.Entry
-	(*Scan)(nil),            // 14: smrcloud.v1.Scan
-	(*Wait)(nil),            // 15: smrcloud.v1.Wait
-	(*Spawn)(nil),           // 16: smrcloud.v1.Spawn
-	(*Result)(nil),          // 17: smrcloud.v1.Result
+	(*Parameter)(nil),       // 7: smrcloud.v1.Parameter
+	(*Migration)(nil),       // 8: smrcloud.v1.Migration
+	(*Rename)(nil),          // 9: smrcloud.v1.Rename
+	(*Convert)(nil),         // 10: smrcloud.v1.Convert
+	(*Container)(nil),       // 11: smrcloud.v1.Container
+	(*Turn)(nil),            // 12: smrcloud.v1.Turn
+	(*Start)(nil),           // 13: smrcloud.v1.Start
+	(*Batch)(nil),           // 14: smrcloud.v1.Batch
+	(*Sample)(nil),          // 15: smrcloud.v1.Sample
+	(*Step)(nil),            // 16: smrcloud.v1.Step
+	(*Converted)(nil),       // 17: smrcloud.v1.Converted
+	(*Operation)(nil),       // 18: smrcloud.v1.Operation
+	(*Lock)(nil),            // 19: smrcloud.v1.Lock
+	(*Entry)(nil),           // 20: smrcloud.v1.Entry
+	(*Scan)(nil),            // 21: smrcloud.v1.Scan
+	(*Wait)(nil),            // 22: smrcloud.v1.Wait
+	(*Spawn)(nil),           // 23: smrcloud.v1.Spawn
+	(*SetTimer)(nil),        // 24: smrcloud.v1.SetTimer
+	(*ListTimers)(nil),      // 25: smrcloud.v1.ListTimers
+	(*Timer)(nil),           // 26: smrcloud.v1.Timer
+	(*Result)(nil),          // 27: smrcloud.v1.Result
+	nil,                     // 28: smrcloud.v1.Declaration.SchemasEntry
 }
 var file_smrcloud_v1_application_proto_depIdxs = []int32{
 	5,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
-	10, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
+	16, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
 	4,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
-	10, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
-	8,  // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
+	16, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
+	12, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
 	3,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
 	3,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
 	6,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
-	7,  // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
-	0,  // 9: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
-	9,  // 10: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
-	17, // 11: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
-	3,  // 12: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
-	11, // 13: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
-	12, // 14: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
-	3,  // 15: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
-	3,  // 16: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
-	13, // 17: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
-	14, // 18: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
-	15, // 19: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
-	16, // 20: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
-	13, // 21: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
-	1,  // 22: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	2,  // 23: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	23, // [23:24] is the sub-list for method output_type
-	22, // [22:23] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	11, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
+	28, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
+	8,  // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
+	7,  // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
+	9,  // 12: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
+	10, // 13: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
+	0,  // 14: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
+	13, // 15: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
+	27, // 16: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
+	3,  // 17: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
+	14, // 18: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
+	15, // 19: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
+	20, // 20: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
+	20, // 21: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
+	18, // 22: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
+	17, // 23: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
+	20, // 24: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
+	19, // 25: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
+	3,  // 26: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
+	3,  // 27: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
+	20, // 28: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
+	21, // 29: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
+	22, // 30: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
+	23, // 31: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
+	21, // 32: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
+	24, // 33: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
+	25, // 34: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
+	20, // 35: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
+	26, // 36: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
+	1,  // 37: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	2,  // 38: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	38, // [38:39] is the sub-list for method output_type
+	37, // [37:38] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }
@@ -1627,19 +2527,28 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Memory_Failure)(nil),
 	}
 	file_smrcloud_v1_application_proto_msgTypes[7].OneofWrappers = []any{
+		(*Migration_Drop)(nil),
+		(*Migration_Rename)(nil),
+		(*Migration_Convert)(nil),
+	}
+	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{
 		(*Turn_Start)(nil),
 		(*Turn_Result)(nil),
 		(*Turn_Abort)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[8].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{
 		(*Start_Command)(nil),
 		(*Start_Raw)(nil),
+		(*Start_Batch)(nil),
+		(*Start_Sample)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[9].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[15].OneofWrappers = []any{
 		(*Step_Reply)(nil),
 		(*Step_Failure)(nil),
+		(*Step_Result)(nil),
+		(*Step_Converted)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[10].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[17].OneofWrappers = []any{
 		(*Operation_Lock)(nil),
 		(*Operation_LockAll)(nil),
 		(*Operation_Unlock)(nil),
@@ -1650,19 +2559,24 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Operation_Wait)(nil),
 		(*Operation_Notify)(nil),
 		(*Operation_Spawn)(nil),
+		(*Operation_ScanBack)(nil),
+		(*Operation_SetTimer)(nil),
+		(*Operation_CancelTimer)(nil),
+		(*Operation_ListTimers)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[14].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[15].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[16].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[19].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[20].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[21].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[22].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[24].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_smrcloud_v1_application_proto_rawDesc), len(file_smrcloud_v1_application_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

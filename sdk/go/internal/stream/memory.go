@@ -30,9 +30,9 @@ func (m Memory) answer(request *pb.FromHost, outbox *outbox) {
 			return fmt.Errorf("the snapshot %w", err)
 		}
 		return nil
-	}, func(failure *string) {
-		if failure != nil {
-			answer.Outcome = &pb.Memory_Failure{Failure: *failure}
+	}, func(failed *failure) {
+		if failed != nil {
+			answer.Outcome = &pb.Memory_Failure{Failure: failed.text}
 		}
 		outbox.addMemory(answer)
 		outbox.flush()

@@ -31,7 +31,7 @@ func newPreviews(declared *pb.Declaration) previews {
 
 // creditOf returns the number of steps for which a handler still sends previews, or nil if it never does.
 func (p previews) creditOf(start *pb.Start) *atomic.Int32 {
-	if len(p.credits) == 0 {
+	if len(p.credits) == 0 || start.GetBatch() != nil {
 		return nil
 	}
 	if _, isRaw := start.Handler.(*pb.Start_Raw); isRaw {

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bytes"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -53,17 +52,16 @@ func (r *Run) RequireOpen() {
 }
 
 func (r *Run) execute() {
-	var reply []byte
+	var last *pb.Step
 	attempt(func() (err error) {
-		reply, err = r.dispatcher.app.Execute(r)
+		last, err = r.dispatcher.app.Execute(r)
 		return err
-	}, func(failure *string) {
+	}, func(failed *failure) {
 		r.ended.Store(true)
-		if failure != nil {
-			r.submit(&pb.Step{End: &pb.Step_Failure{Failure: *failure}})
-		} else {
-			r.submit(&pb.Step{End: &pb.Step_Reply{Reply: bytes.Clone(reply)}})
+		if failed != nil {
+			last = &pb.Step{End: &pb.Step_Failure{Failure: failed.text}, FailureType: failed.typeName}
 		}
+		r.submit(last)
 	})
 }
 

@@ -26,8 +26,9 @@ const (
 // Application is the code that a stream serves.
 type Application struct {
 	Declaration *pb.Declaration
-	// Execute is called from many goroutines at once. An error or a panic is the failure of the run.
-	Execute func(*Run) (reply []byte, err error)
+	// Execute is called from many goroutines at once. It returns a step with only the end of the run. An
+	// error or a panic is the failure of the run.
+	Execute func(*Run) (last *pb.Step, err error)
 	Memory  Memory
 }
 

@@ -2,10 +2,12 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"strings"
 	"time"
 
@@ -13,26 +15,33 @@ import (
 )
 
 func main() {
-	var url string
-	var deadlineMs, size int
-	for {
-		if _, err := fmt.Scan(&url, &deadlineMs, &size); err != nil {
-			return
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var url, form string
+		var deadlineMs, size int
+		if words, err := fmt.Sscan(lines.Text(), &url, &deadlineMs, &size, &form); words < 3 {
+			log.Fatal(err)
 		}
-		fmt.Println(call(url, time.Duration(deadlineMs)*time.Millisecond, size))
+		fmt.Println(call(url, form, time.Duration(deadlineMs)*time.Millisecond, size))
 	}
 }
 
-func call(url string, deadline time.Duration, size int) string {
+func call(url, form string, deadline time.Duration, size int) (reply string) {
 	gateway, err := client.New(url)
 	if err != nil {
 		log.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
-	reply, err := gateway.Call(ctx, "put", strings.Repeat("x", size))
+	if value := strings.Repeat("x", size); form == "typed" {
+		err = gateway.Invoke(ctx, "put", map[string]string{"value": value}, &reply)
+	} else {
+		reply, err = gateway.Call(ctx, "put", value)
+	}
 	if failure, ok := errors.AsType[*client.Error](err); ok {
 		return string(failure.Code)
+	}
+	if refusal, ok := errors.AsType[client.Refusal](err); ok {
+		return "refused: " + string(refusal)
 	}
 	return reply
 }

@@ -14,6 +14,10 @@ func main() {
 	app := smrcloud.New("stub")
 	if slices.Contains(os.Args[1:], "atomic") {
 		app = newAtomic()
+	} else if slices.Contains(os.Args[1:], "typed") {
+		app = newTyped()
+	} else if slices.Contains(os.Args[1:], "releases") {
+		app = newRelease(os.Args[len(os.Args)-1])
 	} else if slices.Contains(os.Args[1:], "memory") {
 		declareMemory(app)
 	} else if slices.Contains(os.Args[1:], "numbers") {

@@ -1,4 +1,4 @@
-package smrcloud
+package jsonvalue
 
 import (
 	"bytes"
@@ -10,18 +10,18 @@ import (
 	"strings"
 )
 
-var errRounded = errors.New("a stored number has more digits than its float holds; use json.Number")
+// ErrRounded is the error of [UnmarshalExactly] for a number that its float does not hold.
+var ErrRounded = errors.New("a stored number has more digits than its float holds; use json.Number")
 
-// unmarshalExactly is [json.Unmarshal] without rounding. A number that a float64 cannot hold becomes a
-// [json.Number] in an interface, and is an error in a float. floatBits comes from [narrowestFloat].
-func unmarshalExactly(stored []byte, target any, floatBits int) error {
+// UnmarshalExactly is [json.Unmarshal] without rounding. A number that a float64 cannot hold becomes a
+// [json.Number] in an interface, and is an error in a float. floatBits comes from [NarrowestFloat].
+func UnmarshalExactly(stored []byte, target any, floatBits int) error {
 	if allNumbersFit(stored, floatBits) {
 		return json.Unmarshal(stored, target)
 	}
-	if err := unmarshalWithNumbers(stored, target); err != nil {
+	if err := Unmarshal(stored, target); err != nil {
 		return err
 	}
-	restoreFloats(reflect.ValueOf(target))
 	// Only encoding/json knows which number went into which field, so compare with what it would write.
 	written, err := json.Marshal(target)
 	if err != nil {
@@ -30,9 +30,18 @@ func unmarshalExactly(stored []byte, target any, floatBits int) error {
 	var before, after any
 	err = errors.Join(unmarshalWithNumbers(stored, &before), unmarshalWithNumbers(written, &after))
 	if err == nil && isRounded(before, after) {
-		return errRounded
+		return ErrRounded
 	}
 	return err
+}
+
+// Unmarshal is [UnmarshalExactly], except that a float takes the nearest value.
+func Unmarshal(text []byte, target any) error {
+	if err := unmarshalWithNumbers(text, target); err != nil {
+		return err
+	}
+	restoreFloats(reflect.ValueOf(target))
+	return nil
 }
 
 func unmarshalWithNumbers(text []byte, target any) error {
@@ -41,7 +50,9 @@ func unmarshalWithNumbers(text []byte, target any) error {
 	return decoder.Decode(target)
 }
 
-// narrowestFloat is 32 if the type contains a float32, and 64 otherwise.
+// NarrowestFloat is 32 if the type contains a float32, and 64 otherwise.
+func NarrowestFloat(t reflect.Type) int { return narrowestFloat(t, map[reflect.Type]bool{}) }
+
 func narrowestFloat(t reflect.Type, seen map[reflect.Type]bool) int {
 	if seen[t] {
 		return 64

@@ -1,0 +1,131 @@
+// Package jsonvalue adds to [encoding/json] what the protocol needs: exact numbers, schemas that agree with
+// the JSON form of a type, and errors that name a field. It uses only the standard library.
+package jsonvalue
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Field is a member of the JSON form of a struct.
+type Field struct {
+	Name        string
+	Type        reflect.Type
+	IsOptional  bool
+	description string
+	// isQuoted is set where the option "string" applies.
+	isQuoted bool
+	// depth counts the embedded structs around the field.
+	depth int
+}
+
+// ArgumentFields returns the fields of a struct of arguments, the required ones first.
+func ArgumentFields(t reflect.Type) ([]Field, error) {
+	if t.Kind() != reflect.Struct || hasOwnForm(t) {
+		return nil, fmt.Errorf("the arguments have the type %v; use a struct without MarshalJSON or MarshalText", t)
+	}
+	fields, err := fieldsOf(t)
+	if err == nil && len(fields) == 0 && t.NumField() > 0 {
+		err = fmt.Errorf("%v has no exported fields", t)
+	}
+	required := slices.DeleteFunc(slices.Clone(fields), func(field Field) bool { return field.IsOptional })
+	return append(required, slices.DeleteFunc(fields, func(field Field) bool { return !field.IsOptional })...), err
+}
+
+// IsList reports whether a type is a slice that has the form of an array.
+func IsList(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && !hasOwnForm(t) && (t.Elem().Kind() != reflect.Uint8 || hasOwnForm(t.Elem()))
+}
+
+// fieldsOf follows encoding/json, but refuses a name that it would silently drop as ambiguous.
+func fieldsOf(t reflect.Type) ([]Field, error) {
+	all, err := fieldsAt(t, 0)
+	var visible []Field
+	for _, field := range all {
+		hides := func(other Field) bool { return other.Name == field.Name && other.depth < field.depth }
+		if slices.ContainsFunc(all, hides) {
+			continue
+		}
+		if slices.ContainsFunc(visible, func(other Field) bool { return other.Name == field.Name }) {
+			return nil, fmt.Errorf("%v has two fields with the name %q", t, field.Name)
+		}
+		visible = append(visible, field)
+	}
+	return visible, err
+}
+
+func fieldsAt(t reflect.Type, depth int) ([]Field, error) {
+	var fields []Field
+	for member := range t.Fields() {
+		tag := member.Tag.Get("json")
+		embeds := member.Anonymous && pointee(member.Type).Kind() == reflect.Struct
+		switch {
+		case tag == "-" || !member.IsExported() && !embeds:
+		case !embeds || tag != "" && tag[0] != ',':
+			fields = append(fields, newField(member, depth))
+		case member.Type.Kind() == reflect.Pointer:
+			return nil, fmt.Errorf("%v embeds the pointer %v; embed the struct, or name the field", t, member.Type)
+		default:
+			embedded, err := fieldsAt(member.Type, depth+1)
+			if err != nil {
+				return nil, err
+			}
+			fields = append(fields, embedded...)
+		}
+	}
+	return fields, nil
+}
+
+func newField(member reflect.StructField, depth int) Field {
+	tag := strings.Split(member.Tag.Get("json"), ",")
+	field := Field{Name: tag[0], Type: member.Type, description: member.Tag.Get("description"), depth: depth}
+	if field.Name == "" {
+		field.Name = member.Name
+	}
+	field.IsOptional = member.Type.Kind() == reflect.Pointer ||
+		slices.Contains(tag[1:], "omitempty") || slices.Contains(tag[1:], "omitzero")
+	kind := pointee(member.Type).Kind()
+	isScalar := reflect.Bool <= kind && kind <= reflect.Float64 || kind == reflect.String
+	field.isQuoted = slices.Contains(tag[1:], "string") && isScalar && !hasOwnForm(pointee(member.Type))
+	return field
+}
+
+func pointee(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
+func has[Methods any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[Methods]())
+}
+
+// hasOwnForm reports whether methods decide the JSON form of a type.
+func hasOwnForm(t reflect.Type) bool {
+	return has[json.Marshaler](t) || has[json.Unmarshaler](t) ||
+		has[encoding.TextMarshaler](t) || has[encoding.TextUnmarshaler](t)
+}
+
+// needsAddress reports whether a type contains a marshaler that only its pointer has. encoding/json does not
+// call that for the value of a map.
+func needsAddress(t reflect.Type) bool {
+	switch {
+	case t.Implements(reflect.TypeFor[json.Marshaler]()):
+		return false
+	case has[json.Marshaler](t):
+		return true
+	case has[encoding.TextMarshaler](t):
+		return !t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	case t.Kind() == reflect.Array:
+		return needsAddress(t.Elem())
+	case t.Kind() == reflect.Struct:
+		fields, _ := fieldsOf(t)
+		return slices.ContainsFunc(fields, func(field Field) bool { return needsAddress(field.Type) })
+	}
+	return false
+}
