@@ -1,9 +1,8 @@
 package io.smrcloud;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import io.smrcloud.proto.Container.Kind;
 import io.smrcloud.proto.Declaration;
+import java.lang.reflect.Type;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -18,13 +17,18 @@ import tools.jackson.core.type.TypeReference;
  * brackets is optional, and null if absent. Handlers run in parallel, each on its own thread.
  */
 public final class Application {
+  // Has parameters, results, private commands and migrations.
+  static final int TYPED_PROTOCOL_VERSION = 3;
   private static final int PROTOCOL_VERSION = 1;
   // A host that would ignore that an application is atomic refuses this version.
   private static final int ATOMIC_PROTOCOL_VERSION = 2;
   private static final int EXIT_WITHOUT_HOST = 2;
 
   private final Declaration.Builder declaration = Declaration.newBuilder();
-  private final List<Handler.Bytes> commands = new ArrayList<>();
+  private final List<Program.Code> commands = new ArrayList<>();
+  private final Containers containers = new Containers(this);
+  private final Schemas schemas = new Schemas();
+  private final Migrations migrations = new Migrations(this);
   private Handler.Raw fallback;
   private OwnMemory memory;
   private boolean isRunning;
@@ -47,37 +51,74 @@ public final class Application {
 
   /** Declares a table whose values, usually records, are stored as JSON. */
   public <V> Table<V> table(String name, Class<V> type) {
-    return new Table<>(declareJson(name, Kind.TABLE), new NotNullCodec<>(JsonCodec.of(type)));
+    return containers.table(name, JsonCodec.of(type));
   }
 
   /** Declares a table with values of a generic type, such as {@code List<String>}. */
   public <V> Table<V> table(String name, TypeReference<V> type) {
-    return new Table<>(declareJson(name, Kind.TABLE), new NotNullCodec<>(JsonCodec.of(type)));
+    return containers.table(name, JsonCodec.of(type));
   }
 
   /** Declares a table whose values are stored unchanged. */
   public Table<byte[]> bytesTable(String name) {
-    return new Table<>(declare(name, Kind.TABLE), Codec.BYTES);
+    return new Table<>(containers.declare(name, Kind.TABLE), Codec.BYTES);
   }
 
   /** Declares one value that is stored as JSON. It is {@code first} until a command sets it. */
   public <V> Cell<V> cell(String name, Class<V> type, V first) {
-    return new Cell<>(declareJson(name, Kind.CELL), JsonCodec.of(type), first);
+    return containers.cell(name, JsonCodec.of(type), first);
   }
 
   /** Declares a cell with a value of a generic type. */
   public <V> Cell<V> cell(String name, TypeReference<V> type, V first) {
-    return new Cell<>(declareJson(name, Kind.CELL), JsonCodec.of(type), first);
+    return containers.cell(name, JsonCodec.of(type), first);
   }
 
   /** Declares a number that starts at 0. */
   public Counter counter(String name) {
-    return new Counter(declare(name, Kind.COUNTER));
+    return new Counter(containers.declare(name, Kind.COUNTER));
   }
 
   /** Declares a lock without a value. */
   public Mutex mutex(String name) {
-    return new Mutex(declare(name, Kind.MUTEX));
+    return new Mutex(containers.declare(name, Kind.MUTEX));
+  }
+
+  /** The migrations, which change containers once when a release begins. */
+  public Migrations migrations() {
+    return migrations;
+  }
+
+  /**
+   * Declares a command whose arguments are the components of a record, or {@code Void}. The host
+   * refuses a wrong argument, and names it. The result is JSON, but a String is the reply itself.
+   *
+   * <p>The usage is the verb. As words, required components then precede optional ones. Spell the
+   * usage out to let a last list take all remaining words: {@code "tag SLOT WORD..."}.
+   *
+   * @throws IllegalArgumentException if a type has no schema
+   */
+  public <A, R> Command command(
+      String usage, Class<A> arguments, Class<R> result, Handler.Typed<A, R> handler) {
+    return typed(usage, arguments, result, handler);
+  }
+
+  /** Declares a typed command with a result of a generic type, such as {@code List<String>}. */
+  public <A, R> Command command(
+      String usage, Class<A> arguments, TypeReference<R> result, Handler.Typed<A, R> handler) {
+    return typed(usage, arguments, result.getType(), handler);
+  }
+
+  /** Declares a typed command with the reply {@code ok}. */
+  public <A> Command command(String usage, Class<A> arguments, Handler.Action<A> handler) {
+    return typed(
+        usage,
+        arguments,
+        Void.class,
+        (ctx, given) -> {
+          handler.handle(ctx, given);
+          return null;
+        });
   }
 
   /** Declares a command without arguments. */
@@ -103,19 +144,18 @@ public final class Application {
 
   /** Declares a command that gets its arguments as a list, such as {@code "tag SLOT WORD..."}. */
   public Command listCommand(String usage, Handler.OfList handler) {
-    return bytesCommand(
-        usage,
-        (ctx, words) -> {
-          String reply = handler.handle(ctx, words);
-          return reply == null ? null : Wire.wellFormed(reply).getBytes(UTF_8);
-        });
+    editable().addCommandsBuilder().setUsage(usage);
+    return add(
+        (ctx, start, last) ->
+            last.setReply(Program.reply(handler.handle(ctx, start.getArgumentsList()))));
   }
 
   /** Declares a command that gets its arguments as a list, and replies with bytes. */
   public Command bytesCommand(String usage, Handler.Bytes handler) {
     editable().addCommandsBuilder().setUsage(usage);
-    commands.add(handler);
-    return new Command(commands.size() - 1);
+    return add(
+        (ctx, start, last) ->
+            last.setReply(Program.reply(handler.handle(ctx, start.getArgumentsList()))));
   }
 
   /** Handles the commands without a declared verb, which the host would otherwise refuse. */
@@ -156,9 +196,19 @@ public final class Application {
 
   /** Ends the declaration. */
   Program program(String token) {
-    Declaration declared = editable().setToken(token).build();
+    editable().setToken(token).setReadsSamples(true).putAllSchemas(schemas.named());
+    if (declaration.getMigrationsCount() > 0) {
+      declaration.setVersion(TYPED_PROTOCOL_VERSION);
+    }
     isRunning = true;
-    return new Program(declared, List.copyOf(commands), fallback, memory);
+    return new Program(declaration.build(), commands, containers, migrations, fallback, memory);
+  }
+
+  Declaration.Builder editable() {
+    if (isRunning) {
+      throw new IllegalStateException("the application has started: declare all before run()");
+    }
+    return declaration;
   }
 
   /** A declared command. */
@@ -167,6 +217,18 @@ public final class Application {
 
     private Command(int index) {
       this.index = index;
+    }
+
+    /** Says what the command does, for {@code help} and OpenAPI. The first line is a summary. */
+    public Command describe(String description) {
+      editable().getCommandsBuilder(index).setDescription(description);
+      return this;
+    }
+
+    /** Keeps the command for timers and other commands. For clients, it does not exist. */
+    public Command asPrivate() {
+      editable().setVersion(TYPED_PROTOCOL_VERSION).getCommandsBuilder(index).setIsPrivate(true);
+      return this;
     }
 
     /** Opens the command to clients that may only read. It fails if it writes. */
@@ -182,34 +244,25 @@ public final class Application {
     }
   }
 
+  private <A, R> Command typed(
+      String usage, Class<A> arguments, Type result, Handler.Typed<A, R> handler) {
+    var command = new TypedCommand<>(schemas, usage, arguments, result, handler);
+    var declared = command.declared();
+    editable().addCommands(declared);
+    if (declared.getParametersCount() > 0 || !declared.getResultSchema().isEmpty()) {
+      declaration.setVersion(TYPED_PROTOCOL_VERSION);
+    }
+    return add(command);
+  }
+
+  private Command add(Program.Code code) {
+    commands.add(code);
+    return new Command(commands.size() - 1);
+  }
+
   private Command fixed(String usage, int arity, Handler.OfList handler) {
-    if (usage.contains("...")) {
-      throw new IllegalArgumentException("`" + usage + "` repeats an argument: use listCommand");
-    }
-    int declared = usage.strip().split(" +").length - 1;
-    if (declared != arity) {
-      throw new IllegalArgumentException(
-          "`%s` has %d arguments, but its handler takes %d".formatted(usage, declared, arity));
-    }
+    Usage.requireArity(usage, arity);
     return listCommand(usage, handler);
-  }
-
-  private int declare(String name, Kind kind) {
-    editable().addContainersBuilder().setName(name).setKind(kind);
-    return declaration.getContainersCount() - 1;
-  }
-
-  private int declareJson(String name, Kind kind) {
-    int container = declare(name, kind);
-    declaration.getContainersBuilder(container).setJson(true);
-    return container;
-  }
-
-  private Declaration.Builder editable() {
-    if (isRunning) {
-      throw new IllegalStateException("the application has started: declare all before run()");
-    }
-    return declaration;
   }
 
   private static String at(List<String> words, int index) {

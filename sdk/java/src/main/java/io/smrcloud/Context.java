@@ -1,9 +1,15 @@
 package io.smrcloud;
 
+import io.smrcloud.internal.Json;
+import io.smrcloud.proto.ListTimers;
 import io.smrcloud.proto.Operation;
+import io.smrcloud.proto.SetTimer;
 import io.smrcloud.proto.Spawn;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
 import java.util.UUID;
 
 /**
@@ -60,9 +66,56 @@ public final class Context {
     start(Spawn.newBuilder().setDelayMs(Wire.millis(delay)), words);
   }
 
+  /** As {@link #after(Duration, String...)}, with values as in {@link #spawn(Object...)}. */
+  public void after(Duration delay, Object... words) {
+    after(delay, texts(words));
+  }
+
   /** Starts a command of the same client at once. Its reply is dropped. */
   public void spawn(String... words) {
     start(Spawn.newBuilder(), words);
+  }
+
+  /**
+   * Starts a command with values as its arguments. A value whose JSON form is a string becomes that
+   * text, and any other its JSON. Nulls and empty Optionals at the end are left out.
+   */
+  public void spawn(Object... words) {
+    spawn(texts(words));
+  }
+
+  /**
+   * As {@link #after}, under a name of 1 to 1,024 bytes that all commands share. Replaces the timer
+   * with that name, if there is one.
+   */
+  public void setTimer(String name, Duration delay, String... words) {
+    var timer = SetTimer.newBuilder().setName(Wire.wellFormed(name)).setDelayMs(Wire.millis(delay));
+    for (String word : words) {
+      timer.addWords(Wire.wellFormed(word));
+    }
+    run().collect(Operation.newBuilder().setSetTimer(timer));
+  }
+
+  /**
+   * As {@link #setTimer(String, Duration, String...)}, with values as in {@link #spawn(Object...)}.
+   */
+  public void setTimer(String name, Duration delay, Object... words) {
+    setTimer(name, delay, texts(words));
+  }
+
+  /** Removes a timer, and returns whether there was one. */
+  public boolean cancelTimer(String name) {
+    return run().ask(Operation.newBuilder().setCancelTimer(Wire.wellFormed(name))).getCount() > 0;
+  }
+
+  /** The timers whose names begin with {@code prefix}, sorted by name. */
+  public List<Timer> timers(String prefix) {
+    return list(ListTimers.newBuilder(), prefix);
+  }
+
+  /** At most the first {@code limit} of those timers. */
+  public List<Timer> timers(String prefix, int limit) {
+    return list(ListTimers.newBuilder().setLimit(Wire.limit(limit)), prefix);
   }
 
   Run run() {
@@ -73,6 +126,27 @@ public final class Context {
   private Chance chance() {
     run.requireActive();
     return chance;
+  }
+
+  private List<Timer> list(ListTimers.Builder list, String prefix) {
+    var operation = Operation.newBuilder().setListTimers(list.setPrefix(Wire.wellFormed(prefix)));
+    List<Timer> timers = new ArrayList<>();
+    for (var timer : run().ask(operation).getTimersList()) {
+      Instant due = Instant.ofEpochMilli(timer.getDueMs());
+      timers.add(new Timer(timer.getName(), due, List.copyOf(timer.getWordsList())));
+    }
+    return List.copyOf(timers);
+  }
+
+  private static String[] texts(Object... values) {
+    String[] words = new String[values.length];
+    int given = 0;
+    for (int index = 0; index < values.length; index++) {
+      String json = Json.write(Json.MAPPER.writer(), values[index]);
+      words[index] = Json.word(Wire.wellFormed(json));
+      given = json.equals("null") ? given : index + 1;
+    }
+    return Arrays.copyOf(words, given);
   }
 
   private void start(Spawn.Builder spawn, String... words) {

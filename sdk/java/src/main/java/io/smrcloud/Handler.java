@@ -46,6 +46,18 @@ public final class Handler {
     byte[] handle(Context ctx, List<String> arguments) throws Exception;
   }
 
+  /** Takes a record of arguments, and returns a result. */
+  @FunctionalInterface
+  public interface Typed<A, R> {
+    R handle(Context ctx, A arguments) throws Exception;
+  }
+
+  /** Takes a record of arguments, and has the reply {@code ok}. */
+  @FunctionalInterface
+  public interface Action<A> {
+    void handle(Context ctx, A arguments) throws Exception;
+  }
+
   /** Takes the whole command, unparsed. */
   @FunctionalInterface
   public interface Raw {

@@ -32,18 +32,20 @@ final class Previews {
   /** The previews of one run. */
   final class OfRun {
     private final int handler;
+    private final boolean isCommand;
     private boolean hasUnlocked;
     private long unlockedNs;
 
     OfRun(Start start) {
       handler = start.hasRaw() ? credits.length() - 1 : start.getCommand();
+      isCommand = !start.hasBatch();
     }
 
     void onUnlock(Step.Builder step) {
-      if (credits.get(handler) > 0) {
+      if (isCommand && credits.get(handler) > 0) {
         host.accept(FromApplication.newBuilder().addPreviews(step.build()).build());
       }
-      if (areUseful && !hasUnlocked) {
+      if (isCommand && areUseful && !hasUnlocked) {
         hasUnlocked = true;
         unlockedNs = System.nanoTime();
       }

@@ -3,22 +3,52 @@ package io.smrcloud;
 import com.google.protobuf.ByteString;
 import io.smrcloud.proto.Declaration;
 import io.smrcloud.proto.Start;
+import io.smrcloud.proto.Step;
 import java.util.List;
 
 /** An application whose declaration has ended. Fallback and memory are null unless declared. */
 record Program(
-    Declaration declaration, List<Handler.Bytes> commands, Handler.Raw fallback, OwnMemory memory) {
+    Declaration declaration,
+    List<Code> commands,
+    Containers containers,
+    Migrations migrations,
+    Handler.Raw fallback,
+    OwnMemory memory) {
   private static final ByteString OK = Wire.text("ok");
 
-  ByteString reply(Context ctx, Start start) throws Exception {
+  /** Executes a run, and sets the end of its last step. */
+  interface Code {
+    void execute(Context ctx, Start start, Step.Builder last) throws Exception;
+  }
+
+  static ByteString reply(byte[] reply) {
+    return reply == null ? OK : ByteString.copyFrom(reply);
+  }
+
+  static ByteString reply(String reply) {
+    return reply == null ? OK : Wire.text(reply);
+  }
+
+  void execute(Context ctx, Start start, Step.Builder last) throws Exception {
+    if (start.hasBatch()) {
+      last.setConverted(migrations.run(ctx, start.getBatch()));
+    } else if (start.hasSample()) {
+      containers.read(start.getSample());
+      last.setReply(OK);
+    } else {
+      answer(ctx, start, last);
+    }
+  }
+
+  private void answer(Context ctx, Start start, Step.Builder last) throws Exception {
     try {
-      byte[] reply =
-          start.hasRaw()
-              ? fallback.handle(ctx, start.getRaw().toByteArray())
-              : commands.get(start.getCommand()).handle(ctx, start.getArgumentsList());
-      return reply == null ? OK : ByteString.copyFrom(reply);
+      if (start.hasRaw()) {
+        last.setReply(reply(fallback.handle(ctx, start.getRaw().toByteArray())));
+      } else {
+        commands.get(start.getCommand()).execute(ctx, start, last);
+      }
     } catch (Refusal refusal) {
-      return Wire.text("error: " + refusal.getMessage());
+      last.setReply(Wire.text("error: " + refusal.getMessage()));
     }
   }
 }

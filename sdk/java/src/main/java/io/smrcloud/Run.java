@@ -30,10 +30,10 @@ final class Run {
   /** Calls the handler. Returns the last step, or nothing if the host aborted the run. */
   Optional<Step> execute(Program program) {
     try {
-      step.setReply(program.reply(new Context(this), start));
+      program.execute(new Context(this), start, step);
     } catch (Throwable failure) {
       if (state == State.ACTIVE) {
-        step.setFailureBytes(Wire.failure(failure));
+        step.setFailureBytes(Wire.failure(failure)).setFailureType(Wire.typeName(failure));
       }
     }
     Optional<Step> last = state == State.ACTIVE ? Optional.of(step.build()) : Optional.empty();

@@ -47,9 +47,9 @@ public final class Table<V> {
     return scan(ctx, Range.from(""));
   }
 
-  /** The entries of a range at one moment. The map iterates in the order of the table. */
+  /** The entries of a range at one moment. The map iterates in the order of the range. */
   public Map<String, V> scan(Context ctx, Range range) {
-    Result result = ctx.run().ask(Wire.on(container).setScan(range.scan()));
+    Result result = ctx.run().ask(range.scanOf(container));
     Map<String, V> found = new LinkedHashMap<>();
     for (var entry : result.getEntriesList()) {
       found.put(entry.getKey().toStringUtf8(), codec.decode(entry.getValue()));

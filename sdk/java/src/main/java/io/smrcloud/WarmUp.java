@@ -22,7 +22,8 @@ final class WarmUp {
   private WarmUp() {}
 
   static void run(Declaration declaration, ScheduledExecutorService timer) {
-    if (declaration.getContainersList().stream().anyMatch(container -> container.getJson())) {
+    if (declaration.getContainersList().stream().anyMatch(container -> container.getJson())
+        || declaration.getVersion() >= Application.TYPED_PROTOCOL_VERSION) {
       Codec<Sample> codec = JsonCodec.of(Sample.class);
       codec.decode(codec.encode(new Sample("text", 1, List.of(0.5))));
     }

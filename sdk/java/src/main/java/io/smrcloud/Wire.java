@@ -43,6 +43,18 @@ final class Wire {
     return duration.toMillis();
   }
 
+  static int limit(int count) {
+    if (count < 0) {
+      throw new IllegalArgumentException("the limit " + count + " is negative");
+    }
+    return count;
+  }
+
+  static String typeName(Throwable failure) {
+    Class<?> type = failure.getClass();
+    return (type.isAnonymousClass() ? type.getSuperclass() : type).getSimpleName();
+  }
+
   static Optional<ByteString> value(Result result, int index) {
     var entry = result.getEntries(index);
     return entry.hasValue() ? Optional.of(entry.getValue()) : Optional.empty();

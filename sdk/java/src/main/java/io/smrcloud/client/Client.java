@@ -1,5 +1,8 @@
 package io.smrcloud.client;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.smrcloud.internal.Json;
 import java.net.ConnectException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -14,7 +17,6 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import tools.jackson.core.JacksonException;
 import tools.jackson.databind.JsonNode;
-import tools.jackson.databind.json.JsonMapper;
 
 /** Calls a service through {@code smrcloud gateway}. Threads may share one client. */
 public final class Client {
@@ -28,7 +30,7 @@ public final class Client {
   private static final int MAX_BODY_BYTES = 2 << 20;
   private static final int OK = 200;
 
-  private final URI endpoint;
+  private final URI gateway;
   private final HttpClient http;
 
   /** A client of the gateway at an address such as {@code http://127.0.0.1:8080}, without proxy. */
@@ -45,7 +47,7 @@ public final class Client {
   /** A client with the caller's settings for TLS and proxies. */
   public Client(URI gateway, HttpClient http) {
     this.http = http;
-    endpoint = URI.create(gateway.toString().replaceFirst("/+$", "") + "/v1/call");
+    this.gateway = URI.create(gateway.toString().replaceFirst("/+$", ""));
   }
 
   /** Calls a verb with its arguments, and returns the reply as text. */
@@ -69,9 +71,9 @@ public final class Client {
     for (long pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       double retryAfterMs = 0;
       try {
-        HttpResponse<byte[]> response = post(request.body(left), key, left);
+        HttpResponse<byte[]> response = post(request, key, left);
         retryAfterMs = retryAfterMs(response);
-        return read(response, key);
+        return read(request, response, key);
       } catch (CallException failure) {
         double jitter = ThreadLocalRandom.current().nextDouble(1, MAX_JITTER);
         long waitMs = (long) (Math.max(pauseMs, retryAfterMs) * jitter);
@@ -84,13 +86,24 @@ public final class Client {
     }
   }
 
+  /**
+   * Calls a verb with a record or map of named arguments, or null, and returns its result. A wrong
+   * argument is {@link Code#INVALID}, and an unknown verb {@link Code#NOT_FOUND}. For options and
+   * generic results, use {@link Request#named} and {@link Reply#as}.
+   */
+  public <R> R invoke(String verb, Object arguments, Class<R> result)
+      throws CallException, InterruptedException {
+    return call(Request.named(verb, arguments)).as(result);
+  }
+
   private static double retryAfterMs(HttpResponse<?> response) {
     String seconds = response.headers().firstValue("Retry-After").orElse("");
     return seconds.matches("[0-9]+") ? 1000 * Double.parseDouble(seconds) : 0;
   }
 
-  private HttpResponse<byte[]> post(byte[] body, String key, Duration left)
+  private HttpResponse<byte[]> post(Request request, String key, Duration left)
       throws CallException, InterruptedException {
+    byte[] body = request.body(left);
     if (body.length > MAX_BODY_BYTES) {
       String message =
           "the call takes "
@@ -101,7 +114,7 @@ public final class Client {
     }
     var upload = new Upload(body);
     HttpRequest post =
-        HttpRequest.newBuilder(endpoint)
+        HttpRequest.newBuilder(URI.create(gateway + request.path(left)))
             .header("Content-Type", "application/json")
             .header("Idempotency-Key", key)
             .POST(upload.publisher())
@@ -114,7 +127,7 @@ public final class Client {
       if (upload.isCutShort()) {
         // HttpClient drops an answer that precedes a failed write. A gateway answers early when it
         // is busy.
-        String message = endpoint + " closed the connection before it had read the call";
+        String message = gateway + " closed the connection before it had read the call";
         throw new CallException(Code.BUSY, message, key, failure.getCause());
       }
       throw unanswered(failure.getCause(), key);
@@ -127,19 +140,22 @@ public final class Client {
 
   private CallException unanswered(Throwable cause, String key) {
     if (cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException) {
-      String message = "cannot connect to " + endpoint + "; start `smrcloud gateway`";
+      String message = "cannot connect to " + gateway + "; start `smrcloud gateway`";
       return new CallException(Code.UNREACHABLE, message, key, cause);
     }
-    String message = "no valid answer from " + endpoint + "; the command may have run";
+    String message = "no valid answer from " + gateway + "; the command may have run";
     return new CallException(Code.UNKNOWN, message, key, cause);
   }
 
-  private Reply read(HttpResponse<byte[]> response, String key) throws CallException {
+  private Reply read(Request request, HttpResponse<byte[]> response, String key)
+      throws CallException {
     try {
-      JsonNode body = JsonMapper.shared().readTree(response.body());
+      JsonNode body = Json.MAPPER.readValue(response.body(), JsonNode.class);
       if (response.statusCode() != OK) {
-        Code code = Code.named(body.required("code").asString());
-        throw new CallException(code, body.required("error").asString(), key, null);
+        throw failure(body.required("code").asString(), body.required("error").asString(), key);
+      }
+      if (request.isNamed()) {
+        return new Reply(response.body());
       }
       var reply = new Reply(body);
       if (body.path("refused").asBoolean(false)) {
@@ -149,5 +165,11 @@ public final class Client {
     } catch (JacksonException | IllegalArgumentException malformed) {
       throw unanswered(malformed, key);
     }
+  }
+
+  private static CallException failure(String code, String message, String key) {
+    return code.equals("refused")
+        ? new RefusedException(new Reply(("error: " + message).getBytes(UTF_8)), key)
+        : new CallException(Code.named(code), message, key, null);
   }
 }

@@ -4,11 +4,11 @@ package io.smrcloud.client;
 public enum Code {
   /** The command ran, and the application replied with an error. */
   REFUSED,
-  /** The request is malformed. */
+  /** The request is malformed, or has a wrong argument. */
   INVALID,
   /** The request is not allowed. */
   FORBIDDEN,
-  /** The gateway has no such path. */
+  /** The gateway has no such path, or the application no such verb. */
   NOT_FOUND,
   /** The command exceeds the size limit. */
   TOO_LARGE,

@@ -2,6 +2,8 @@ package io.smrcloud.testing;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.smrcloud.Refusal;
+import io.smrcloud.internal.Json;
 import java.io.BufferedReader;
 import java.io.BufferedWriter;
 import java.io.IOException;
@@ -12,7 +14,9 @@ import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import tools.jackson.core.type.TypeReference;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
@@ -26,6 +30,7 @@ import tools.jackson.databind.json.JsonMapper;
  */
 public final class Service implements AutoCloseable {
   private static final long EXIT_TIMEOUT_S = 30;
+  private static final String REFUSED = "error: ";
 
   private final Process process;
   private final BufferedWriter input;
@@ -64,12 +69,34 @@ public final class Service implements AutoCloseable {
 
   /** Returns a command's reply, also one with {@code error: }. A fault or a wait fails the test. */
   public String call(String... words) {
-    Outcome outcome = submit(words);
-    if (outcome.reply() == null) {
-      String reason = outcome.waits() ? "waits: use submit" : "failed: " + outcome.fault();
-      throw new AssertionError("`" + String.join(" ", words) + "` " + reason);
-    }
-    return outcome.reply();
+    return reply(String.join(" ", words), submit(words));
+  }
+
+  /**
+   * Calls a command with a record or map of named arguments, or null, and returns its result.
+   *
+   * @param result {@code Void.class} to ignore it
+   * @throws Refusal if the command or an argument is refused
+   */
+  public <R> R invoke(String verb, Object arguments, Class<R> result) {
+    byte[] json = named(verb, arguments);
+    return result == Void.class ? null : Json.read(Json.MAPPER.readerFor(result), json);
+  }
+
+  /** Calls a command with a result of a generic type. */
+  public <R> R invoke(String verb, Object arguments, TypeReference<R> result) {
+    return Json.read(Json.MAPPER.readerFor(result), named(verb, arguments));
+  }
+
+  /**
+   * Releases the application with further arguments on its command line, which choose another
+   * version. Runs the trial, and the migrations or their reverses.
+   *
+   * @throws Refusal if the release fails; version and state are unchanged then
+   */
+  public void release(String... arguments) {
+    var words = Stream.of(arguments).map(JsonMapper.shared()::writeValueAsString);
+    accepted(exchange("!release " + words.collect(Collectors.joining(" "))).reply());
   }
 
   /** Gives a command that may fail or wait. */
@@ -117,6 +144,29 @@ public final class Service implements AutoCloseable {
     } finally {
       process.destroyForcibly();
     }
+  }
+
+  private byte[] named(String verb, Object arguments) {
+    if (!verb.matches("\\S+")) {
+      throw new IllegalArgumentException("the verb `" + verb + "` is not one word");
+    }
+    String command = verb + " " + Json.arguments(arguments);
+    return accepted(reply(command, exchange("!named " + command))).getBytes(UTF_8);
+  }
+
+  private static String reply(String command, Outcome outcome) {
+    if (outcome.reply() == null) {
+      String reason = outcome.waits() ? "waits: use submit" : "failed: " + outcome.fault();
+      throw new AssertionError("`" + command + "` " + reason);
+    }
+    return outcome.reply();
+  }
+
+  private static String accepted(String reply) {
+    if (reply != null && reply.startsWith(REFUSED)) {
+      throw new Refusal(reply.substring(REFUSED.length()));
+    }
+    return reply;
   }
 
   private Outcome exchange(String line) {

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.net.InetSocketAddress;
 import java.net.URI;
 import java.time.Duration;
@@ -36,7 +37,7 @@ class ClientTest {
   @BeforeEach
   void startGateway() throws IOException {
     gateway = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
-    gateway.createContext("/v1/call", this::answer);
+    gateway.createContext("/v1/", this::answer);
     gateway.start();
     client = new Client(URI.create("http://127.0.0.1:" + gateway.getAddress().getPort() + "/"));
   }
@@ -53,6 +54,20 @@ class ClientTest {
     assertEquals("ok", client.call("book", "mon 9"));
     assertEquals("{'words':['book','mon 9'],'deadline_ms':30000}", body);
     assertNotEquals(keys.get(0), keys.get(1));
+  }
+
+  record Pay(BigDecimal amount) {
+    public boolean isFree() {
+      return amount.signum() == 0;
+    }
+  }
+
+  @Test
+  void aNamedCallSendsOnlyComponentsAndKeepsNumbersExact() throws Exception {
+    var pay = new Pay(new BigDecimal("98765432109876.54"));
+    answers.add(new Answer(200, "{'amount':98765432109876.54}"));
+    assertEquals(pay, client.invoke("pay/é", pay, Pay.class));
+    assertEquals("{'amount':98765432109876.54}", body);
   }
 
   @Test

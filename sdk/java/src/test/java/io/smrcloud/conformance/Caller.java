@@ -2,10 +2,12 @@ package io.smrcloud.conformance;
 
 import io.smrcloud.client.CallException;
 import io.smrcloud.client.Client;
+import io.smrcloud.client.RefusedException;
 import io.smrcloud.client.Request;
 import java.net.URI;
 import java.time.Duration;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Scanner;
 
 /** The caller of sdk/conformance/README.md. */
@@ -14,15 +16,25 @@ public final class Caller {
 
   public static void main(String[] args) throws InterruptedException {
     var input = new Scanner(System.in);
-    while (input.hasNext()) {
-      var client = new Client(URI.create(input.next()));
-      var deadline = Duration.ofMillis(input.nextLong());
-      var request = Request.of("put", "x".repeat(input.nextInt())).withDeadline(deadline);
-      try {
-        System.out.println(client.call(request).text());
-      } catch (CallException failure) {
-        System.out.println(failure.code().name().toLowerCase(Locale.ROOT));
+    while (input.hasNextLine()) {
+      System.out.println(call(input.nextLine().split(" ")));
+    }
+  }
+
+  private static String call(String... words) throws InterruptedException {
+    var client = new Client(URI.create(words[0]));
+    var deadline = Duration.ofMillis(Long.parseLong(words[1]));
+    String value = "x".repeat(Integer.parseInt(words[2]));
+    try {
+      if (words.length > 3) {
+        var request = Request.named("put", Map.of("value", value)).withDeadline(deadline);
+        return client.call(request).as(String.class);
       }
+      return client.call(Request.of("put", value).withDeadline(deadline)).text();
+    } catch (RefusedException refusal) {
+      return "refused: " + refusal.getMessage();
+    } catch (CallException failure) {
+      return failure.code().name().toLowerCase(Locale.ROOT);
     }
   }
 }

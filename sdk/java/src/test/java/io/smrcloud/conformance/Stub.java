@@ -36,7 +36,9 @@ public final class Stub {
   private Stub() {}
 
   public static void main(String[] args) {
-    switch (String.join(" ", args)) {
+    switch (args.length == 0 ? "" : args[0]) {
+      case "typed" -> new TypedStub().run();
+      case "releases" -> new ReleasesStub().run(args[args.length - 1]);
       case "atomic" -> new AtomicStub().run();
       case "memory" -> new MemoryStub().run();
       case "numbers" -> new NumbersStub().run();

@@ -7,11 +7,13 @@ import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.smrcloud.Refusal;
 import io.smrcloud.conformance.Stub;
 import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import tools.jackson.databind.JsonNode;
 
 @Timeout(300)
 class ServiceTest {
@@ -33,6 +35,19 @@ class ServiceTest {
       assertNotNull(service.submit("cheat", "k").fault());
       var difference = assertThrows(AssertionError.class, () -> service.call("pid"));
       assertTrue(difference.getMessage().contains("differ"), difference.getMessage());
+    }
+  }
+
+  @Test
+  void testsCallTypedCommandsAndReleaseOtherVersions() {
+    record Price(String key, long euros) {}
+    try (var service = Service.start(List.of(".build/stub", "releases"))) {
+      service.invoke("set", new Price("a", 2), Void.class);
+      var refusal = assertThrows(Refusal.class, () -> service.invoke("set", null, Void.class));
+      assertTrue(refusal.getMessage().startsWith("argument `"), refusal.getMessage());
+      assertThrows(Refusal.class, () -> service.release("mistyped"));
+      service.release("2");
+      assertEquals(200, service.invoke("show", null, JsonNode.class).at("/offers/a/cents").asInt());
     }
   }
 

@@ -1,4 +1,4 @@
-package io.smrcloud;
+package io.smrcloud.internal;
 
 import java.math.BigDecimal;
 import java.util.OptionalDouble;
@@ -32,8 +32,17 @@ final class ExactParser extends JsonParserDelegate {
           Float.class,
           float[].class);
 
-  ExactParser(JsonParser parser) {
+  private final Rounding rounding;
+
+  /** What happens to a number that its float does not hold. An infinite float always fails. */
+  enum Rounding {
+    FAILS,
+    ALLOWED
+  }
+
+  ExactParser(JsonParser parser, Rounding rounding) {
     super(parser);
+    this.rounding = rounding;
   }
 
   /**
@@ -46,7 +55,10 @@ final class ExactParser extends JsonParserDelegate {
 
   @Override
   public double getDoubleValue() {
-    if (!Floats.fitsDouble(getDecimalValue())) {
+    BigDecimal number = getDecimalValue();
+    if (rounding == Rounding.FAILS
+        ? !Floats.fitsDouble(number)
+        : Double.isInfinite(number.doubleValue())) {
       throw rounded(double.class);
     }
     return super.getDoubleValue();
@@ -54,7 +66,10 @@ final class ExactParser extends JsonParserDelegate {
 
   @Override
   public float getFloatValue() {
-    if (!Floats.fitsFloat(getDecimalValue())) {
+    BigDecimal number = getDecimalValue();
+    if (rounding == Rounding.FAILS
+        ? !Floats.fitsFloat(number)
+        : Float.isInfinite(number.floatValue())) {
       throw rounded(float.class);
     }
     return super.getFloatValue();
@@ -128,7 +143,8 @@ final class ExactParser extends JsonParserDelegate {
     @Override
     public Object deserialize(JsonParser parser, DeserializationContext context) {
       return super.deserialize(
-          parser instanceof ExactParser ? parser : new ExactParser(parser), context);
+          parser instanceof ExactParser ? parser : new ExactParser(parser, Rounding.FAILS),
+          context);
     }
   }
 }

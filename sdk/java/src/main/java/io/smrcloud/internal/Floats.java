@@ -1,4 +1,4 @@
-package io.smrcloud;
+package io.smrcloud.internal;
 
 import java.math.BigDecimal;
 import java.math.MathContext;

@@ -1,4 +1,4 @@
-package io.smrcloud;
+package io.smrcloud.internal;
 
 import tools.jackson.core.JsonGenerator;
 import tools.jackson.core.util.JsonGeneratorDelegate;

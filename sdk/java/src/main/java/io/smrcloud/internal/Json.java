@@ -1,0 +1,107 @@
+package io.smrcloud.internal;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.util.Locale;
+import java.util.Map;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.json.JsonFactory;
+import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.ObjectReader;
+import tools.jackson.databind.ObjectWriter;
+import tools.jackson.databind.SerializationFeature;
+import tools.jackson.databind.json.JsonMapper;
+
+/** The JSON form of values, which application, client and test kit share. Not part of the API. */
+public final class Json {
+  // By default, Jackson writes long numbers and keys of a map, and then refuses to read them.
+  private static final StreamReadConstraints LIMITS =
+      StreamReadConstraints.builder()
+          .maxNameLength(Integer.MAX_VALUE)
+          .maxNumberLength(Integer.MAX_VALUE)
+          .build();
+  private static final JsonFactory FACTORY =
+      JsonFactory.builder()
+          .streamReadConstraints(LIMITS)
+          .addDecorator((factory, generator) -> new ShortestGenerator(generator))
+          .build();
+
+  /** Accepts missing and unknown fields, so that a new version can read old state. */
+  public static final JsonMapper MAPPER =
+      JsonMapper.builder(FACTORY)
+          .addModule(ExactParser.forBufferedValues())
+          .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
+          .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
+          .disable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
+          .defaultLocale(Locale.ROOT)
+          .build();
+
+  private Json() {}
+
+  /** Throws if the value has a number that is not finite. */
+  public static String write(ObjectWriter writer, Object value) {
+    String json = writer.writeValueAsString(value);
+    // Jackson cannot refuse these numbers when it writes. Its parser distinguishes them from text.
+    if (json.contains("NaN") || json.contains("Infinity")) {
+      try {
+        MAPPER.readTree(json);
+      } catch (JacksonException cause) {
+        throw new IllegalArgumentException("JSON cannot hold NaN or an infinite number", cause);
+      }
+    }
+    return json;
+  }
+
+  /** The named arguments of a command, from a record, a map or null. */
+  public static String arguments(Object arguments) {
+    String json = arguments == null ? "{}" : write(MAPPER.writer(), arguments);
+    if (!json.startsWith("{")) {
+      throw new IllegalArgumentException("the arguments of a command must be a record or a map");
+    }
+    if (!UTF_8.newEncoder().canEncode(json)) {
+      throw new IllegalArgumentException("an argument has a lone surrogate");
+    }
+    if (!(arguments instanceof Record)) {
+      return json;
+    }
+    // The host refuses a member that is no parameter.
+    Map<String, Object> members = read(MAPPER.readerFor(Map.class), json.getBytes(UTF_8));
+    for (Field field : Field.of(MAPPER.constructType(arguments.getClass()))) {
+      if (!field.isInput()) {
+        members.remove(field.name());
+      }
+    }
+    return MAPPER.writeValueAsString(members);
+  }
+
+  /** JSON as an argument of a command: a string loses its quotes. */
+  public static String word(String json) {
+    if (json.startsWith("\"")) {
+      return MAPPER.readValue(json, String.class);
+    }
+    return json.contains("{") ? sorted(json) : json;
+  }
+
+  /** Throws if a float would round a number. */
+  public static <V> V readExactly(ObjectReader reader, byte[] json) {
+    return read(reader, json, ExactParser.Rounding.FAILS);
+  }
+
+  /** Gives a float the nearest value. All other numbers are exact. */
+  public static <V> V read(ObjectReader reader, byte[] json) {
+    return read(reader, json, ExactParser.Rounding.ALLOWED);
+  }
+
+  private static <V> V read(ObjectReader reader, byte[] json, ExactParser.Rounding rounding) {
+    try (var parser = new ExactParser(reader.createParser(json), rounding)) {
+      return reader.readValue(parser);
+    }
+  }
+
+  /** The other SDKs sort keys too, and builds in several languages must give equal words. */
+  private static String sorted(String json) {
+    Object tree = read(MAPPER.readerFor(Object.class), json.getBytes(UTF_8));
+    return MAPPER.writer(SerializationFeature.ORDER_MAP_ENTRIES_BY_KEYS).writeValueAsString(tree);
+  }
+}
