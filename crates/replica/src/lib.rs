@@ -75,8 +75,8 @@ pub use membership::{
 pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::{
-    configuration, erasure, parked, programs, resharing, rights, sessions, settling, snapshot, state_size,
-    system,
+    configuration, erasure, idempotency, parked, programs, resharing, rights, sessions, settling, snapshot,
+    state_size, system,
 };
 
 pub use config::Config;

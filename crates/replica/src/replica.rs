@@ -9,6 +9,7 @@ mod configuration;
 pub mod early_messages;
 mod endpoints;
 mod execution;
+mod idempotency;
 mod idle_checkpoint;
 mod invariants;
 pub mod key_generation;
@@ -208,6 +209,9 @@ struct Executing {
     history: Digest,
     /// What the slot decides on earlier commands.
     settled: Vec<Settled>,
+    /// The agreed time of the slot.
+    time: Timestamp,
+    lookups: Vec<idempotency::Lookup>,
 }
 
 impl Replica {

@@ -68,10 +68,15 @@ const MEMBER_BYTES: u64 = 384;
 /// Bytes of the latest blocks that stay however old they are.
 const UNEXPIRING_BYTES: u64 = 16 << 20;
 
+/// The replies of a block that repeat the outcome of another command with their idempotency key: the index of
+/// each, and that command.
+pub type Copies = BTreeMap<usize, CommandId>;
+
 /// The replies of a slot after all its commands have ended.
 #[derive(Clone, Debug)]
 pub struct Block {
     members: Vec<Member>,
+    copies: Copies,
     bytes: u64,
     tree: merkle::Tree,
     proof: Option<BlockProof>,
@@ -97,7 +102,14 @@ impl Block {
             .map(|member| Reply::leaf(&member.client, &member.about, member.outcome()))
             .collect();
         let bytes = members.iter().map(|member| MEMBER_BYTES + bytes_of(member.outcome())).sum();
-        Block { members, bytes, tree: merkle::Tree::new(leaves), proof: None, is_checked: false, period: 0 }
+        let tree = merkle::Tree::new(leaves);
+        Block { members, copies: Copies::new(), bytes, tree, proof: None, is_checked: false, period: 0 }
+    }
+
+    /// Notes which replies are copies, so that a correction reaches them.
+    #[must_use]
+    pub fn with(self, copies: Copies) -> Block {
+        Block { copies, ..self }
     }
 
     pub fn root(&self) -> Digest {
@@ -298,22 +310,24 @@ impl Blocks {
     /// Returns the slots in which it was another one. These blocks need a new proof.
     pub fn correct(&mut self, first: Slot, key: &Key, outcome: &Outcome) -> Vec<Slot> {
         let state = MemberState::Ended(outcome.clone());
-        let is_wrong = |member: &Member| {
+        let is_wrong = |block: &Block, index: usize| {
+            let member = &block.members[index];
+            let about = block.copies.get(&index).unwrap_or(&member.about);
             let is_refused = matches!(member.state, MemberState::Ended(Outcome::Refused(_)));
-            (member.client, member.about) == *key && member.state != state && !is_refused
+            (member.client, *about) == *key && member.state != state && !is_refused
         };
         let mut corrected = Vec::new();
         for (slot, block) in self.blocks.range_mut(first..) {
-            if !block.members.iter().any(is_wrong) {
+            let wrong: Vec<usize> =
+                (0..block.members.len()).filter(|index| is_wrong(block, *index)).collect();
+            if wrong.is_empty() {
                 continue;
             }
             let before = block.bytes;
             let mut members = std::mem::take(&mut block.members);
-            members
-                .iter_mut()
-                .filter(|member| is_wrong(member))
-                .for_each(|member| member.state = state.clone());
-            *block = Block { period: block.period, ..Block::close(members) };
+            wrong.into_iter().for_each(|index| members[index].state = state.clone());
+            let copies = std::mem::take(&mut block.copies);
+            *block = Block { period: block.period, copies, ..Block::close(members) };
             self.bytes = self.bytes + block.bytes - before;
             corrected.push(*slot);
         }

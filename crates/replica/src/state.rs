@@ -2,6 +2,7 @@
 
 pub mod configuration;
 pub mod erasure;
+pub mod idempotency;
 pub mod parked;
 pub mod programs;
 pub mod resharing;

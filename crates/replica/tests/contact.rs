@@ -1,5 +1,7 @@
 //! A replica as the contact of clients: what it executes, stores, repeats and drops.
 
+mod idempotency;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 

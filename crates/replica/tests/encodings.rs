@@ -12,6 +12,7 @@ use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, Signature, merkle};
 use smr_mutate::pins::Pins;
 use smr_replica::erasure::{Erasure, NextKey};
+use smr_replica::idempotency::Keyed;
 use smr_replica::message::{Offer, PeerMessage};
 use smr_replica::programs::{Begins, Programs, Release, Released};
 use smr_replica::sessions::{LogPosition, Opening, Session};
@@ -24,6 +25,7 @@ use smr_replica::{
     ZoneReadmission,
 };
 use smr_wire::client::CommandId;
+use smr_wire::idempotency::IdempotencyKey;
 use smr_wire::{
     ClientId, ConfigurationNumber, Epoch, Outcome, ReplicaId, RequestNumber, SessionId, Slot, Timestamp,
 };
@@ -249,5 +251,15 @@ fn encodings_are_unchanged() {
     let latest = SystemState { erasure, ..latest };
     let snapshot = Snapshot::new(&latest, Section::of_all(&[Chunk::new(b"application".to_vec())]));
     pins.add("state-9.digest", &snapshot.digest(), hash);
+
+    let (client, mut keyed) = (ClientId(core), state(&genesis, Version(10)).idempotency);
+    let about = |number| CommandId { session: SessionId(1), number: RequestNumber(number) };
+    for number in [1, 2] {
+        let key = IdempotencyKey::of(&u64::to_le_bytes(number));
+        keyed.begin(Keyed::new(client, about(number), key, b"pay"), 0, &genesis.config);
+    }
+    keyed.end(about(1), &Outcome::Answer(b"ok".to_vec()), Timestamp(7), &genesis.config);
+    keyed.seal(Slot(8), Timestamp(9));
+    pins.add("state-10.keys", &Section::flat(&keyed.sections()), hash);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }

@@ -142,6 +142,18 @@ impl Call {
         };
         plain.iter().chain(timed.iter().map(|timed| &timed.command)).map(move |command| (session, command))
     }
+
+    /// The bytes that the application receives of each command: without the header of an
+    /// [idempotency key](crate::idempotency).
+    pub fn contents(&self) -> impl Iterator<Item = &[u8]> {
+        let (plain, timed) = match self {
+            Call::Commands { commands, .. } => (&commands[..], &[][..]),
+            Call::TimedCommands { commands, .. } => (&[][..], &commands[..]),
+            Call::Open { .. } | Call::Close { .. } => (&[][..], &[][..]),
+        };
+        let timed = timed.iter().map(|timed| timed.keyed().map_or(&*timed.command.bytes, |(_, bytes)| bytes));
+        plain.iter().map(|command| &*command.bytes).chain(timed)
+    }
 }
 
 /// A call with the signature of the client, or with none; see [`Request::unsigned`].

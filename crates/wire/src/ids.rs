@@ -115,6 +115,16 @@ impl SessionId {
     pub const fn opened(slot: Slot, index: u16) -> SessionId {
         SessionId((slot.0 << 16) | index as u64)
     }
+
+    /// Lowest index in an id from release 0.3.0 on. Slots have fewer entries, so earlier ids have lower ones.
+    pub const INDEX_MIN_0_3: u16 = 1 << 14;
+
+    /// Whether the service followed release 0.3.0 or a later one when it opened this session. The reply with
+    /// the id is certified, so no single replica can deceive a client about that.
+    #[must_use]
+    pub const fn is_of_0_3(self) -> bool {
+        self.0 & 0xffff >= SessionId::INDEX_MIN_0_3 as u64
+    }
 }
 
 impl Timestamp {

@@ -2,10 +2,12 @@
 //!
 //! - [`ids`]: newtypes for slots, views, replicas, sessions and more;
 //! - [`codec`]: encodes and decodes values;
-//! - [`client`]: requests, replies and their proofs, the service descriptor, the endpoint certificate.
+//! - [`client`]: requests, replies and their proofs, the service descriptor, the endpoint certificate;
+//! - [`idempotency`]: commands with a key.
 
 pub mod client;
 pub mod codec;
+pub mod idempotency;
 pub mod ids;
 
 pub use client::{

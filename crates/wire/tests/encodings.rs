@@ -9,6 +9,7 @@ use smr_wire::client::{
     CommandId, Contact, Descriptor, EXPIRED, EndpointCertificate, Endpoints, FaultModel, ProofKind,
     TimedCommand, WIRE_VERSION,
 };
+use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL, KeyHeader, freed};
 use smr_wire::{
     Access, Call, ClientId, Command, Epoch, FromContact, Hint, Outcome, Refusal, Reply, ReplyProof, Request,
     RequestNumber, ServiceId, SessionId, Slot, Timestamp, ToContact,
@@ -97,6 +98,12 @@ fn encodings_are_unchanged() {
     pins.add("to.request.timed", &ToContact::Request(Request::sign(&key, service(), call)), hash);
     let expired = Outcome::Fault(EXPIRED.into());
     pins.add("reply.leaf-expired", &Reply::leaf(&client, &about, &expired), hash);
+    let header =
+        KeyHeader { key: IdempotencyKey::of(b"one"), deadline_ms: 30_000, kept_ms: 7, replaces: about };
+    let keyed = Command { bytes: header.before(b"get k"), ..command(1) };
+    pins.add("command.keyed", &TimedCommand::with_key(keyed), hash);
+    let [reused, full] = [KEY_REUSED, KEYS_FULL].map(|text| Outcome::Fault(text.into()));
+    pins.add("outcomes.keyed", &[reused, full, freed(about)], hash);
     let moved = Contact { address: "replica-1.example.org:7000".into(), key: PublicKey([5; 32]) };
     pins.add("from.addresses", &FromContact::Addresses(vec![moved]), hash);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));

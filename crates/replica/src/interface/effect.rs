@@ -184,8 +184,8 @@ impl Event {
     pub fn of_request(connection: ConnectionId, entry: Entry, host: &dyn AnyHost) -> Event {
         let only_reads = match entry.body() {
             EntryBody::Client(request) => {
-                let mut commands = request.call.commands().peekable();
-                commands.peek().is_some() && commands.all(|(_, command)| host.reads_at_rest(&command.bytes))
+                let mut commands = request.call.contents().peekable();
+                commands.peek().is_some() && commands.all(|command| host.reads_at_rest(command))
             }
             EntryBody::System(_) => false,
         };

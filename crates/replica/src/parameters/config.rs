@@ -4,6 +4,7 @@ use smr_app::HostConfig;
 pub use smr_app::Strategy;
 use smr_consensus::config::BadConfig;
 use smr_wire::client::SESSION_KEPT_MS;
+use smr_wire::idempotency::KEPT_MS_MAX;
 
 use crate::parameters::scheduling::Scheduling;
 
@@ -72,6 +73,12 @@ pub struct Config {
     /// Most bytes of replies that a session stores for repeated requests. Larger replies are not stored. The
     /// limit is lower if all sessions together would exceed [`SESSIONS_BYTES_MAX`].
     pub session_reply_bytes_max: u32,
+    /// Time for which an idempotency key is kept after its command has ended, in ms of agreed time, unless
+    /// the call names another one. A longer time fills the room sooner. 1 s to 7 days.
+    pub idempotency_ms: u64,
+    /// Room for idempotency keys. A key counts for 256 bytes and its reply. A client gets a certified refusal
+    /// for a new key while it holds more than is free, so one client takes at most half.
+    pub idempotency_bytes_max: u64,
     /// Most bytes of replies in a slot, and of repeated replies as much again. Beyond that, the largest ones
     /// become certified faults. At least `reply_bytes_max`.
     pub slot_reply_bytes_max: u32,
@@ -114,6 +121,8 @@ impl Default for Config {
             client_sessions_max: 16,
             session_idle_ms: 30_000,
             session_reply_bytes_max: 64 << 10,
+            idempotency_ms: 300_000,
+            idempotency_bytes_max: 256 << 20,
             slot_reply_bytes_max: 16 << 20,
             blocks_kept: 2048,
             blocks_bytes_max: 256 << 20,
@@ -178,6 +187,8 @@ impl Config {
         within("client_sessions_max", self.client_sessions_max.into(), 1, self.sessions_max.into())?;
         within("session_idle_ms", self.session_idle_ms, self.session_kept_ms(), 86_400_000)?;
         within("session_reply_bytes_max", self.session_reply_bytes_max.into(), 0, 64 << 20)?;
+        within("idempotency_ms", self.idempotency_ms, 1000, KEPT_MS_MAX)?;
+        within("idempotency_bytes_max", self.idempotency_bytes_max, 1 << 10, 1 << 36)?;
         let reply = u64::from(self.reply_bytes_max);
         within("slot_reply_bytes_max", self.slot_reply_bytes_max.into(), reply, 1 << 30)?;
         within("blocks_bytes_max", self.blocks_bytes_max, self.slot_reply_bytes_max.into(), 1 << 40)?;

@@ -47,7 +47,8 @@ pub const STATE_BYTES_MAX: &str = "state_bytes_max";
 
 /// The earliest version whose replicas all accept these agreed settings.
 pub fn version_needed(settings: &Settings) -> Version {
-    if settings.contains_key(STATE_BYTES_MAX) { Version::V0_3_0 } else { Version::V0_2_0 }
+    let later = [STATE_BYTES_MAX, "idempotency_ms", "idempotency_bytes_max"];
+    if later.iter().any(|name| settings.contains_key(*name)) { Version::V0_3_0 } else { Version::V0_2_0 }
 }
 
 /// Those of the `settings` that are of one `kind`: [`AGREED`] or [`LOCAL`].
@@ -163,6 +164,8 @@ settings! {
             command_bytes_max
             session_idle_ms
             session_reply_bytes_max
+            idempotency_ms
+            idempotency_bytes_max
             // The replicas sign the same certificate.
             endpoints_valid_ms
             certified_replies;

@@ -60,6 +60,7 @@ impl Version {
     /// - A genesis can name its version.
     /// - If the first n-f reports on a command differ, the log waits for the others
     ///   ([`crate::settling::waits`]).
+    /// - The state keeps [idempotency keys](crate::idempotency), and the id of a session shows this version.
     /// - Stored JSON numbers keep their value.
     /// - Timers may have names. New timers lie in pages, which count towards the size of the state.
     /// - The administrator can order the scheduler [`auto`](crate::scheduling::AUTO).

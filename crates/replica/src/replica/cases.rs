@@ -377,6 +377,7 @@ impl Replica {
                 self.system.reset_results(&history);
                 if let (Some((client, about)), Some(outcome)) = (command, outcome) {
                     self.system.sessions.correct(client, about, &outcome, &self.config);
+                    self.system.idempotency.correct(run.block, about, &outcome);
                     let corrected = self.blocks.correct(run.block, &(client, about), &outcome);
                     corrected.into_iter().for_each(|slot| self.certify(slot));
                 }

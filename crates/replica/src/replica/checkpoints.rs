@@ -35,6 +35,7 @@ impl Replica {
             Err(why) => return self.heal(Flaw::NoState(slot, why)),
         };
         self.system.size = StateSize::new(&self.system, application.state_bytes());
+        self.system.idempotency.seal(slot, self.system.time);
         if !self.is_silent() {
             // A vote promises to serve all decisions up to the slot, so they must be on disk first. The
             // others may drop them after the vote.

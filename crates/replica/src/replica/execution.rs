@@ -10,6 +10,7 @@ use smr_consensus::{Batch, EngineEvent};
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TimedCommand};
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
+use super::idempotency::Lookup;
 use super::program_end::has_commands;
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
@@ -80,7 +81,8 @@ impl Replica {
             return;
         }
         let (time, seed) = (self.system.time, self.system.history);
-        let Commands { commands, deadlines, readers, over_limit } = commands;
+        let Commands { commands, deadlines, readers, over_limit, lookups } = commands;
+        is_ordered |= self.lacks_room_for_keys(&lookups);
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
         let mut rules = SlotRules::new(self.system.version.json_numbers());
@@ -89,7 +91,10 @@ impl Replica {
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
         let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
-        self.executing.insert(slot, Executing { batch: batch.digest(), members, history: seed, settled });
+        self.executing.insert(
+            slot,
+            Executing { batch: batch.digest(), members, history: seed, settled, time, lookups },
+        );
         self.execute(work, rules);
         let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
         let ends_configuration = self.system.end_configuration(slot, &self.genesis);
@@ -149,8 +154,15 @@ impl Replica {
             Call::TimedCommands { session, commands: asked, .. }
                 if self.system.version >= Version::V0_2_0 =>
             {
-                for TimedCommand { command, deadline_ms } in asked {
+                for timed @ TimedCommand { command, deadline_ms } in asked {
                     let about = CommandId { session: *session, number: command.number };
+                    if let Some(keyed) = timed.keyed()
+                        && self.system.version >= Version::V0_3_0
+                    {
+                        let state = self.judge_keyed(client, about, keyed, commands);
+                        members.extend(state.map(|state| Member { client, about, state, ran: None }));
+                        continue;
+                    }
                     let deadline = self.system.sessions.deadline(*session, *deadline_ms);
                     let state = self.judge(client, about, &command.bytes, Some(deadline), commands);
                     members.push(Member { client, about, state, ran: None });
@@ -164,7 +176,7 @@ impl Replica {
         }
     }
 
-    fn judge(
+    pub(super) fn judge(
         &mut self,
         client: ClientId,
         about: CommandId,
@@ -242,17 +254,20 @@ impl Replica {
         results: Vec<u64>,
     ) {
         // The slot may belong to a state that was replaced meanwhile.
-        let Some(Executing { batch, members, history, settled }) = self.executing.remove(&slot) else {
+        let Some(Executing { batch, members, history, settled, time, lookups }) =
+            self.executing.remove(&slot)
+        else {
             return;
         };
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
-        let members = self.end_members(slot, members, outcomes, late);
+        let mut members = self.end_members(slot, members, outcomes, late);
+        let copies = self.end_keys(time, lookups, &mut members);
         self.system.sessions.end_slot(slot);
         if !members.is_empty() {
             self.finishing.note_command(slot);
         }
-        let block = Block::close(members);
+        let block = Block::close(members).with(copies);
         self.system.end_slot(slot, &batch, &block.root());
         self.witness_slot(slot, &history, &results);
         self.close_block(slot, block);
@@ -360,11 +375,13 @@ impl Replica {
 
 /// The commands of a slot that run, with the deadlines of some, and those whose clients may only read.
 #[derive(Default)]
-struct Commands {
+pub(super) struct Commands {
     commands: Vec<HostCommand>,
     deadlines: Deadlines,
     readers: BTreeSet<u32>,
     over_limit: BTreeSet<u32>,
+    /// The commands with keys that do not run.
+    pub(super) lookups: Vec<Lookup>,
 }
 
 impl Commands {

@@ -171,6 +171,7 @@ impl Replica {
         self.system.rights.of(*client).is_some()
             && call.commands().next().is_some_and(|(session, _)| is_active(session))
             && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
+            && self.has_only_new_keys(*client, call)
     }
 
     /// Handles the result of [`Effect::Read`]. The answers end at a command that cannot be answered at rest,
@@ -256,7 +257,7 @@ fn keys_of(entry: &Entry) -> Vec<Key> {
 
 fn commands_of(entry: &Entry) -> impl Iterator<Item = HostCommand> {
     request_of(entry).into_iter().flat_map(|request| {
-        let commands = request.call.commands();
-        commands.map(|(_, command)| HostCommand { caller: request.client, command: command.bytes.clone() })
+        let commands = request.call.contents();
+        commands.map(|command| HostCommand { caller: request.client, command: command.to_vec() })
     })
 }

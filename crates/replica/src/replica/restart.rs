@@ -111,7 +111,14 @@ impl Replica {
         };
         self.executing.insert(
             slot,
-            Executing { batch: digest, members: Vec::new(), history: seed, settled: Vec::new() },
+            Executing {
+                batch: digest,
+                members: Vec::new(),
+                history: seed,
+                settled: Vec::new(),
+                time,
+                lookups: Vec::new(),
+            },
         );
         self.execute(work, SlotRules::new(self.system.version.json_numbers()));
         self.begin_checkpoint(slot);

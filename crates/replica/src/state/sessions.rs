@@ -325,10 +325,12 @@ impl Session {
 ///
 /// A service whose disks were all set back uses slots again without knowing it, and clients still hold
 /// sessions of the lost slots. So from [`Version::V0_3_0`] on, the ids of a slot begin at an offset that
-/// depends on its history.
+/// depends on its history. The offset also shows that version to the client; see [`SessionId::is_of_0_3`].
 pub(crate) fn fresh_id(place: LogPosition, history: &Digest, index: u16) -> SessionId {
-    let offsets = u16::try_from((1 << 16) - BATCH_ENTRIES_MAX).expect("a batch has entries");
-    let offset = u16::from_le_bytes([history.0[0], history.0[1]]) % offsets;
+    const LEAST: u16 = SessionId::INDEX_MIN_0_3;
+    const _: () = assert!(BATCH_ENTRIES_MAX <= LEAST as usize, "earlier ids must have lower indices");
+    let offsets = u16::try_from((1 << 16) - BATCH_ENTRIES_MAX).expect("a batch has entries") - LEAST;
+    let offset = LEAST + u16::from_le_bytes([history.0[0], history.0[1]]) % offsets;
     SessionId::opened(place.slot, if place.version < Version::V0_3_0 { index } else { offset + index })
 }
 
@@ -400,9 +402,11 @@ pub(crate) mod tests {
             fresh_id(LogPosition { version, ..at(0) }, &Digest([history; 32]), index)
         };
         assert_eq!(id(Version::V0_2_0, 7, 3), SessionId::opened(Slot(1), 3));
+        assert!(!id(Version::V0_2_0, 7, last).is_of_0_3());
         assert_ne!(id(Version::V0_3_0, 7, 3), id(Version::V0_3_0, 8, 3));
         for history in 0..=u8::MAX {
             let [first, last] = [0, last].map(|index| id(Version::V0_3_0, history, index));
+            assert!(first.is_of_0_3() && last.is_of_0_3());
             assert!(
                 SessionId::opened(Slot(1), 0) <= first
                     && first < last

@@ -3,11 +3,11 @@
 //!
 //! ```text
 //!   digest of a checkpoint = H(number of sections, root of their tree)
-//!   sections: system state | sessions of clients | the application's host | the application
+//!   sections: system state | sessions | idempotency keys | the application's host | the application
 //! ```
 //!
-//! Each session has sections of its own. Chunks of tables share memory with the application until it writes
-//! to them. So a snapshot costs only what has changed since.
+//! Each session has sections of its own. Keys have sections from release 0.3.0 on. Chunks of tables share
+//! memory with the application until it writes to them. So a snapshot costs only what has changed since.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
@@ -16,6 +16,7 @@ use smr_crypto::{Digest, merkle};
 
 use crate::genesis::Genesis;
 use crate::parameters::version::{Outdated, Version};
+use crate::state::idempotency::IdempotencyKeys;
 use crate::state::sections::sections_of;
 use crate::state::sessions::Sessions;
 use crate::state::state_size::StateSize;
@@ -61,6 +62,9 @@ impl Snapshot {
     pub fn new(system: &SystemState, application: Vec<Section>) -> Snapshot {
         let mut sections = sections_of(system);
         sections.extend(system.sessions.sections());
+        if system.version >= Version::V0_3_0 {
+            sections.extend(system.idempotency.sections());
+        }
         sections.extend(application);
         Snapshot::of_sections(sections)
     }
@@ -130,9 +134,14 @@ impl Snapshot {
             version.followed()?;
         }
         let system = SystemState::read(&bytes, genesis).map_err(|error| error.to_string())?;
-        let (sessions, application) = Sessions::read(others)?;
+        let (sessions, others) = Sessions::read(others)?;
+        let (idempotency, application) = if system.version >= Version::V0_3_0 {
+            IdempotencyKeys::read(others)?
+        } else {
+            (IdempotencyKeys::default(), others)
+        };
         let size = StateSize::new(&system, state_bytes(application));
-        Ok((SystemState { sessions, size, ..system }, application.to_vec()))
+        Ok((SystemState { sessions, idempotency, size, ..system }, application.to_vec()))
     }
 
     /// A block of the tree's leaves, with its Merkle path.

@@ -54,6 +54,11 @@ impl StateSize {
         self.slot
     }
 
+    /// The agreed time of the last checkpoint.
+    pub fn time(&self) -> Timestamp {
+        self.time
+    }
+
     pub fn bytes(&self) -> u64 {
         self.bytes
     }

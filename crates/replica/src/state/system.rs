@@ -19,6 +19,7 @@ use crate::membership::zone::ZoneReadmission;
 use crate::parameters::version::Version;
 use crate::state::configuration::{Configuration, Configurations};
 use crate::state::erasure::{Erasure, NextKey};
+use crate::state::idempotency::IdempotencyKeys;
 use crate::state::parked::Parked;
 use crate::state::programs::Programs;
 use crate::state::resharing::ResharingState;
@@ -49,6 +50,7 @@ pub struct SystemState {
     /// The current contacts, once there is a key to certify them.
     pub endpoints: Option<Endpoints>,
     pub sessions: Sessions,
+    pub idempotency: IdempotencyKeys,
     pub size: StateSize,
     pub parked: Parked,
     pub configurations: Configurations,
@@ -113,6 +115,7 @@ impl SystemState {
             key: None,
             endpoints: None,
             sessions: Sessions::default(),
+            idempotency: IdempotencyKeys::default(),
             size: StateSize::default(),
             parked: Parked::default(),
             configurations,

@@ -9,12 +9,13 @@ use super::SystemState;
 use crate::genesis::Genesis;
 use crate::parameters::version::Version;
 use crate::state::configuration::first_release::Voters;
+use crate::state::idempotency::IdempotencyKeys;
 use crate::state::resharing::ResharingState;
 use crate::state::sessions::Sessions;
 use crate::state::settling::Settling;
 use crate::state::state_size::StateSize;
 
-/// Without the sessions; see [`Sessions::sections`].
+/// Without sessions and keys; see [`Sessions::sections`] and [`IdempotencyKeys::sections`].
 impl BorshSerialize for SystemState {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
         let SystemState { version, slot, time, history, results, ceremony, attempt, key, .. } = self;
@@ -68,6 +69,7 @@ impl SystemState {
             key,
             endpoints,
             sessions: Sessions::default(),
+            idempotency: IdempotencyKeys::default(),
             size: StateSize::default(),
             parked,
             configurations,

@@ -1,0 +1,85 @@
+//! Commands with idempotency keys in a whole replica.
+
+use smr_app::LateOutcome;
+use smr_wire::idempotency::{IdempotencyKey, KEYS_FULL, KeyHeader, freed};
+
+use super::*;
+
+impl Bench {
+    /// A service at the latest version, with two sessions of one client.
+    fn with_sessions(config: Config) -> (Bench, [SessionId; 2]) {
+        let mut bench = Bench::new(config);
+        bench.upgrade(Version::LATEST);
+        let first = bench.open();
+        bench.ask(Call::Open { nonce: 2, window: 64 });
+        let Some(Outcome::Opened(second)) = bench.outcomes().pop() else { panic!("no session") };
+        (bench, [first, second])
+    }
+
+    fn once(&mut self, session: SessionId, number: u64, key: &str) {
+        let header =
+            KeyHeader { deadline_ms: 60_000, ..KeyHeader::new(IdempotencyKey::of(key.as_bytes()), 0) };
+        let command = Command { number: RequestNumber(number), bytes: header.before(b"x") };
+        let commands = vec![TimedCommand::with_key(command)];
+        self.ask(Call::TimedCommands { session, access: Access::Ordered, commands });
+    }
+
+    /// Ends the one slot that is held, with the outcome of its command and of a woken one.
+    fn end_held(&mut self, own: Option<CommandOutcome>, late: Option<LateOutcome>) -> Slot {
+        let slot = self.held.take().and_then(|mut held| held.pop_front()).expect("a slot").slot;
+        let (outcomes, late) = (vec![own], late.into_iter().collect());
+        self.handle(Event::Executed { slot, outcomes, late, results: vec![] });
+        slot
+    }
+}
+
+#[test]
+fn under_the_rules_of_0_2_0_a_command_with_a_key_never_runs() {
+    let mut bench = Bench::new(Config::default());
+    bench.upgrade(Version::V0_2_0);
+    let session = bench.open();
+    bench.once(session, 1, "a");
+    assert_eq!((bench.outcomes(), session.is_of_0_3()), (vec![Outcome::Fault(EXPIRED.into())], false));
+}
+
+#[test]
+fn a_repeat_joins_a_waiting_command_whose_session_is_closed() {
+    let paid = (CommandOutcome::Answer(b"paid".to_vec()), Some(Outcome::Answer(b"paid".to_vec())));
+    for (outcome, repeated) in [paid, (CommandOutcome::Fault(CommandFault::Expired), None)] {
+        let (mut bench, [first, second]) = Bench::with_sessions(Config::default());
+        bench.held = Some(VecDeque::new());
+        bench.once(first, 1, "a");
+        let slot = bench.end_held(None, None);
+        bench.ask(Call::Close { session: first });
+        (0..2).for_each(|_| bench.once(second, 1, "a"));
+        assert_eq!(bench.outcomes(), []);
+        bench.held = Some(VecDeque::new());
+        bench.command(second, 2..=2);
+        bench
+            .end_held(Some(CommandOutcome::Answer(vec![])), Some(LateOutcome { slot, position: 0, outcome }));
+        let expected = repeated.unwrap_or(freed(CommandId { session: first, number: RequestNumber(1) }));
+        let joined = bench
+            .replies
+            .iter()
+            .find(|reply| reply.about == CommandId { session: second, number: RequestNumber(1) });
+        assert_eq!(joined.map(|reply| &reply.outcome), Some(&expected));
+    }
+}
+
+#[test]
+fn a_refusal_for_lack_of_room_brings_the_checkpoint_that_frees_it() {
+    let (mut bench, [session, _]) = Bench::with_sessions(Config::default());
+    let (service, administrator) = (
+        bench.replica.system().endpoints.as_ref().expect("there is a key").service,
+        crate::common::key(crate::common::ADMINISTRATOR),
+    );
+    let settings = [("idempotency_bytes_max".to_owned(), 1024), ("idempotency_ms".to_owned(), 1000)].into();
+    let agreed = smr_replica::AgreedSettings { order: 1, settings };
+    bench.handle(Event::Order(smr_replica::NewSettings::sign(&administrator, service, agreed).into()));
+    let (ran, full) = (Outcome::Answer(b"x".to_vec()), Outcome::Fault(KEYS_FULL.into()));
+    (1..).zip(["a", "b", "c"]).for_each(|(number, key)| bench.once(session, number, key));
+    assert_eq!(bench.outcomes(), [ran.clone(), ran.clone(), full.clone()]);
+    bench.clock = bench.clock.plus_ms(5000);
+    (4..=5).for_each(|number| bench.once(session, number, "c"));
+    assert_eq!(bench.outcomes(), [full, ran]);
+}
