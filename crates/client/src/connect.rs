@@ -27,12 +27,13 @@ use smr_crypto::IdentityKey;
 use smr_crypto::threshold::ServiceKey;
 use smr_wire::Hint;
 use smr_wire::client::{Descriptor, ProofKind};
+use smr_wire::idempotency::{IdempotencyKey, KeyHeader};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::engine::{Engine, Mail};
 use crate::config::{BadConfig, Config};
 use crate::invocation::{Invocation, Report};
-use crate::outcome::{Certified, Failure, Proven, Unknown};
+use crate::outcome::{Certified, Failure, NO_KEYS, Proven, Unknown};
 use crate::proof::{ProofCheck, ServiceProofs};
 use smr_transport::untrusted::one_line;
 
@@ -113,12 +114,60 @@ impl Client {
     /// # Errors
     /// As [`Client::call`].
     pub async fn call_within(&self, command: Vec<u8>, limit: Duration) -> Result<Proven, Failure> {
-        let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+        let limit_ms = ms_of(limit);
         let (done, result) = oneshot::channel();
         if self.mail.send(Mail::Call { command, limit_ms, done }).await.is_err() {
             return Err(Failure::Closed);
         }
         result.await.unwrap_or(Err(Failure::Abandoned))
+    }
+
+    /// As [`Client::call`], but all calls with this idempotency `key` execute `command` at most once, also
+    /// those of other processes with the same client key. A repeat gets the recorded outcome, or waits for
+    /// the command. The service keeps the key for `idempotency_ms` after the command has ended.
+    ///
+    /// # Errors
+    /// As [`Client::call`], and [`Failure::Forbidden`] if the service refuses the key. A failure says nothing
+    /// about other calls with the key.
+    pub async fn call_once(&self, key: IdempotencyKey, command: Vec<u8>) -> Result<Certified, Failure> {
+        self.call_once_within(key, None, command, self.limit).await.map(Certified::from)
+    }
+
+    /// As [`Client::call_once`], with a `limit` and a proof as in [`Client::call_within`]. `kept` replaces
+    /// `idempotency_ms`, and is cut to the range from 1 ms to 7 days.
+    ///
+    /// # Errors
+    /// As [`Client::call_once`].
+    pub async fn call_once_within(
+        &self,
+        key: IdempotencyKey,
+        kept: Option<Duration>,
+        command: Vec<u8>,
+        limit: Duration,
+    ) -> Result<Proven, Failure> {
+        let header = Box::new(KeyHeader::new(key, kept.map_or(0, |kept| ms_of(kept).max(1))));
+        let (done, result) = oneshot::channel();
+        if self.mail.send(Mail::Once { header, command, limit_ms: ms_of(limit), done }).await.is_err() {
+            return Err(Failure::Closed);
+        }
+        result.await.unwrap_or(Err(Failure::Abandoned))
+    }
+
+    /// Whether the service behaves as under release 0.3.0 or a later one. The certified id of the session
+    /// shows that, so no command is sent. `false` may persist for a minute after an upgrade, or for up to an
+    /// hour if a call has ended as [`Failure::Unknown`].
+    ///
+    /// # Errors
+    /// The service has opened no session within `limit`.
+    pub async fn follows_0_3(&self, limit: Duration) -> Result<bool, Failure> {
+        let (done, result) = oneshot::channel();
+        if self.mail.send(Mail::AskForKeys { limit_ms: ms_of(limit), done }).await.is_err() {
+            return Err(Failure::Closed);
+        }
+        match result.await.unwrap_or(Err(Failure::Closed)) {
+            Err(Failure::Forbidden { why: NO_KEYS }) => Ok(false),
+            result => result.map(|()| true),
+        }
     }
 
     /// Asks again for the outcome of a command, under its old number.
@@ -134,7 +183,7 @@ impl Client {
     /// # Errors
     /// As [`Client::ask_again`].
     pub async fn ask_again_within(&self, unknown: Unknown, limit: Duration) -> Result<Proven, Failure> {
-        let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+        let limit_ms = ms_of(limit);
         let (done, result) = oneshot::channel();
         if let Err(mpsc::error::SendError(mail)) =
             self.mail.send(Mail::Again { unknown, limit_ms, done }).await
@@ -261,6 +310,10 @@ fn proofs_of_process(key: &ServiceKey) -> Arc<ServiceProofs> {
     let fresh = Arc::new(ServiceProofs::new(*key, PROOFS_REMEMBERED));
     all.push(Arc::downgrade(&fresh));
     fresh
+}
+
+fn ms_of(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn check(descriptor: &Descriptor, proofs: &ServiceProofs) -> Result<(), BadClient> {

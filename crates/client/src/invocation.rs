@@ -12,7 +12,8 @@
 //!
 //! - [`event`]: events and effects;
 //! - `exchange`: a request in progress; `contacts`: the choice of a contact;
-//! - `replies`: judges the frames of contacts; `sending`: hands requests to contacts.
+//! - `replies`: judges the frames of contacts; `sending`: hands requests to contacts;
+//! - `keyed`: calls with an idempotency key.
 //!
 //! Only a certified reply settles a command. The window keeps the number of each command in progress above
 //! the lowest number that the service still answers.
@@ -20,6 +21,7 @@
 mod contacts;
 pub mod event;
 mod exchange;
+mod keyed;
 mod replies;
 mod sending;
 #[cfg(test)]
@@ -31,6 +33,7 @@ use std::sync::Arc;
 use smr_crypto::IdentityKey;
 use smr_crypto::merkle::Climber;
 use smr_wire::client::{CommandId, EXPIRED_WITHIN_MS, REQUEST_COMMANDS_MAX, TimedCommand, ToContact};
+use smr_wire::idempotency::KeyHeader;
 use smr_wire::{
     Call, ClientId, Command, ReplyProof, Request, RequestNumber, ServiceId, SessionId, Timestamp,
 };
@@ -60,6 +63,8 @@ pub struct Invocation {
     /// Commands without a number, by deadline. Limited by `calls_waiting_max` and `waiting_bytes_max`.
     waiting: VecDeque<Waiting>,
     waiting_bytes: u64,
+    /// Whether a call with a key has come since the session was last checked for it.
+    has_keyed: bool,
     /// Numbered commands without an outcome: at most the window, one opening, and `calls_waiting_max`
     /// repeated ones.
     asked: BTreeMap<CommandId, Asked>,
@@ -110,12 +115,15 @@ struct Caller {
     /// The deadline for the service. It lies earlier, so that the caller learns in time of a command that
     /// expired.
     expires: Timestamp,
+    /// Whether the command begins with the header of an idempotency key.
+    is_keyed: bool,
 }
 
 impl Caller {
     /// A command of this caller in a session that was `opened` at this time.
     fn timed(self, command: Command, opened: Timestamp) -> TimedCommand {
-        TimedCommand { command, deadline_ms: self.expires.since(opened) }
+        let deadline_ms = self.expires.since(opened);
+        if self.is_keyed { keyed::timed(command, deadline_ms) } else { TimedCommand { command, deadline_ms } }
     }
 }
 
@@ -167,6 +175,7 @@ impl Invocation {
             sessions_gone: 0,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
+            has_keyed: false,
             asked: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             exchanges: BTreeMap::new(),
@@ -203,9 +212,13 @@ impl Invocation {
         for event in events {
             match event {
                 Event::Start => self.open_session(),
-                Event::Call { ticket, command } => self.call(ticket, command, self.config.deadline_ms),
+                Event::Call { ticket, command } => {
+                    self.call(self.caller(ticket, self.config.deadline_ms), command);
+                }
                 Event::Again { ticket, unknown } => self.again(ticket, unknown, self.config.deadline_ms),
-                Event::CallWithin { ticket, command, limit_ms } => self.call(ticket, command, limit_ms),
+                Event::CallWithin { ticket, command, limit_ms } => {
+                    self.call(self.caller(ticket, limit_ms), command);
+                }
                 Event::AgainWithin { ticket, unknown, limit_ms } => self.again(ticket, unknown, limit_ms),
                 Event::Contacts(ids) => self.set_contacts(&ids),
                 Event::Moved(contact) => self.contacts.moved(contact),
@@ -247,7 +260,7 @@ impl Invocation {
         self.waiting.is_empty() && self.deadlines.is_empty()
     }
 
-    fn call(&mut self, ticket: Ticket, command: Vec<u8>, limit_ms: u64) {
+    fn call(&mut self, caller: Caller, command: Vec<u8>) {
         let bytes_max = exchange::command_bytes_max(&self.config);
         let bytes = command.len() as u64;
         let failure = if command.len() > bytes_max {
@@ -258,14 +271,15 @@ impl Invocation {
             let waiting = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
             Failure::Overloaded { waiting, bytes: self.waiting_bytes }
         } else {
-            self.enqueue(self.caller(ticket, limit_ms), command);
+            self.enqueue(caller, command);
             return;
         };
-        self.effects.push(Effect::Done { ticket, result: Err(failure) });
+        self.effects.push(Effect::Done { ticket: caller.ticket, result: Err(failure) });
     }
 
     fn enqueue(&mut self, caller: Caller, command: Vec<u8>) {
         self.waiting_bytes += command.len() as u64;
+        self.has_keyed |= caller.is_keyed;
         let place = self.waiting.partition_point(|other| other.caller.deadline <= caller.deadline);
         self.waiting.insert(place, Waiting { caller, command });
     }
@@ -273,7 +287,7 @@ impl Invocation {
     fn caller(&self, ticket: Ticket, limit_ms: u64) -> Caller {
         let limit_ms = limit_ms.clamp(1, DEADLINE_MS_MAX);
         let expires = self.clock.plus_ms(limit_ms - (limit_ms / REPLY_SHARE).min(REPLY_MS_MAX));
-        Caller { ticket, limit_ms, deadline: self.clock.plus_ms(limit_ms), expires }
+        Caller { ticket, limit_ms, deadline: self.clock.plus_ms(limit_ms), expires, is_keyed: false }
     }
 
     fn again(&mut self, ticket: Ticket, unknown: Unknown, limit_ms: u64) {
@@ -286,17 +300,19 @@ impl Invocation {
             self.effects.push(Effect::Done { ticket, result: Err(Failure::Unknown(Box::new(unknown))) });
             return;
         }
-        let caller = self.caller(ticket, limit_ms);
+        let is_keyed = about.session.is_of_0_3() && KeyHeader::split(&unknown.command).is_some();
+        let caller = Caller { is_keyed, ..self.caller(ticket, limit_ms) };
         let command = Command { number: about.number, bytes: unknown.command };
-        let exchange = |opened| Exchange::of_commands(about.session, vec![caller.timed(command, opened)]);
+        let exchange = |timed| Exchange::of_commands(about.session, vec![timed]);
         let exchange = match &mut self.session {
             Session::Open { id, next, opened } if *id == about.session => {
                 // An earlier run of this client may have used the number, so no other command may get it.
                 *next = (*next).max(about.number.next());
-                exchange(*opened)
+                exchange(caller.timed(command, *opened))
             }
-            // The time of its opening is not known.
-            _ => exchange(self.clock).without_deadlines(),
+            // The time of its opening is not known, so the header keeps its deadline.
+            _ if is_keyed => exchange(TimedCommand::with_key(command)),
+            _ => exchange(caller.timed(command, self.clock)).without_deadlines(),
         };
         self.ask(exchange, true, [(about, Some(caller))]);
     }
@@ -352,6 +368,9 @@ impl Invocation {
             return;
         }
         self.leave_old_session();
+        if self.has_keyed {
+            self.check_keyed();
+        }
         self.open_session();
         while let Session::Open { id, next, opened } = self.session {
             let end = self.window_end(id, next);
@@ -428,7 +447,8 @@ impl Invocation {
             let expires = exchange.is_some_and(|exchange| exchange.expires) && !asked.is_repeated;
             let command = self.settle(about, asked).map_or(Vec::new(), |command| command.bytes);
             let (CommandId { session, number }, mut last) = (about, self.last.clone());
-            if left && expires {
+            // A command with a key may have joined one with a later deadline.
+            if left && expires && !caller.is_keyed {
                 let within_ms = caller.expires.plus_ms(EXPIRED_WITHIN_MS).since(self.clock);
                 last = Some(Trouble::Expires { within_ms, last: last.map(Box::new) });
             }

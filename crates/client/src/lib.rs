@@ -23,5 +23,6 @@ pub mod proof;
 pub use config::Config;
 pub use connect::Client;
 pub use invocation::{ContactId, Effect, Event, Invocation, Report, Ticket};
-pub use outcome::{Certified, Failure, Proven, Trouble, Unknown};
+pub use outcome::{Certified, Failure, NO_KEYS, Proven, Trouble, Unknown};
 pub use proof::{ProofCheck, ServiceProofs};
+pub use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL};

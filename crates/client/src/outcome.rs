@@ -14,6 +14,10 @@ use smr_wire::{Hint, Refusal, ReplyProof, RequestNumber, SessionId, Slot};
 
 use smr_transport::untrusted::one_line;
 
+/// Reason of [`Failure::Forbidden`] for a call with an idempotency key, if the service behaves as before
+/// release 0.3.0. The command was never sent.
+pub const NO_KEYS: &str = "it keeps no idempotency keys before release 0.3.0; the command was not sent";
+
 /// An answer of the application, verified by the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Certified {
@@ -56,12 +60,13 @@ pub enum Failure {
     /// Certified: the application failed on the command, in the same way on every replica.
     #[error("{}", fault(.0))]
     Fault(String),
-    /// Certified: the service's list of clients does not allow the command to this client, or its state is
-    /// full. The command has had no effect, and will have none.
+    /// Certified: the service's list of clients does not allow the command to this client, its state is
+    /// full, or it refuses the idempotency key. The command has had no effect, and will have none.
     #[error("the service refuses: {why}")]
     Forbidden {
         /// [`NO_RIGHTS`](smr_wire::client::NO_RIGHTS), [`READS_ONLY`](smr_wire::client::READS_ONLY) or
-        /// [`STATE_FULL`](smr_wire::client::STATE_FULL).
+        /// [`STATE_FULL`](smr_wire::client::STATE_FULL). For a call with a key also
+        /// [`KEY_REUSED`](crate::KEY_REUSED), [`KEYS_FULL`](crate::KEYS_FULL) or [`NO_KEYS`].
         why: &'static str,
     },
     /// Certified: the command had not run when its deadline passed, a little before the end of the call. It
@@ -154,7 +159,7 @@ pub struct Unknown {
     pub session: SessionId,
     /// Number of the command in its session.
     pub number: RequestNumber,
-    /// The command as the application receives it.
+    /// The command as the application receives it, after the header of its idempotency key if it has one.
     pub command: Vec<u8>,
     /// The last obstacle.
     pub last: Option<Trouble>,

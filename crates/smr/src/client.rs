@@ -5,7 +5,10 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 pub use smr_client::connect::BadClient;
-pub use smr_client::{Certified, Client, Config, Failure, Proven, Trouble, Unknown};
+pub use smr_client::{
+    Certified, Client, Config, Failure, IdempotencyKey, KEY_REUSED, KEYS_FULL, NO_KEYS, Proven, Trouble,
+    Unknown,
+};
 pub use smr_crypto::IdentityKey;
 pub use smr_wire::client::{Descriptor, ReplyProof};
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use smr_crypto::PublicKey;
 use smr_wire::Timestamp;
 use smr_wire::client::{Descriptor, EndpointCertificate, FromContact, ToContact};
+use smr_wire::idempotency::KeyHeader;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Stats;
@@ -30,9 +31,13 @@ const SAID_MAX: usize = 1024;
 
 type Done = oneshot::Sender<Result<Proven, Failure>>;
 
+type Asked = oneshot::Sender<Result<(), Failure>>;
+
 /// Orders of a [`super::Client`].
 pub(super) enum Mail {
     Call { command: Vec<u8>, limit_ms: u64, done: Done },
+    Once { header: Box<KeyHeader>, command: Vec<u8>, limit_ms: u64, done: Done },
+    AskForKeys { limit_ms: u64, done: Asked },
     Again { unknown: Unknown, limit_ms: u64, done: Done },
     Close { done: oneshot::Sender<()> },
 }
@@ -48,6 +53,8 @@ pub(super) struct Engine {
     links_made: u64,
     /// Callers whose calls have not ended.
     callers: BTreeMap<Ticket, Done>,
+    /// The same for [`Mail::AskForKeys`].
+    askers: BTreeMap<Ticket, Asked>,
     tickets: u64,
     /// Callers of `close`. While there is one, the engine refuses further calls.
     closers: Vec<oneshot::Sender<()>>,
@@ -84,6 +91,7 @@ impl Engine {
             links: BTreeMap::new(),
             links_made: 0,
             callers: BTreeMap::new(),
+            askers: BTreeMap::new(),
             tickets: 0,
             closers: Vec::new(),
             stats,
@@ -155,10 +163,26 @@ impl Engine {
             Mail::Call { command, limit_ms, done } => {
                 events.push(Event::CallWithin { ticket: self.ticket(done), command, limit_ms });
             }
+            // These two have no event of their own. `Start` makes the step in which they proceed.
+            Mail::Once { header, command, limit_ms, done } => {
+                let ticket = self.ticket(done);
+                self.invocation.call_once(self.now(), ticket, &header, &command, limit_ms);
+                events.push(Event::Start);
+            }
+            Mail::AskForKeys { limit_ms, done } => {
+                self.tickets += 1;
+                self.askers.insert(Ticket(self.tickets), done);
+                self.invocation.ask_for_keys(self.now(), Ticket(self.tickets), limit_ms);
+                events.push(Event::Start);
+            }
             Mail::Again { unknown, limit_ms, done } => {
                 events.push(Event::AgainWithin { ticket: self.ticket(done), unknown, limit_ms });
             }
         }
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp(u64::try_from(self.clock.now().as_millis()).unwrap_or(u64::MAX))
     }
 
     fn ticket(&mut self, done: Done) -> Ticket {
@@ -214,11 +238,11 @@ impl Engine {
         let mut events = events;
         while !events.is_empty() {
             let mut effects = Vec::new();
-            let clock = u64::try_from(self.clock.now().as_millis()).unwrap_or(u64::MAX);
+            let clock = self.now();
             for (contact, _) in self.links.iter().filter(|(_, link)| link.has_received()) {
-                self.invocation.receives(Timestamp(clock), *contact);
+                self.invocation.receives(clock, *contact);
             }
-            self.invocation.step(Timestamp(clock), std::mem::take(&mut events), &mut effects);
+            self.invocation.step(clock, std::mem::take(&mut events), &mut effects);
             for effect in effects {
                 self.act(effect, &mut events);
             }
@@ -232,13 +256,15 @@ impl Engine {
             Effect::Send { contact, frame } => self.send(contact, frame, events),
             Effect::Arm { at } => self.timer = Some(at),
             Effect::Done { ticket, result } => {
-                let result = result.map(|Certified { outcome, slot, number }| {
-                    let (session, proof) = self.invocation.take_proof(ticket).expect("every answer has one");
-                    Proven { outcome, slot, session, number, proof }
-                });
+                // An error of `send` means that the caller has dropped the future.
                 if let Some(done) = self.callers.remove(&ticket) {
-                    // An error means that the caller has dropped the future.
-                    let _gone = done.send(result);
+                    let _gone = done.send(result.map(|Certified { outcome, slot, number }| {
+                        let (session, proof) =
+                            self.invocation.take_proof(ticket).expect("every answer has one");
+                        Proven { outcome, slot, session, number, proof }
+                    }));
+                } else if let Some(done) = self.askers.remove(&ticket) {
+                    let _gone = done.send(result.map(drop));
                 }
             }
             Effect::Report(report) => {
@@ -270,9 +296,9 @@ impl Engine {
 
 fn refuse(mail: Mail) {
     let (done, failure) = match mail {
-        Mail::Call { done, .. } => (done, Failure::Closed),
+        Mail::Call { done, .. } | Mail::Once { done, .. } => (done, Failure::Closed),
         Mail::Again { unknown, done, .. } => (done, Failure::Unknown(Box::new(unknown))),
-        Mail::Close { .. } => return,
+        Mail::AskForKeys { .. } | Mail::Close { .. } => return,
     };
     // An error means that the caller has dropped the future.
     let _gone = done.send(Err(failure));

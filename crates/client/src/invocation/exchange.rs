@@ -120,6 +120,9 @@ impl Exchange {
         clock: Timestamp,
         form: Form,
     ) -> Request {
+        // Without its deadline of 0, the application would receive the header of a key. The service has shown
+        // that it reads deadlines, whatever this contact claims.
+        let form = if form == Form::Plain && has_key(&self.call) { Form::Timed } else { form };
         self.sends = self.sends.saturating_add(1);
         self.connects = 0;
         self.left = true;
@@ -183,6 +186,10 @@ impl Exchange {
     pub(super) fn stays_after(&self, hint: &Hint) -> bool {
         *hint == Hint::Busy && !self.hints.is_multiple_of(BUSY_HINTS)
     }
+}
+
+fn has_key(call: &Call) -> bool {
+    matches!(call, Call::TimedCommands { commands, .. } if commands.iter().any(|timed| timed.keyed().is_some()))
 }
 
 /// The call as contacts read it that know no deadlines.

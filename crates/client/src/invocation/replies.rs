@@ -3,6 +3,7 @@
 use smr_wire::client::{
     CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, STATE_FULL, ToContact,
 };
+use smr_wire::idempotency::{KEY_REUSED, KEYS_FULL, freed_by};
 use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId, Timestamp};
 
 use super::contacts::Link;
@@ -72,7 +73,12 @@ impl Invocation {
         let is_early = self.expired_early(&reply.outcome, asked);
         let command = self.settle(reply.about, asked);
         let is_gone = reply.outcome == Outcome::Refused(Refusal::SessionGone) && is_new;
-        if let (Some(caller), Some(command)) = (asked.caller, command)
+        if let (Some(caller), Some(command)) = (asked.caller, &command)
+            && caller.is_keyed
+            && let Some(earlier) = freed_by(&reply.outcome)
+        {
+            self.replace(earlier, caller, &command.bytes);
+        } else if let (Some(caller), Some(command)) = (asked.caller, command)
             && (is_gone || is_early)
             && !asked.is_repeated
         {
@@ -165,7 +171,7 @@ impl Invocation {
                 Ok(Certified { outcome, slot, number })
             }
             expired if is_expired(&expired) => Err(Failure::Expired),
-            Outcome::Fault(text) => Err([NO_RIGHTS, READS_ONLY, STATE_FULL]
+            Outcome::Fault(text) => Err([NO_RIGHTS, READS_ONLY, STATE_FULL, KEY_REUSED, KEYS_FULL]
                 .into_iter()
                 .find(|why| *why == text)
                 .map_or(Failure::Fault(text), |why| Failure::Forbidden { why })),

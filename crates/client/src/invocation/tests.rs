@@ -1,3 +1,5 @@
+mod keyed;
+
 use super::*;
 use crate::outcome::{Certified, Lie};
 use smr_crypto::threshold::ServiceSignature;

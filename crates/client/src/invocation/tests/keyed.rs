@@ -1,0 +1,94 @@
+use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL, freed};
+
+use super::*;
+use crate::outcome::NO_KEYS;
+
+const LATER: SessionId = SessionId::opened(Slot(1), SessionId::INDEX_MIN_0_3);
+
+fn later(number: u64) -> CommandId {
+    CommandId { session: LATER, number: RequestNumber(number) }
+}
+
+impl Bench {
+    /// A client whose service keeps keys, and whose contact claims to read no deadlines.
+    fn keyed() -> Bench {
+        let mut bench = Bench::new(Config::default(), 1);
+        bench.step([Event::Start]);
+        bench.connect_all();
+        bench.open_later();
+        bench
+    }
+
+    fn open_later(&mut self) {
+        let about = self.requests().last().map(|(_, request)| opening(request)).unwrap();
+        self.certify(A, 1, &[(about, Outcome::Opened(LATER))]);
+    }
+
+    fn call_once(&mut self) {
+        let header = KeyHeader::new(IdempotencyKey::of(b"a"), 0);
+        self.client.call_once(Timestamp(self.clock), Ticket(1), &header, b"pay", 10_000);
+        self.step([]);
+    }
+
+    /// The number and header of the one command that was sent last.
+    fn sent(&self) -> (u64, KeyHeader) {
+        let (_, request) = self.requests().pop().unwrap();
+        let Call::TimedCommands { commands, .. } = request.call else { panic!("{request:?}") };
+        let (header, command) = commands[0].keyed().unwrap();
+        assert_eq!(command, b"pay");
+        (commands[0].command.number.0, header)
+    }
+
+    fn failure(&self) -> Failure {
+        let failure = |effect: &Effect| match effect {
+            Effect::Done { result, .. } => result.clone().err(),
+            _ => None,
+        };
+        self.effects.iter().find_map(failure).unwrap()
+    }
+}
+
+#[test]
+fn a_service_before_0_3_0_gets_no_key_until_a_new_session_shows_its_upgrade() {
+    let mut bench = Bench::timed(Config::default(), 1);
+    bench.call_once();
+    assert_eq!((bench.failure(), bench.requests().len()), (Failure::Forbidden { why: NO_KEYS }, 0));
+    bench.clock += 61_000;
+    bench.call_once();
+    bench.open_later();
+    assert_eq!(bench.sent().1.deadline_ms, 9000);
+}
+
+#[test]
+fn a_freed_key_is_taken_over_under_a_new_number() {
+    let mut bench = Bench::keyed();
+    bench.call_once();
+    let (_, first) = bench.sent();
+    bench.certify(A, 2, &[(later(1), freed(at(5)))]);
+    assert_eq!(bench.sent(), (2, KeyHeader { replaces: at(5), ..first }));
+}
+
+#[test]
+fn a_refused_key_is_a_failure_after_which_the_command_has_not_run() {
+    let mut bench = Bench::keyed();
+    for (number, why) in (1..).zip([KEY_REUSED, KEYS_FULL]) {
+        bench.call_once();
+        bench.certify(A, 2, &[(later(number), Outcome::Fault(why.into()))]);
+        assert_eq!(bench.failure(), Failure::Forbidden { why });
+    }
+}
+
+#[test]
+fn a_command_keeps_its_key_when_it_is_asked_for_again_also_by_another_run_of_the_client() {
+    let mut bench = Bench::keyed();
+    bench.call_once();
+    let (_, first) = bench.sent();
+    bench.pass(10_000);
+    let Failure::Unknown(unknown) = bench.failure() else { panic!("{:?}", bench.failure()) };
+    for (mut bench, deadline_ms) in [(bench, 37_000), (Bench::open(Config::default(), 1), first.deadline_ms)]
+    {
+        bench.step([Event::Again { ticket: Ticket(2), unknown: (*unknown).clone() }]);
+        bench.connect_all();
+        assert_eq!(bench.sent(), (1, KeyHeader { deadline_ms, ..first }));
+    }
+}
