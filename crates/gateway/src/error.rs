@@ -1,7 +1,7 @@
 //! Reasons why a call has no answer, and their forms in HTTP and gRPC.
 
 use axum::http::StatusCode;
-use smr_client::Failure;
+use smr_client::{Failure, KEY_REUSED, KEYS_FULL};
 use smr_wire::Refusal;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
@@ -62,8 +62,8 @@ impl From<&Failure> for Error {
         let code = match failure {
             Failure::Refused(Refusal::SessionGone | Refusal::Stale) => {
                 return Code::Unknown.because(
-                    "the command may have run, and the service no longer has its outcome; a repeat will \
-                     not know more, so ask the service what it holds",
+                    "the command may have run, and its session no longer has its outcome; if a repeat with the \
+                     same idempotency key knows no more, ask the service what it holds",
                 );
             }
             Failure::Refused(Refusal::TooLarge) => {
@@ -73,6 +73,8 @@ impl From<&Failure> for Error {
             Failure::Unknown(_) | Failure::Abandoned => Code::Unknown,
             Failure::Fault(_) => Code::Fault,
             Failure::Expired => Code::Expired,
+            Failure::Forbidden { why: KEY_REUSED } => Code::KeyReused,
+            Failure::Forbidden { why: KEYS_FULL } => return Code::Busy.because(failure.to_string()),
             Failure::Forbidden { .. } | Failure::Unwelcome { .. } => Code::Forbidden,
             Failure::TooLarge { .. } => Code::TooLarge,
             Failure::Refused(Refusal::Full)

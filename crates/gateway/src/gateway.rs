@@ -8,19 +8,20 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use smr_app::usage::Usage;
 use smr_client::connect::BadClient;
-use smr_client::{Client, Failure, Proven};
+use smr_client::{Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
 use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::budget::Budget;
 use crate::error::{Code, Error};
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
-use crate::windows::{Place, SESSIONS, WINDOW, Windows};
+use crate::sessions::{Ended, Sessions};
+use crate::windows::{Place, Windows};
 use crate::words::command_of;
 
 /// The deadline of a call that names none.
@@ -33,7 +34,7 @@ pub struct Gateway {
     pub(crate) config: Config,
     pub(crate) client: ClientId,
     pub(crate) bodies: Budget,
-    sessions: Vec<Client>,
+    sessions: Sessions,
     /// The last known `command_bytes_max`.
     limit: AtomicU32,
     /// The lock lets one thread at a time read the source.
@@ -51,11 +52,9 @@ impl Gateway {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn connect(config: Config, key: impl Fn() -> IdentityKey) -> Result<Gateway, BadClient> {
-        let settings = smr_client::Config { window: WINDOW, ..smr_client::Config::default() };
-        let connect = |_| Client::connect(config.descriptor.clone(), key(), settings.clone());
         Ok(Gateway {
             client: ClientId(key().public()),
-            sessions: (0..SESSIONS).map(connect).collect::<Result<_, _>>()?,
+            sessions: Sessions::connect(config.descriptor.clone(), key)?,
             state: Mutex::new(State { keys: Keys::new(config.keys), windows: Windows::default() }),
             began: Instant::now(),
             bodies: Budget::default(),
@@ -72,6 +71,23 @@ impl Gateway {
     pub fn following(mut self, source: impl Fn() -> Option<u32> + Send + Sync + 'static) -> Gateway {
         *self.source.get_mut() = Some(Arc::new(source));
         self
+    }
+
+    /// Lets the service keep idempotency keys for [`KeyLimits::kept`] too, in place of its `idempotency_ms`.
+    #[must_use]
+    pub fn naming_the_time_of_keys(mut self) -> Gateway {
+        self.sessions.kept = Some(self.config.keys.kept);
+        self
+    }
+
+    /// Whether the service behaves as under release 0.3.0, and so keeps idempotency keys; see
+    /// [`smr_client::Client::follows_0_3`].
+    ///
+    /// # Errors
+    /// The service has opened no session within `limit`.
+    pub fn follows_0_3(&self, limit: Duration) -> impl Future<Output = Result<bool, Failure>> + use<> {
+        let client = self.sessions.client(0).clone();
+        async move { client.follows_0_3(limit).await }
     }
 
     pub(crate) async fn command_bytes_max(&self) -> u32 {
@@ -122,8 +138,7 @@ impl Gateway {
 
     /// Gives each session back when its calls have ended.
     pub(crate) async fn close(&self) {
-        let closing = self.sessions.iter().cloned().map(|session| async move { session.close().await });
-        closing.collect::<JoinSet<()>>().join_all().await;
+        self.sessions.close().await;
     }
 
     /// A contact drops a request that is too large without an outcome, with all commands in it. A repeat is
@@ -160,13 +175,13 @@ impl Gateway {
         let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?;
         let (session, work) = if let Some(earlier) = earlier {
             match &*earlier.outcome.borrow() {
-                Some(Err(Failure::Unknown(unknown))) => (earlier.session, Work::Again((**unknown).clone())),
+                Some(ended) if ended.is_in_doubt() => (earlier.session, Work::Again(Box::new(ended.clone()))),
                 _ => return Ok(Accepted::Joined(earlier.clone())),
             }
         } else {
             let full = || Code::Busy.because("commands in progress leave no room for this one; call later");
             let place = state.windows.take(&command).ok_or_else(full)?;
-            (place.session, Work::First(place, command))
+            (place.session, Work::First(place))
         };
         let (done, outcome) = watch::channel(None);
         let attempt = Attempt { session, outcome };
@@ -174,31 +189,30 @@ impl Gateway {
             state.keys.begin(key, digest, attempt.clone());
         }
         let gateway = Arc::clone(self);
-        tokio::spawn(async move { gateway.conclude(key, gateway.ask(session, work, limit).await, &done) });
+        tokio::spawn(async move {
+            let ended = match work {
+                Work::Again(earlier) => gateway.sessions.ask_again(session, *earlier, command, limit).await,
+                Work::First(place) => {
+                    let ended = gateway.sessions.call(session, key, command, limit).await;
+                    gateway.state().windows.release(place);
+                    ended
+                }
+            };
+            gateway.conclude(key, ended, &done);
+        });
         Ok(Accepted::Began(attempt))
     }
 
-    async fn ask(&self, session: usize, work: Work, limit: Duration) -> Outcome {
-        match work {
-            Work::Again(unknown) => self.sessions[session].ask_again_within(unknown, limit).await,
-            Work::First(place, command) => {
-                let outcome = self.sessions[session].call_within(command, limit).await;
-                self.state().windows.release(place);
-                outcome
-            }
-        }
-    }
-
     /// Publishes an outcome under the lock, so that a repeat sees the key and its attempt in one state.
-    fn conclude(&self, key: Option<Key>, outcome: Outcome, done: &watch::Sender<Option<Outcome>>) {
+    fn conclude(&self, key: Option<Key>, ended: Ended, done: &watch::Sender<Option<Ended>>) {
         let mut state = self.state();
         if let Some(key) = key {
-            match &outcome {
+            match &ended.outcome {
                 Err(failure) if !failure.may_have_executed() => state.keys.forget(key),
-                _ => state.keys.end(key, size_of_content(&outcome), self.began.elapsed()),
+                outcome => state.keys.end(key, size_of_content(outcome), self.began.elapsed()),
             }
         }
-        done.send_replace(Some(outcome));
+        done.send_replace(Some(ended));
     }
 
     /// The state, without the keys whose time is over.
@@ -256,8 +270,6 @@ struct State {
     windows: Windows,
 }
 
-type Outcome = Result<Proven, Failure>;
-
 enum Accepted {
     /// The attempt ends by the caller's deadline.
     Began(Attempt),
@@ -266,25 +278,25 @@ enum Accepted {
 }
 
 enum Work {
-    First(Place, Vec<u8>),
-    /// The command keeps its number, so it needs no place.
-    Again(smr_client::Unknown),
+    First(Place),
+    /// The command keeps its number or has ended, so it needs no place.
+    Again(Box<Ended>),
 }
 
 #[derive(Clone)]
 struct Attempt {
     session: usize,
-    outcome: watch::Receiver<Option<Outcome>>,
+    outcome: watch::Receiver<Option<Ended>>,
 }
 
 impl Attempt {
     async fn answer(mut self) -> Result<Proven, Error> {
-        let outcome = self.outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
-        outcome.unwrap_or(Err(Failure::Abandoned)).map_err(|failure| Error::from(&failure))
+        let ended = self.outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
+        ended.map_or(Err(Failure::Abandoned), |ended| ended.outcome).map_err(|failure| Error::from(&failure))
     }
 }
 
-fn size_of_content(outcome: &Outcome) -> usize {
+fn size_of_content(outcome: &Result<Proven, Failure>) -> usize {
     match outcome {
         Ok(proven) => proven.outcome.len(),
         Err(Failure::Unknown(unknown)) => unknown.command.len(),

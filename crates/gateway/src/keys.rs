@@ -1,9 +1,13 @@
 //! The table of idempotency keys. It keeps a key while its call runs, and for a fixed time afterwards. A full
 //! table refuses new keys: dropping an old one would let its command run twice.
+//!
+//! From release 0.3.0 on, the service keeps the keys too. This table still answers the repeats that come to
+//! the same gateway, and it alone has the keys of reads without a slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+pub(crate) use smr_client::IdempotencyKey as Key;
 use smr_crypto::Digest;
 
 use crate::error::{Code, Error};
@@ -84,15 +88,6 @@ pub struct KeyLimits {
     pub kept: Duration,
     /// Size from which new keys are refused. The outcomes of calls that run then are still stored.
     pub bytes_max: usize,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Key(Digest);
-
-impl Key {
-    pub(crate) fn of(text: &[u8]) -> Key {
-        Key(Digest::of("SMRCLOUD-GATEWAY-KEY", &[text]))
-    }
 }
 
 struct Entry<T> {

@@ -2,7 +2,7 @@
 //! verifies each reply for them.
 //!
 //! ```text
-//!   server -> routes -> admission -> json | grpc -> gateway -> smr_client::Client, one for each session
+//!   server -> routes -> admission -> json | grpc -> gateway -> sessions, an smr_client::Client each
 //!               |          `- budget of all bodies     |- keys (pure): is this call a repeat?
 //!               `- standard: health, reflection        `- windows (pure): which session has room for it?
 //! ```
@@ -19,6 +19,7 @@ mod proof;
 mod protocol;
 mod routes;
 mod server;
+mod sessions;
 mod standard;
 mod unread;
 mod unsent;

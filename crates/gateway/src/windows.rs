@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use smr_crypto::Digest;
 use smr_wire::client::SESSION_WINDOW_MAX;
 
-/// Half of the sessions that a service gives to one key. The rest is for the gateway that follows this one.
+/// Half of the sessions that a service gives to one key. The rest is for other gateways with that key.
 pub(crate) const SESSIONS: usize = 8;
 
 /// The share of one verb.

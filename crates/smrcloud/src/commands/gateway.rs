@@ -10,6 +10,7 @@ use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use smr_gateway::{Config, KeyLimits};
+use smr_node::files;
 use smr_plan::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
 use smr_wire::{ClientId, ServiceId};
 use tokio::net::TcpListener;
@@ -27,20 +28,29 @@ pub(crate) struct Gateway {
     /// The IP address and port for callers. With port 0, the system chooses one.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     listen: SocketAddr,
-    /// Call with the client key in this file, which `smrcloud key FILE` makes. Without a key, the gateway is
-    /// a new client after each start.
+    /// Call with the client key in this file, which `smrcloud key FILE` makes. Without a key, the gateway
+    /// uses gateway.key in the home of smrcloud, and makes it at its first start.
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
     /// Keep an idempotency key for this long after its call has ended, at most 7d. A number alone is seconds.
-    #[arg(long, value_name = "TIME", default_value = "5m")]
+    /// Without it, the gateway keeps a key for 5m, and the service for its setting `idempotency_ms`.
+    #[arg(long, value_name = "TIME")]
     #[arg(value_parser = duration(KEYS_FOR), allow_hyphen_values = true)]
-    keys_for: Duration,
-    /// Room for idempotency keys and their replies, such as 1G. A number alone is MiB. While it is full,
-    /// calls with a new key are refused.
+    keys_for: Option<Duration>,
+    /// Memory of the gateway for idempotency keys and their replies, such as 1G. A number alone is MiB.
+    /// While it is full, calls with a new key are refused.
     #[arg(long = "keys-mib", value_name = "SIZE", default_value = "512MiB")]
     #[arg(value_parser = size(KEYS_ROOM), allow_hyphen_values = true)]
     keys_bytes: usize,
 }
+
+/// The client key of all gateways without `--key`, in the home.
+const KEY_FILE: &str = "gateway.key";
+
+const KEPT: Duration = Duration::from_secs(300);
+
+/// Time for which the gateway waits to learn whether the service keeps idempotency keys.
+const FIRST_SESSION: Duration = Duration::from_hours(24);
 
 const KEYS_FOR: Quantity =
     Quantity { kind: Kind::Duration, bare: Some(SECOND_MS), range: SECOND_MS..=7 * DAY_MS, example: "5m" };
@@ -59,7 +69,16 @@ struct Ready {
 impl Gateway {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let config = self.config(Callee::find(&self.service)?);
-        let key = ClientKey::of(self.key.as_deref())?;
+        let key = match &self.key {
+            Some(file) => ClientKey::of(Some(file))?,
+            None => key_in_home().or_else(|trouble| {
+                output.warning(&format!(
+                    "idempotency keys do not hold across a restart of this gateway; give it --key FILE. It calls \
+                     with a new client key, because it cannot keep one: {trouble}"
+                ));
+                ClientKey::fresh()
+            })?,
+        };
         // Each connection is a file. If the limit stays low, further callers wait.
         let files = getrlimit(Resource::Nofile);
         let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
@@ -84,7 +103,7 @@ impl Gateway {
             usages: callee.builtin().map_or(&[], |builtin| builtin.usages),
             descriptor: callee.descriptor,
             command_bytes_max: callee.command_bytes_max,
-            keys: KeyLimits { kept: self.keys_for, bytes_max: self.keys_bytes },
+            keys: KeyLimits { kept: self.keys_for.unwrap_or(KEPT), bytes_max: self.keys_bytes },
         }
     }
 
@@ -110,11 +129,31 @@ impl Gateway {
         let (name_or_file, service) = (self.service.clone(), config.descriptor.service);
         let gateway = smr_gateway::Gateway::connect(config, || key.identity()).map_err(Trouble::new)?;
         let gateway = gateway.following(move || command_bytes_max(&name_or_file, service));
+        let gateway = if self.keys_for.is_some() { gateway.naming_the_time_of_keys() } else { gateway };
+        let keeps_keys = gateway.follows_0_3(FIRST_SESSION);
+        tokio::spawn(async move {
+            if keeps_keys.await == Ok(false) {
+                output.warning(
+                    "the service behaves as before release 0.3.0, so idempotency keys live only in the memory of \
+                     this gateway: after its restart or at another gateway, a repeat runs again. `smrcloud up` \
+                     upgrades the service",
+                );
+            }
+        });
         output.event(&ready, |Ready { name, listen, .. }| {
             format!("{name}: HTTP and gRPC at http://{listen}; Ctrl-C ends the gateway")
         })?;
         Ok((gateway, listener))
     }
+}
+
+/// Idempotency keys belong to a client key, so a gateway needs the same one after a restart.
+fn key_in_home() -> Result<ClientKey, Trouble> {
+    let home = services::home()?;
+    if !home.path().exists() {
+        files::private_dir(home.path()).map_err(Trouble::new)?;
+    }
+    Ok(ClientKey::read_or_make(&home.path().join(KEY_FILE))?.0)
 }
 
 /// The limit of `service` in its record or descriptor file as it is now.

@@ -1,5 +1,7 @@
 //! `smrcloud gateway` in front of a real service, over HTTP and gRPC.
 
+mod exactly_once;
+
 use std::convert::Infallible;
 use std::io::{BufRead, BufReader};
 use std::pin::Pin;

@@ -1,0 +1,118 @@
+//! The gateway's sessions with the service, and the ways in which a command gets there.
+
+use std::sync::{Mutex, OnceLock};
+use std::time::{Duration, Instant};
+
+use smr_client::connect::BadClient;
+use smr_client::{Client, Failure, NO_KEYS, Proven};
+use smr_crypto::IdentityKey;
+use smr_wire::{Descriptor, Refusal};
+use tokio::task::JoinSet;
+
+use crate::keys::Key;
+use crate::windows::{SESSIONS, WINDOW};
+
+/// All sessions but the first open at their first use. Gateways with one client key share its sessions.
+pub(crate) struct Sessions {
+    descriptor: Descriptor,
+    clients: [OnceLock<Client>; SESSIONS],
+    /// A copy of the client key for each session that is not open yet.
+    spare_keys: Mutex<Vec<IdentityKey>>,
+    /// Time for which the service is to keep idempotency keys, unless its own setting holds.
+    pub(crate) kept: Option<Duration>,
+}
+
+/// The end of an attempt at a command.
+#[derive(Clone, Debug)]
+pub(crate) struct Ended {
+    pub(crate) outcome: Result<Proven, Failure>,
+    /// The idempotency key, if the service has received it with the command.
+    pub(crate) key: Option<Key>,
+}
+
+impl Sessions {
+    pub(crate) fn connect(
+        descriptor: Descriptor,
+        key: impl Fn() -> IdentityKey,
+    ) -> Result<Sessions, BadClient> {
+        let clients: [OnceLock<Client>; SESSIONS] = Default::default();
+        let first = connect(&descriptor, key())?;
+        clients[0].get_or_init(|| first);
+        let spare_keys = Mutex::new((1..SESSIONS).map(|_| key()).collect());
+        Ok(Sessions { descriptor, clients, spare_keys, kept: None })
+    }
+
+    pub(crate) fn client(&self, session: usize) -> &Client {
+        self.clients[session].get_or_init(|| {
+            let key = self.spare_keys.lock().expect("nothing panics under this lock").pop();
+            connect(&self.descriptor, key.expect("each session has one"))
+                .expect("the first session connected")
+        })
+    }
+
+    /// Sends a command, with its key if the service keeps keys.
+    pub(crate) async fn call(
+        &self,
+        session: usize,
+        key: Option<Key>,
+        command: Vec<u8>,
+        limit: Duration,
+    ) -> Ended {
+        let (client, began) = (self.client(session), Instant::now());
+        if let Some(key) = key {
+            match client.call_once_within(key, self.kept, command.clone(), limit).await {
+                Err(Failure::Forbidden { why: NO_KEYS }) => {}
+                outcome => return Ended { outcome, key: Some(key) },
+            }
+        }
+        Ended { outcome: client.call_within(command, limit.saturating_sub(began.elapsed())).await, key: None }
+    }
+
+    /// Asks for the outcome of a command whose `earlier` attempt [is in doubt](Ended::is_in_doubt): first
+    /// under its number, and under its key if the session has lost it.
+    pub(crate) async fn ask_again(
+        &self,
+        session: usize,
+        earlier: Ended,
+        command: Vec<u8>,
+        limit: Duration,
+    ) -> Ended {
+        let (client, began, Ended { mut outcome, key }) = (self.client(session), Instant::now(), earlier);
+        if let Err(Failure::Unknown(unknown)) = outcome {
+            outcome = client.ask_again_within(*unknown, limit).await;
+        }
+        if let Some(key) = key.filter(|_| is_lost(&outcome)) {
+            match client
+                .call_once_within(key, self.kept, command, limit.saturating_sub(began.elapsed()))
+                .await
+            {
+                // That says nothing about the earlier attempt.
+                Err(failure) if !failure.may_have_executed() => {}
+                later => outcome = later,
+            }
+        }
+        Ended { outcome, key }
+    }
+
+    /// Gives each session back when its calls have ended.
+    pub(crate) async fn close(&self) {
+        let open = self.clients.iter().filter_map(OnceLock::get).cloned();
+        open.map(|client| async move { client.close().await }).collect::<JoinSet<()>>().join_all().await;
+    }
+}
+
+impl Ended {
+    /// Whether the service may know more about the command.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        matches!(self.outcome, Err(Failure::Unknown(_))) || (self.key.is_some() && is_lost(&self.outcome))
+    }
+}
+
+fn is_lost(outcome: &Result<Proven, Failure>) -> bool {
+    matches!(outcome, Err(Failure::Refused(Refusal::SessionGone | Refusal::Stale)))
+}
+
+fn connect(descriptor: &Descriptor, key: IdentityKey) -> Result<Client, BadClient> {
+    let settings = smr_client::Config { window: WINDOW, ..smr_client::Config::default() };
+    Client::connect(descriptor.clone(), key, settings)
+}
