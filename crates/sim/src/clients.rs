@@ -1,6 +1,8 @@
 //! Simulated clients: the invocation of production with a random workload, and the history of calls and
 //! answers.
 
+mod keyed;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
@@ -11,6 +13,7 @@ use smr_replica::Genesis;
 use smr_wire::client::{ProofKind, WIRE_VERSION};
 use smr_wire::{ClientId, FromContact, ServiceId, Timestamp, ToContact};
 
+use self::keyed::Role;
 use crate::careless::{self, CARELESS};
 use crate::history::{Ask, BankOp, Op, Record};
 use crate::rng::Rng;
@@ -46,6 +49,7 @@ pub(crate) enum Notice {
 
 struct Client {
     index: usize,
+    role: Role,
     invocation: Invocation,
     service: ServiceId,
     rng: Rng,
@@ -130,15 +134,20 @@ impl Clients {
         known: &KnownKey,
         rng: &mut Rng,
     ) -> Clients {
+        let mut identity = [0; 32];
         let client = |index: usize| {
-            let mut rng = rng.fork();
-            let key = IdentityKey::from_seed(&rng.bytes32()).known_to(verifier.clone());
+            let (mut rng, role) = (rng.fork(), Role::of(setting, index));
+            if role != Role::Repeater {
+                identity = rng.bytes32();
+            }
+            let key = IdentityKey::from_seed(&identity).known_to(verifier.clone());
             let proofs = Arc::new(Proofs { scheme: setting.scheme, key: known.clone() });
             let seed = rng.bytes32();
             let invocation =
                 Invocation::new(setting.client_config.clone(), genesis.service(), key, proofs, &seed);
             Client {
                 index,
+                role,
                 invocation: invocation.expect("valid settings"),
                 service: genesis.service(),
                 left: setting.commands,
@@ -251,6 +260,8 @@ impl Clients {
     /// The agreed time at which the call of a written value or a deposit ends. Such commands are unique.
     pub(crate) fn ends(&self, caller: &ClientId, command: &[u8]) -> Option<Timestamp> {
         let client = self.clients.iter().find(|client| client.invocation.client() == *caller)?;
+        // A repeat with a later deadline may run in place of a call with a key.
+        let client = Some(client).filter(|client| client.role == Role::Plain)?;
         let is_it = |record: &&Record| record.client == client.index && record.command() == command;
         let record = self.history.iter().find(is_it)?;
         Some(START.plus_ms(record.asked_us / 1000 + client.limit_ms))
@@ -303,6 +314,10 @@ impl Clients {
         own.call(ask, now_us, history);
     }
 
+    pub(crate) fn repeat(&mut self, client: usize, now_us: u64) {
+        self.clients[client].repeat(now_us, &mut self.history);
+    }
+
     pub fn id(&self, client: usize) -> ClientId {
         self.clients[client].invocation.client()
     }
@@ -336,8 +351,11 @@ impl Notice {
 impl Client {
     fn ask(&mut self, now_us: u64, history: &mut Vec<Record>) {
         self.left -= 1;
-        self.asked += 1;
         self.next_ask_us = now_us + self.rng.within(0, self.pause_us_max);
+        if self.role == Role::Repeater {
+            return self.repeat(now_us, history);
+        }
+        self.asked += 1;
         let ask = match &self.teller {
             Some(_) => self.draw_bank(),
             None if self.is_careless && now_us > CARELESS_FROM_US && self.rng.chance(300) => {
@@ -351,6 +369,10 @@ impl Client {
 
     fn call(&mut self, ask: Ask, now_us: u64, history: &mut Vec<Record>) {
         let record = Record { client: self.index, ask, asked_us: now_us, answer: None };
+        if self.role != Role::Plain {
+            history.push(record);
+            return self.call_once(history.len() - 1, now_us, history);
+        }
         let ticket = Ticket(self.asked);
         self.in_flight.insert(ticket, history.len());
         let command = record.command();
@@ -447,7 +469,9 @@ impl Client {
                     if let Some(teller) = &mut self.teller {
                         teller.hears(&history[place].ask, &answer);
                     }
-                    history[place].answer = Some((now_us, answer));
+                    if self.role == Role::Plain || keyed::is_first(&history[place], &answer) {
+                        history[place].answer = Some((now_us, answer));
+                    }
                 }
                 Effect::Report(report) => self.notices.push(Notice::Reported(report)),
                 Effect::Disconnect(_) => {}

@@ -39,6 +39,9 @@ pub struct Setting {
     pub clients: usize,
     /// Number of commands of each client.
     pub commands: usize,
+    /// Whether calls have idempotency keys. Each second client then has the identity of the one before, and
+    /// only repeats the calls of that one, in a session of its own.
+    pub keyed: bool,
     /// Maximum pause of a client between two commands, in microseconds.
     pub pause_us_max: u64,
     /// Whether a client knows only its nearest replica, instead of all.
@@ -77,6 +80,7 @@ impl Setting {
             config: hasty_config(),
             clients: 3,
             commands: 300,
+            keyed: false,
             pause_us_max: 2_000,
             near: false,
             handshake_round_trips: 0,

@@ -487,10 +487,10 @@ fn call(call: &Call) -> String {
         Call::Open { .. } => "opens a session".into(),
         Call::Close { .. } => "closes its session".into(),
         Call::Commands { .. } | Call::TimedCommands { .. } => {
-            let describe = |(_, command): (_, &smr_wire::Command)| {
-                format!("#{} {}", command.number, text(&command.bytes))
+            let describe = |((_, command), bytes): ((_, &smr_wire::Command), _)| {
+                format!("#{} {}", command.number, text(bytes))
             };
-            call.commands().map(describe).collect::<Vec<_>>().join(", ")
+            call.commands().zip(call.contents()).map(describe).collect::<Vec<_>>().join(", ")
         }
     }
 }

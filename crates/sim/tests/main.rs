@@ -5,6 +5,7 @@ mod cost;
 mod finishing;
 mod frozen;
 mod healing;
+mod idempotency;
 mod members;
 mod model;
 mod model_lanes;

@@ -180,6 +180,12 @@ impl World {
         self.serve_client(client);
     }
 
+    /// Lets a client repeat a call of the one before it; see [`Setting::keyed`](super::Setting::keyed).
+    pub fn repeat(&mut self, client: usize) {
+        self.clients.repeat(client, self.now_us);
+        self.serve_client(client);
+    }
+
     /// Separates `island` from all other hosts, and drops undelivered messages across the boundary. Returns
     /// their number.
     pub fn isolate(&mut self, island: &[Party]) -> usize {
