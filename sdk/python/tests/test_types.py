@@ -143,8 +143,8 @@ def test_handlers_of_text_are_declared_as_before(
 
     @app.command("c WORD")
     @as_json
-    def c(ctx: Context, supplied: Seat, word: str) -> object:
-        return word
+    def c(ctx: Context, supplied: Seat, word: str) -> Context:
+        return ctx
 
     host.serve(app)
     assert (host.declaration.version, host.declaration.reads_samples) == (1, False)

@@ -31,7 +31,8 @@ class Annotations:
         self.parameters = [each for each in parameters[has_context:] if each.kind is not each.VAR_KEYWORD]
         self.result = signature.return_annotation
         self._globals = _globals(function)
-        self._scope = scope
+        # A function of a module does not see the names of the place that declares it.
+        self._scope = scope if "<locals>" in getattr(function, "__qualname__", "") else {}
 
     def resolve(self, annotation: object) -> Any:
         if annotation is ABSENT:

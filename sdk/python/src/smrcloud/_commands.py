@@ -29,6 +29,7 @@ class Command:
         self.arguments: list[_Argument] = []
         self.result: JsonType | None = None
         self._handler = handler
+        self._is_decorated = hasattr(handler, "__wrapped__")
         self._annotations = Annotations(handler, scope)
         self._parameters = self._annotations.parameters
         self._has_usage = bool(declared.usage)
@@ -45,7 +46,7 @@ class Command:
         result = self._annotations.resolve(self._annotations.result)
         named = {f"parameter `{each.name}`": types[each.name] for _, each in bound} | {"its result": result}
         # A decorator may supply parameters, so the words need not be those of the signature.
-        is_supplied = hasattr(self._handler, "__wrapped__") and self._mismatch(bound) is not None
+        is_supplied = self._is_decorated and self._mismatch(bound) is not None
         used = [each for _, each in bound] + [each for each in self._parameters if not _is_optional(each)]
         has_types = not is_supplied and not all(accepts_text(types[each.name]) for each in used)
         self._check_resolved(named, is_strict=has_types or not self._has_usage)
@@ -54,7 +55,7 @@ class Command:
                 raise TypeError(f"{self._place}: {mismatch}")
             self.arguments = [self._argument(word, each, types[each.name]) for word, each in bound]
         if not is_reply(result):
-            self.result = json_type(result, f"{self._place}, its result")
+            self._resolve_result(result)
 
     def call(self, ctx: Context, start: pb.Start) -> object:
         if not self.arguments:
@@ -106,6 +107,14 @@ class Command:
                 if is_strict:
                     raise TypeError(message)
                 print(f"warning: {message}; it counts as text", file=sys.stderr)
+
+    def _resolve_result(self, annotation: object) -> None:
+        try:
+            self.result = json_type(annotation, f"{self._place}, its result")
+        except TypeError:
+            # A decorator may write the result as text, and a program of version 0.2.0 had no other way.
+            if not self._is_decorated or self.arguments or not self._has_usage:
+                raise
 
     def _argument(self, word: str, parameter: Parameter, annotation: object) -> "_Argument":
         place = f"{self._place}, parameter `{parameter.name}`"
