@@ -134,7 +134,7 @@ export type Command = readonly string[] | Uint8Array;
 export interface CallOptions {
   /** For all attempts together. The default is 30,000. */
   deadlineMs?: number;
-  /** One gateway process runs the command at most once for each key. The default is a new UUID. */
+  /** Gateways with one client key run the command at most once for each key. The default is a new UUID. */
   idempotencyKey?: string;
   proof?: boolean;
 }
@@ -155,7 +155,7 @@ export type ErrorCode = (typeof NOT_RUN)[number] | "fault" | "unknown" | (string
 export class CallError extends Error {
   override readonly name = "CallError";
   readonly code: ErrorCode;
-  /** After `unknown`, a call with this key is safe as long as the gateway has not restarted. */
+  /** After `unknown`, a call with this key is safe at a gateway with the same client key, until it expires. */
   readonly idempotencyKey: string;
 
   constructor(message: string, details: { code: ErrorCode; idempotencyKey: string; cause?: unknown }) {

@@ -26,7 +26,7 @@ class Fault(CallError):
 
 
 class Unknown(CallError):
-    """The command may have run. The same gateway process runs it at most once under the same key."""
+    """The command may have run. Gateways with one client key run it at most once under the same key."""
 
 
 _BY_CODE: dict[str, type[CallError]] = {

@@ -44,7 +44,7 @@ class Client:
     """A client of one gateway. Threads may share it.
 
     It repeats a call only after `busy`, not before `Retry-After`, and until the deadline. A lost connection
-    raises `Unknown`, since a restarted gateway has forgotten the idempotency key and would run the command
+    raises `Unknown`, since the next gateway may have another client key, and would then run the command
     again.
     """
 
