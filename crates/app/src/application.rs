@@ -4,6 +4,7 @@
 //! every replica to the same state and the same replies. Therefore an application keeps its state behind
 //! [`smr_uds::sync`] locks, awaits nothing else, and takes time and random numbers only from its [`Context`].
 
+pub mod declared;
 mod named_timers;
 
 use std::fmt;
@@ -17,6 +18,7 @@ use smr_wire::{ClientId, Timestamp};
 
 use crate::state::{Chunk, Cut, Further, State, Timer, TimerChanges, Transaction};
 use crate::timers::{ListFull, Timers, Unnamed};
+use declared::{Declared, Origin};
 
 pub use crate::place::Place;
 pub use crate::state::RestoreError;
@@ -40,7 +42,26 @@ pub trait Application: Send + Sync + 'static {
     ///
     /// The application refuses malformed commands in its reply. For commands that people type, see
     /// [`crate::text`].
-    fn execute(&self, ctx: &Context, command: &[u8]) -> impl Future<Output = Vec<u8>> + Send;
+    fn execute(&self, ctx: &Context, command: &[u8]) -> impl Future<Output = Vec<u8>> + Send {
+        let commands = self.commands().expect("an application must implement `execute` or `commands`");
+        async move { commands.execute(self, ctx, command).await }
+    }
+
+    /// The declared commands, if the application has them; see `smr::Commands`. It then must not implement
+    /// [`Application::execute`], and needs neither [`Application::only_reads`] nor
+    /// [`Application::frees_space`].
+    fn commands(&self) -> Option<&dyn Declared<Self>> {
+        None
+    }
+
+    /// Checks whether the application would take `command`, without executing it. The trial before a release
+    /// asks this for each pending command. By default, only declared commands are checked.
+    ///
+    /// # Errors
+    /// The reason for which it would be refused.
+    fn check_command(&self, command: &[u8], origin: Origin) -> Result<(), String> {
+        self.commands().map_or(Ok(()), |commands| commands.check(command, origin))
+    }
 
     /// Whether each command is a transaction. An atomic application keeps all its state in the containers of
     /// [`Application::state`]. The answer must be constant. By default, an application is not atomic.

@@ -24,7 +24,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 
 pub use crate::application::JsonNumbers;
 use crate::application::{
-    Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable,
+    Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable, declared,
 };
 use crate::state::{Chunk, Damaged, State, Taken};
 use crate::timers::Timers;
@@ -32,7 +32,7 @@ use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
 pub use kept::{HostState, Waiting, without_waiting};
-pub use meter::{Measured, Meter};
+pub use meter::{Failed, Measured, Meter};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
@@ -235,7 +235,7 @@ impl<A: Application> AnyHost for Host<A> {
     fn reads_at_rest(&self, command: &[u8]) -> bool {
         let application = &self.0.application;
         let reads = || application.read_at_rest(command).is_some() && application.only_reads(command);
-        catch_unwind(AssertUnwindSafe(reads)).unwrap_or(false)
+        !command.starts_with(declared::MARK) && catch_unwind(AssertUnwindSafe(reads)).unwrap_or(false)
     }
 
     fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
@@ -780,15 +780,18 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
     let Some(Begun { context, activity, atomic }) = begins else { return Ok(Vec::new()) };
     let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
+    if declared::is_undeclared(&*application, &context, command) {
+        return Ok(declared::UNDECLARED.to_vec());
+    }
     if let Some(atomic) = atomic {
-        if !watched(&activity, async { allowed.includes(&*application, command) }).await {
+        if !watched(&activity, async { allowed.includes(&*application, &context, command) }).await {
             return Err(CommandFault::ReadsOnly);
         }
         return Ok(atomic.execute(&*application, &context, &activity).await);
     }
     let mut is_refused = false;
     let run = async {
-        is_refused = !allowed.includes(&*application, command);
+        is_refused = !allowed.includes(&*application, &context, command);
         if is_refused { Vec::new() } else { application.execute(&context, command).await }
     };
     let reply = watched(&activity, run).await;

@@ -4,6 +4,7 @@
 //! - [`state`]: containers that write their own checkpoints;
 //! - [`text`]: a convention for commands that people type; [`usage`]: builds such a command from shell
 //!   arguments;
+//! - [`declared`]: what the host knows of declared commands;
 //! - [`host`]: admits decided commands to the deterministic scheduler in slot order, takes and restores
 //!   snapshots;
 //! - [`reply_room`]: bounds the bytes of the replies of one slot;
@@ -52,6 +53,7 @@ mod timers;
 pub mod usage;
 mod writes;
 
+pub use application::declared::{self, Origin};
 pub use application::{Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable};
 pub use host::{
     AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,
@@ -59,4 +61,4 @@ pub use host::{
     SlotRules, SlotWork, Strategy, WhichCommand,
 };
 pub use state::Timer;
-pub use writes::Write;
+pub use writes::{Write, note_failure};

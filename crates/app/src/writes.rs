@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -26,6 +26,8 @@ struct Inner {
     writes: Mutex<Vec<Write>>,
     /// Whether the command tried to read an entry on which replicas differ.
     met_differing: AtomicBool,
+    /// Why the command has failed. It is local, so replicas do not compare it.
+    failure: OnceLock<String>,
 }
 
 thread_local! {
@@ -42,6 +44,10 @@ impl Writes {
 
     pub(crate) fn all(&self) -> MutexGuard<'_, Vec<Write>> {
         self.0.writes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.0.failure.get().map(String::as_str)
     }
 
     pub(crate) fn met_differing(&self) -> bool {
@@ -81,6 +87,15 @@ pub(crate) fn note_unreadable() {
             inner.met_differing.store(true, Ordering::Relaxed);
         }
     });
+}
+
+/// Notes why the command that this thread executes fails, for [`Meter::failed`](crate::host::Meter::failed).
+/// Returns `false` if no command runs, or it has failed already. A panic hook may call it.
+#[doc(hidden)]
+#[must_use]
+pub fn note_failure(traceback: &str) -> bool {
+    let running = RUNNING.try_with(|running| running.try_borrow().ok()?.clone()).ok().flatten();
+    running.is_some_and(|Writes(inner)| inner.failure.set(traceback.to_owned()).is_ok())
 }
 
 /// Adds bytes to a hash. It is fast and equal on all machines, and finds accidents, not forgeries.

@@ -105,10 +105,15 @@ pub(crate) fn log_panics() {
         let thread = thread::current();
         let at = panic.location().map(ToString::to_string).unwrap_or_default();
         let (thread, words) = (thread.name().unwrap_or("unnamed"), words(panic.payload()));
-        error!(%thread, %at, %words, "a thread panicked");
         // Made only if the environment asks for it; it has no untrusted text.
-        let backtrace = Backtrace::capture();
-        if backtrace.status() == BacktraceStatus::Captured {
+        let backtrace = Some(Backtrace::capture()).filter(|it| it.status() == BacktraceStatus::Captured);
+        let frames = backtrace.as_ref().map(ToString::to_string).unwrap_or_default();
+        // The panic of a command is logged when its slot ends, with its verb.
+        if cfg!(panic = "unwind") && smr_app::note_failure(&format!("panicked at {at}:\n{words}\n{frames}")) {
+            return;
+        }
+        error!(%thread, %at, %words, "a thread panicked");
+        if let Some(backtrace) = backtrace {
             let _ = writeln!(io::stderr(), "{backtrace}");
         }
     }));

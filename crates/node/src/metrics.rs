@@ -2,6 +2,7 @@
 
 pub(crate) mod answer_times;
 pub mod command_times;
+mod failures;
 pub mod memory;
 pub mod slot_times;
 

@@ -53,7 +53,12 @@ fn main() {
 fn measure(language: &str) {
     let dir = PathBuf::from(format!("{}/../../sdk/{language}/.build", env!("CARGO_MANIFEST_DIR")));
     let mut echo = Echo::start(&dir.join("echo"));
-    let launch = Launch { command: vec![dir.join("stub").into()], dir, transport: Transport::Unix };
+    let launch = Launch {
+        command: vec![dir.join("stub").into()],
+        dir,
+        transport: Transport::Unix,
+        builds: smr_remote::Builds::One,
+    };
     let mut stub = Hosted::new(|config, sink| Remote::start(launch).unwrap().host(config, sink).unwrap());
     let (stub_id, echo_id) = (stub.execute(["pid".to_owned()]).parse().unwrap(), echo.process.id().unwrap());
     row(language, || {

@@ -8,9 +8,11 @@ use crate::limits::{OPERATIONS_MAX, READ_BYTES_MAX};
 /// A rule that a command has broken. The texts reach the log, so they contain no keys or values.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum Broken {
-    /// An exception or panic, in the words of the application.
-    #[error("{0}")]
-    Failed(String),
+    /// An exception or panic, in the words of the application, and the name of its type.
+    #[error("{traceback}")]
+    Failed { traceback: String, exception: String },
+    #[error("its result is not valid JSON: {0}")]
+    Result(String),
     #[error("it asked for an operation that the container does not have, or that this host does not know")]
     Unknown,
     #[error("it locked `{0}` while it held a lock of it; lock several keys in one call")]

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use smr_app::host::ATOMIC_NEEDS_STATE;
+use smr_commands::{Builds, Commands, Others};
 use smr_proto::v1::container::Kind;
-use smr_proto::v1::{Container, Declaration};
+use smr_proto::v1::{Command, Container, Declaration, Parameter};
 
-use crate::commands::{Commands, Others};
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 
-/// The versions of the protocol. The second one adds `atomic`.
-const VERSIONS: RangeInclusive<u32> = 1..=2;
+/// The versions of the protocol. The second one adds `atomic`, the third typed commands and migrations.
+const VERSIONS: RangeInclusive<u32> = 1..=3;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Declared {
@@ -32,9 +32,18 @@ pub(crate) enum Keeper {
 }
 
 impl Declared {
-    pub(crate) fn new(declaration: Declaration) -> Result<Declared, String> {
-        let Declaration { version, name, commands, containers, has_fallback, own_memory, atomic, .. } =
-            declaration;
+    pub(crate) fn new(declaration: Declaration, builds: Builds) -> Result<Declared, String> {
+        let Declaration {
+            version,
+            name,
+            commands,
+            containers,
+            has_fallback,
+            own_memory,
+            atomic,
+            schemas,
+            ..
+        } = declaration;
         if !VERSIONS.contains(&version) {
             let latest = VERSIONS.end();
             return Err(format!("its SDK speaks version {version} of the protocol, and smrcloud {latest}"));
@@ -48,14 +57,36 @@ impl Declared {
         check_name(&name)?;
         let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
         check_containers(&containers, keeper)?;
-        let others = if has_fallback { Others::Passed } else { Others::Refused };
+        let others = match (has_fallback, version) {
+            (false, _) => Others::Refused,
+            (true, ..=2) => Others::AllPassed,
+            (true, _) => Others::Passed,
+        };
+        let (commands, schemas) =
+            (commands.into_iter().map(command).collect(), schemas.into_iter().collect());
         Ok(Declared {
             name,
-            commands: Commands::new(&commands, others)?,
+            commands: Commands::new(smr_commands::Declaration { commands, schemas, others, builds })?,
             containers,
             keeper,
             is_atomic: atomic,
         })
+    }
+}
+
+fn command(declared: Command) -> smr_commands::Command {
+    let Command { usage, reads_only, frees_space, parameters, result_schema, is_private, description } =
+        declared;
+    let parameter = |Parameter { name, schema }| smr_commands::Parameter { name, schema };
+    let parameters = parameters.into_iter().map(parameter).collect();
+    smr_commands::Command {
+        usage,
+        parameters,
+        result_schema,
+        description,
+        reads_only,
+        frees_space,
+        is_private,
     }
 }
 
@@ -90,13 +121,13 @@ mod tests {
     fn a_declaration_that_the_host_cannot_follow_is_refused_with_the_reason() {
         let containers = vec![Container { name: "slots".to_owned(), ..Container::default() }];
         let good = Declaration { version: 1, name: "a".to_owned(), containers, ..Declaration::default() };
-        assert_eq!(Declared::new(good.clone()).unwrap().keeper, Keeper::Host);
+        assert_eq!(Declared::new(good.clone(), Builds::One).unwrap().keeper, Keeper::Host);
         let refusal = |change: fn(&mut Declaration)| {
             let mut declaration = good.clone();
             change(&mut declaration);
-            Declared::new(declaration).unwrap_err()
+            Declared::new(declaration, Builds::One).unwrap_err()
         };
-        assert!(refusal(|it| it.version = 3).contains("version 3"));
+        assert!(refusal(|it| it.version = 4).contains("version 4"));
         assert!(
             refusal(|it| (it.atomic, it.own_memory) = (true, true)).contains("an atomic application must")
         );

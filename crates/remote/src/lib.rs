@@ -10,11 +10,9 @@
 //! applications use. The process only computes what lies between two operations of a command.
 
 mod broken;
-mod commands;
 mod declaration;
 mod dispatcher;
 mod host;
-mod json;
 pub mod limits;
 mod link;
 mod note;
@@ -27,3 +25,4 @@ pub mod trial;
 pub use host::Remote;
 pub use note::Note;
 pub use process::{Launch, StartError, Transport};
+pub use smr_commands::Builds;

@@ -14,10 +14,6 @@ pub const READ_BYTES_MAX: usize = 64 << 20;
 /// Largest number of a counter. JavaScript has no exact numbers above it.
 pub const COUNT_MAX: u64 = (1 << 53) - 1;
 
-/// Most digits of a stored JSON number, written without an exponent. Python reads integers of up to 4,300.
-/// All replicas must have the same value.
-pub const NUMBER_DIGITS_MAX: usize = 4096;
-
 /// Most commands, and most containers, of an application.
 pub const DECLARED_MAX: usize = 1024;
 

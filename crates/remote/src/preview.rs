@@ -41,7 +41,9 @@ impl Previewed {
     pub(crate) fn deduct(self, step: &mut Step) -> Result<Option<v1::Result>, Broken> {
         if !step.operations.starts_with(&self.performed) {
             return Err(match step.end.take() {
-                Some(End::Failure(why)) => Broken::Failed(why),
+                Some(End::Failure(traceback)) => {
+                    Broken::Failed { traceback, exception: step.failure_type.clone() }
+                }
                 _ => Broken::Preview,
             });
         }

@@ -9,6 +9,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use std::{fmt, io};
 
+use smr_commands::Builds;
 use smr_proto::v1::{FromApplication, FromHost};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
@@ -29,6 +30,8 @@ pub struct Launch {
     pub dir: PathBuf,
     /// How it reaches the host.
     pub transport: Transport,
+    /// Whether other replicas run other code.
+    pub builds: Builds,
 }
 
 /// The connection between an application and its host.
@@ -79,7 +82,9 @@ impl Process {
             ended = group.ended() => Err(format!("{} before it called `run` of its SDK", end(ended))),
             () = sleep(ANSWER_TIMEOUT) => Err(format!("it has not called `run` of its SDK within {ANSWER_TIMEOUT:?}")),
         };
-        match attached.and_then(|(declaration, stream)| Ok((Declared::new(declaration)?, stream))) {
+        match attached
+            .and_then(|(declaration, stream)| Ok((Declared::new(declaration, launch.builds)?, stream)))
+        {
             Ok((declared, stream)) => Ok((Process { group, stream }, declared)),
             Err(why) => Err(StartError { why, output: group.last_output().await }),
         }

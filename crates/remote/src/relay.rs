@@ -4,15 +4,17 @@
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use smr_app::declared::{self, Executing};
+use smr_app::host::JsonNumbers;
 use smr_app::state::State;
-use smr_app::{Application, Context, RestoreError};
+use smr_app::{Application, Context, Origin, RestoreError};
+use smr_commands::{Arguments, Builds, Call, Handler, json};
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
-use smr_proto::v1::{Nothing, Start, from_host};
+use smr_proto::v1::{Nothing, Start, from_host, start};
 
 use crate::broken::Broken;
-use crate::commands::Call;
 use crate::declaration::{Declared, Keeper};
 use crate::link::{Link, Progress};
 use crate::preview::Previewed;
@@ -39,6 +41,7 @@ impl Relay {
     async fn run(&self, ctx: &Context, call: Call) -> Result<Vec<u8>, Broken> {
         let mut run = Run::new(&self.containers, &self.declared, ctx, &call);
         let mut remote = self.link.open(ctx.place().clone());
+        let form = call.form;
         let mut turn = Turn::Start(start(ctx, call));
         loop {
             let (mut answer, mut previewed) = (remote.send(turn), Previewed::default());
@@ -58,11 +61,30 @@ impl Relay {
             }
             turn = match step.end {
                 None => Turn::Result(result.ok_or(Broken::Unknown)?),
-                Some(End::Reply(reply)) => return Ok(reply),
-                Some(End::Failure(why)) => return Err(Broken::Failed(why)),
-                Some(End::Result(_) | End::Converted(_)) => return Err(Broken::Unknown),
+                Some(End::Reply(reply)) => return Ok(form.reply(reply)),
+                Some(End::Result(value)) => {
+                    let stored = json::canonical(value.as_bytes(), JsonNumbers::Exact);
+                    return stored.map_err(|error| Broken::Result(error.to_string()));
+                }
+                Some(End::Failure(traceback)) => {
+                    return Err(Broken::Failed { traceback, exception: step.failure_type });
+                }
+                Some(End::Converted(_)) => return Err(Broken::Unknown),
             };
         }
+    }
+
+    /// Ends a command with a fault, which names the exception if all replicas have the same name for it.
+    fn fault(&self, ctx: &Context, broken: &Broken) -> Vec<u8> {
+        if let Broken::Failed { exception, .. } = broken
+            && ctx.has_rules_of_0_3_0()
+            && self.declared.commands.builds() == Builds::One
+            && let Some(reply) = declared::raised(exception)
+        {
+            (self.failed)(broken.to_string());
+            return reply;
+        }
+        self.fail(broken.to_string())
     }
 
     /// Ends the command or snapshot as a panic does, but without the message and backtrace of this program.
@@ -72,24 +94,36 @@ impl Relay {
     }
 }
 
+impl declared::Declared<Relay> for Relay {
+    fn execute<'a>(&'a self, _: &'a Relay, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
+        Box::pin(async move {
+            match self.declared.commands.call(ctx, command) {
+                Ok(call) => self.run(ctx, call).await.unwrap_or_else(|broken| self.fault(ctx, &broken)),
+                Err(reply) => reply,
+            }
+        })
+    }
+
+    fn only_reads(&self, ctx: &Context, command: &[u8]) -> bool {
+        self.declared.commands.only_reads(ctx, command)
+    }
+
+    fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {
+        self.declared.commands.frees_space(ctx, command)
+    }
+
+    fn check(&self, command: &[u8], origin: Origin) -> Result<(), String> {
+        self.declared.commands.check(command, origin)
+    }
+}
+
 impl Application for Relay {
-    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
-        match self.declared.commands.call(command) {
-            Ok(call) => self.run(ctx, call).await.unwrap_or_else(|broken| self.fail(broken.to_string())),
-            Err(why) => format!("error: {why}").into_bytes(),
-        }
+    fn commands(&self) -> Option<&dyn declared::Declared<Relay>> {
+        Some(self)
     }
 
     fn atomic(&self) -> bool {
         self.declared.is_atomic
-    }
-
-    fn only_reads(&self, command: &[u8]) -> bool {
-        self.declared.commands.call(command).ok().is_none_or(|call| call.reads_only)
-    }
-
-    fn frees_space(&self, command: &[u8]) -> bool {
-        self.declared.commands.call(command).is_ok_and(|call| call.frees_space)
     }
 
     fn state(&self) -> Option<&State> {
@@ -119,13 +153,13 @@ fn start(ctx: &Context, Call { handler, arguments, .. }: Call) -> Start {
     let mut seed = vec![0; 32];
     ctx.rng().fill(&mut seed);
     let (caller, now_ms, decided_ms) = (ctx.caller().0.0.to_vec(), ctx.now().0, ctx.decided().0);
-    Start {
-        handler: Some(handler),
-        arguments,
-        caller,
-        now_ms,
-        decided_ms,
-        seed,
-        typed_arguments: String::new(),
-    }
+    let handler = match handler {
+        Handler::Command(index) => start::Handler::Command(index),
+        Handler::Fallback(command) => start::Handler::Raw(command),
+    };
+    let (arguments, typed_arguments) = match arguments {
+        Arguments::Words(words) => (words, String::new()),
+        Arguments::Typed(object) => (Vec::new(), object),
+    };
+    Start { handler: Some(handler), arguments, typed_arguments, caller, now_ms, decided_ms, seed }
 }

@@ -6,16 +6,15 @@ use std::ops::Bound;
 use smr_app::host::JsonNumbers;
 use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Table, VALUE_BYTES_MAX, Whole};
 use smr_app::text::{Words, write_word};
-use smr_app::{Context, Timer};
+use smr_app::{Context, Origin, Timer};
+use smr_commands::{Call, json};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::operation::Operation;
 use smr_proto::v1::{self, Entry, ListTimers, Scan, SetTimer, Spawn};
 use smr_wire::Timestamp;
 
 use crate::broken::Broken;
-use crate::commands::Call;
 use crate::declaration::Declared;
-use crate::json;
 use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
 
 type Bytes = Vec<u8>;
@@ -232,7 +231,7 @@ impl<'a> Run<'a> {
         }
         command.pop();
         // Its reply is dropped, so a later refusal would go unnoticed.
-        self.declared.commands.call(&command).map_err(Broken::Refused)?;
+        self.declared.commands.check(&command, Origin::Program).map_err(Broken::Refused)?;
         Ok(command)
     }
 

@@ -212,6 +212,8 @@ struct Executing {
     /// The agreed time of the slot.
     time: Timestamp,
     lookups: Vec<idempotency::Lookup>,
+    /// The version under which the slot runs.
+    version: Version,
 }
 
 impl Replica {

@@ -46,6 +46,9 @@
 //! - time and chance come from [`Context`];
 //! - nothing depends on the order of a `HashMap`, an address in memory, the environment or the process.
 //!
+//! [`Commands`] declares commands with typed arguments and results, in place of `execute`. The service then
+//! has `help`, an HTTP route for each command, and an OpenAPI document.
+//!
 //! # State
 //!
 //! Tables, cells and counters are locked entry by entry, and are checkpointed by themselves. Their values are
@@ -116,6 +119,8 @@
 #[cfg(feature = "client")]
 pub mod client;
 #[cfg(feature = "service")]
+mod commands;
+#[cfg(feature = "service")]
 pub mod testing;
 
 #[doc(hidden)]
@@ -124,6 +129,10 @@ pub use smr_crypto::PublicKey;
 pub use smr_stored::stored;
 pub use smr_wire::{ClientId, Timestamp};
 
+#[cfg(feature = "service")]
+pub use commands::{Command, Commands, Handler, Refusal};
+#[cfg(feature = "service")]
+pub use smr_app::declared::{Declared, Origin};
 #[cfg(feature = "service")]
 pub use smr_app::state::{Cell, Counter, State, Table};
 #[cfg(feature = "service")]

@@ -180,6 +180,15 @@ impl<A: Application> Service<A> {
         self.call_as(SOMEONE, command)
     }
 
+    /// Executes a [declared](crate::Commands) command with a JSON `object` of named arguments, as the gateway
+    /// does.
+    ///
+    /// # Panics
+    /// As [`Service::call`].
+    pub fn call_named(&mut self, verb: &str, object: &str) -> Reply {
+        self.call(smr_commands::form::named(verb, object))
+    }
+
     /// Executes a command of this client, which [`smr_app::Context::caller`] returns.
     ///
     /// # Panics

@@ -102,7 +102,12 @@ impl Packed {
         };
         let mut command = program::command_line(&program::this());
         command.push(LAUNCH.into());
-        let remote = Remote::start(Launch { command, dir: files.path().to_owned(), transport });
+        let remote = Remote::start(Launch {
+            command,
+            dir: files.path().to_owned(),
+            transport,
+            builds: smr_remote::Builds::One,
+        });
         let remote = Arc::new(remote.map_err(|error| NodeError::Application(error.to_string()))?);
         let (kept, _) = self.started.get_or_init(|| (remote.clone(), files));
         Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))

@@ -24,6 +24,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("app", 3),
     ("client", 3),
     ("replica", 4),
+    ("commands", 4),
     ("serial", 4),
     ("predict", 4),
     ("node", 5),

@@ -10,10 +10,10 @@ use std::task::Poll;
 use borsh::BorshDeserialize;
 use smr_wire::Slot;
 
-use super::meter::{Measured, Meter};
+use super::meter::{Failed, Measured, Meter};
 use super::pending::PendingCommand;
 use super::{CommandFault, CommandOutcome};
-use crate::application::Place;
+use crate::application::{Place, declared};
 use crate::writes::{Recording, Write, Writes, hashed};
 
 /// A command that a thread executes, and its last operation.
@@ -162,6 +162,12 @@ impl Activity {
         });
     }
 
+    pub(super) fn report_failure(&self, meter: &dyn Meter) {
+        if let Some(traceback) = self.writes.failure() {
+            meter.failed(Failed { word: self.word(), slot: self.block, traceback });
+        }
+    }
+
     /// A hash of the outcome and the writes.
     pub(super) fn hash(&self) -> u64 {
         let Place { slot, position, path, .. } = self.place();
@@ -188,12 +194,17 @@ impl Activity {
     /// The first word, if the command is text. The rest may be confidential.
     fn word(&self) -> &str {
         let command = &self.pending.command;
-        let command = &command[..command.len().min(WORD_BYTES_MAX + 1)];
-        let end = command.iter().position(u8::is_ascii_whitespace).unwrap_or(command.len());
-        let word = str::from_utf8(&command[..end]).unwrap_or_default();
-        let is_plain = word.len() <= WORD_BYTES_MAX && word.chars().all(|char| char.is_ascii_graphic());
-        if is_plain { word } else { "" }
+        first_word(command).or_else(|| first_word(command.strip_prefix(declared::MARK)?)).unwrap_or_default()
     }
+}
+
+#[inline]
+fn first_word(command: &[u8]) -> Option<&str> {
+    let command = &command[..command.len().min(WORD_BYTES_MAX + 1)];
+    let end = command.iter().position(u8::is_ascii_whitespace).unwrap_or(command.len());
+    let word = &command[..end];
+    let is_plain = word.len() <= WORD_BYTES_MAX && word.iter().all(u8::is_ascii_graphic);
+    if is_plain { str::from_utf8(word).ok() } else { None }
 }
 
 /// Executes `command`, and notes its polls and writes in `activity`.

@@ -21,7 +21,7 @@ use smr_wire::client::{ERROR_PREFIX, is_error};
 
 use super::Correction;
 use super::activity::{Activity, watched};
-use crate::application::{Application, Committed, Context, Unavailable};
+use crate::application::{Application, Committed, Context, Unavailable, declared};
 use crate::state::{Effects, Further, Interrupt, Transaction, lock_key};
 use crate::timers::Timers;
 
@@ -61,7 +61,11 @@ impl Atomic {
     ) -> Pin<Box<impl Future<Output = Vec<u8>> + Send>> {
         let command = &activity.pending().command;
         let attempt = move || async move {
-            let access = if application.only_reads(command) { Access::Read } else { Access::Write };
+            let access = if declared::only_reads(application, context, command) {
+                Access::Read
+            } else {
+                Access::Write
+            };
             let run = application.execute(context, command);
             Some((access, Transaction::attempt(access, context.now(), run).await))
         };

@@ -1,6 +1,6 @@
 //! Measurements of commands. They differ between replicas, and no decision depends on them.
 
-use smr_wire::ClientId;
+use smr_wire::{ClientId, Slot};
 
 use crate::application::Place;
 
@@ -17,6 +17,23 @@ pub trait Meter: Send + Sync + std::fmt::Debug {
     fn started(&self, place: &Place, caller: ClientId, command: &[u8]) {
         let _ = (place, caller, command);
     }
+
+    /// A command has failed in a slot that is now complete. It may also be a spawned or delayed one.
+    fn failed(&self, command: Failed<'_>) {
+        let _ = command;
+    }
+}
+
+/// A command for which [`note_failure`](crate::note_failure) was called.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Failed<'a> {
+    /// Its first word. Empty if the command is not text.
+    pub word: &'a str,
+    /// The slot in whose block it ran.
+    pub slot: Slot,
+    /// The reason, in any number of lines.
+    pub traceback: &'a str,
 }
 
 /// A command that has ended.

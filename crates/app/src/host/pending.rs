@@ -4,7 +4,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::ClientId;
 
 use super::times::Times;
-use crate::application::{Application, Place};
+use crate::application::{Application, Context, Place, declared};
 
 /// A pending command with its client and position.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -36,11 +36,14 @@ pub(super) enum Allowed {
 }
 
 impl Allowed {
-    pub(super) fn includes(self, application: &impl Application, command: &[u8]) -> bool {
+    pub(super) fn includes(self, application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
         match self {
             Allowed::All => true,
-            Allowed::ReadingOrFreeing => application.only_reads(command) || application.frees_space(command),
-            Allowed::Reading => application.only_reads(command),
+            Allowed::ReadingOrFreeing => {
+                declared::only_reads(application, ctx, command)
+                    || declared::frees_space(application, ctx, command)
+            }
+            Allowed::Reading => declared::only_reads(application, ctx, command),
         }
     }
 }

@@ -327,6 +327,9 @@ impl ExecutionQueue {
             let whole = self.entering.is_empty() || self.open.len() > 1;
             if whole && self.open.front().is_some_and(OpenSlot::is_over) {
                 return self.open.pop_front().map(|mut slot| {
+                    if let Some(meter) = &self.meter {
+                        slot.activities.iter().for_each(|activity| activity.report_failure(&**meter));
+                    }
                     let results = self.recent.add(slot.slot, std::mem::take(&mut slot.activities));
                     Act::Report(slot.report(results))
                 });
@@ -414,7 +417,7 @@ impl ExecutionQueue {
     fn begin(&mut self, work: SlotWork, rules: SlotRules) {
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
         let Rulings { stops, corrections, deadlines, readers } = rulings;
-        let SlotRules { over_limit, json_numbers } = rules;
+        let SlotRules { over_limit, json_numbers, .. } = rules;
         self.compares = deadlines.is_some();
         let times = |position| {
             deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })

@@ -34,13 +34,15 @@ pub struct SlotRules {
     pub over_limit: BTreeSet<u32>,
     /// Applies to all commands in the block of the slot, also to those that an earlier slot has decided.
     pub json_numbers: JsonNumbers,
+    /// Whether this replica is known to have executed the slot before. It changes no result.
+    pub is_replay: bool,
 }
 
 impl SlotRules {
     /// The rules of a slot while the state is within its limit.
     #[must_use]
     pub fn new(json_numbers: JsonNumbers) -> SlotRules {
-        SlotRules { over_limit: BTreeSet::new(), json_numbers }
+        SlotRules { json_numbers, ..SlotRules::default() }
     }
 }
 

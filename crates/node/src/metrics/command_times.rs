@@ -7,7 +7,11 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use smr_app::CommandOutcome;
-use smr_app::host::{Measured, Meter};
+use smr_app::declared::fault_in;
+use smr_app::host::{Failed, Measured, Meter};
+use smr_wire::Slot;
+
+use super::failures::FailureLog;
 
 /// Most verbs with figures of their own.
 const VERBS_MAX: usize = 64;
@@ -69,12 +73,15 @@ impl CommandTimes {
     /// Counts a command. Any client can choose its first word, which may be confidential or wrong. So a word
     /// becomes a verb only if it looks like one, and once a command with it has succeeded.
     fn add(&mut self, word: &str, outcome: &CommandOutcome, repeats: u32, took_us: u64) {
-        let is_refusal =
-            matches!(outcome, CommandOutcome::Answer(reply) if smr_wire::client::is_error(reply));
+        let (is_refusal, is_fault) = match outcome {
+            CommandOutcome::Answer(reply) if !smr_wire::client::is_error(reply) => (false, false),
+            CommandOutcome::Answer(reply) if fault_in(reply).is_none() => (true, false),
+            _ => (false, true),
+        };
         let verb = match self.verbs.get_mut(word) {
             Some(verb) => verb,
             None => {
-                let is_done = !is_refusal && matches!(outcome, CommandOutcome::Answer(_));
+                let is_done = !is_refusal && !is_fault;
                 let is_plain = |byte: u8| byte.is_ascii_alphabetic() || b"-_.".contains(&byte);
                 let is_verb = !word.is_empty() && word.bytes().all(is_plain) && is_done;
                 let name = if is_verb && self.verbs.len() < VERBS_MAX { word } else { OTHERS };
@@ -83,7 +90,7 @@ impl CommandTimes {
         };
         verb.count += 1;
         verb.refusals += u64::from(is_refusal);
-        verb.faults += u64::from(matches!(outcome, CommandOutcome::Fault(_)));
+        verb.faults += u64::from(is_fault);
         verb.repeats += u64::from(repeats);
         verb.total_us += took_us;
         verb.buckets[LATENCY_BOUNDS_US.partition_point(|bound| *bound < took_us)] += 1;
@@ -117,11 +124,17 @@ impl VerbTimes {
 pub(crate) struct CommandMeter {
     started: Instant,
     times: Mutex<CommandTimes>,
+    failures: Mutex<FailureLog>,
 }
 
 impl CommandMeter {
     pub(crate) fn new() -> CommandMeter {
-        CommandMeter { started: Instant::now(), times: Mutex::default() }
+        CommandMeter { started: Instant::now(), times: Mutex::default(), failures: Mutex::default() }
+    }
+
+    /// Failures up to this slot are in the log already.
+    pub(crate) fn note_replay(&self, slot: Slot) {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).note_replay(slot);
     }
 
     /// Notes how many commands compute now, and how many wait for each table.
@@ -145,6 +158,10 @@ impl Meter for CommandMeter {
 
     fn ended(&self, Measured { word, outcome, repeats, took_us, .. }: Measured<'_>) {
         self.times().add(word, outcome, repeats, took_us);
+    }
+
+    fn failed(&self, command: Failed<'_>) {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).write(command);
     }
 }
 

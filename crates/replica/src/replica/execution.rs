@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use smr_app::declared::fault_in;
 use smr_app::reply_room::ReplyRoom;
 use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork};
 use smr_consensus::batch::{EntryBody, SystemEntry};
@@ -87,13 +88,15 @@ impl Replica {
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
         let mut rules = SlotRules::new(self.system.version.json_numbers());
         rules.over_limit = over_limit;
+        rules.is_replay = self.replaying.witness.commands(slot, &seed).is_some();
         let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
         let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
+        let version = self.system.version;
         self.executing.insert(
             slot,
-            Executing { batch: batch.digest(), members, history: seed, settled, time, lookups },
+            Executing { batch: batch.digest(), members, history: seed, settled, time, lookups, version },
         );
         self.execute(work, rules);
         let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
@@ -254,14 +257,14 @@ impl Replica {
         results: Vec<u64>,
     ) {
         // The slot may belong to a state that was replaced meanwhile.
-        let Some(Executing { batch, members, history, settled, time, lookups }) =
+        let Some(Executing { batch, members, history, settled, time, lookups, version }) =
             self.executing.remove(&slot)
         else {
             return;
         };
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
-        let mut members = self.end_members(slot, members, outcomes, late);
+        let mut members = self.end_members(slot, version, members, outcomes, late);
         let copies = self.end_keys(time, lookups, &mut members);
         self.system.sessions.end_slot(slot);
         if !members.is_empty() {
@@ -286,16 +289,17 @@ impl Replica {
     fn end_members(
         &mut self,
         slot: Slot,
+        version: Version,
         members: Vec<Member>,
         outcomes: Vec<Option<CommandOutcome>>,
         late: Vec<LateOutcome>,
     ) -> Vec<Member> {
         let waits: Vec<bool> = outcomes.iter().map(Option::is_none).collect();
-        let mut own = outcomes.into_iter().flatten().map(outcome_of);
+        let mut own = outcomes.into_iter().flatten().map(|outcome| outcome_of(outcome, version));
         let mut woken = Vec::new();
         for late in late {
             let (client, about) = self.key_of(slot, &members, &late);
-            let outcome = outcome_of(late.outcome);
+            let outcome = outcome_of(late.outcome, version);
             self.system.sessions.ended(about.session, about.number, &outcome, &self.config);
             let ran = Some((late.slot, late.position));
             woken.push(Member { client, about, state: MemberState::Ended(outcome), ran });
@@ -396,9 +400,12 @@ impl Commands {
     }
 }
 
-fn outcome_of(outcome: CommandOutcome) -> Outcome {
+fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
     match outcome {
-        CommandOutcome::Answer(bytes) => Outcome::Answer(bytes),
+        CommandOutcome::Answer(bytes) => match fault_in(&bytes) {
+            Some(fault) if version >= Version::V0_3_0 => Outcome::Fault(fault),
+            _ => Outcome::Answer(bytes),
+        },
         CommandOutcome::Fault(fault) => Outcome::Fault(fault.to_string()),
     }
 }

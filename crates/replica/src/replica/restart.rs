@@ -118,6 +118,7 @@ impl Replica {
                 settled: Vec::new(),
                 time,
                 lookups: Vec::new(),
+                version: self.system.version,
             },
         );
         self.execute(work, SlotRules::new(self.system.version.json_numbers()));

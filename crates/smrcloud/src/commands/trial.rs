@@ -60,7 +60,8 @@ impl Try {
             cases.extend(cases_in(path)?);
         }
         let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
-        let launch = Launch { command: self.command, dir: ".".into(), transport };
+        let launch =
+            Launch { command: self.command, dir: ".".into(), transport, builds: smr_remote::Builds::One };
         let mut trial = Trial::start(launch, show_note).map_err(trouble)?;
         if self.interleave {
             trial.interleave();

@@ -231,6 +231,9 @@ impl Execution {
                             since: Instant::now(),
                         });
                     }
+                    if rules.is_replay {
+                        self.runtime.metrics.commands.note_replay(slot.slot);
+                    }
                     self.hosted.host.execute_under(slot, rules)
                 }
                 HostWork::Checkpoint(slot, strategy) => self.hosted.host.checkpoint(slot, strategy),

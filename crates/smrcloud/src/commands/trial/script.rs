@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use smr_commands::form;
 use smr_gateway::command_of;
 use smr_plan::units::{Kind, Quantity};
 
@@ -58,6 +59,11 @@ fn directive(text: &str) -> Result<Action, String> {
     let (name, rest) = text.split_once([' ', '\t']).unwrap_or((text, ""));
     Ok(match (name.to_ascii_lowercase().as_str(), rest.trim_ascii()) {
         ("words", list) => Action::Command(words(list).ok_or("`!words` takes a JSON array of strings")?),
+        ("named", call) if !call.is_empty() => {
+            let (verb, object) = call.split_once([' ', '\t']).unwrap_or((call, "{}"));
+            Action::Command(form::named(verb, object))
+        }
+        ("declarations", "") => Action::Command(form::CATALOG.to_vec()),
         ("hex", digits) => Action::Command(bytes(digits).ok_or("`!hex` takes pairs of hexadecimal digits")?),
         ("full", command) => Action::Full(command.into()),
         ("pass", time) => Action::PassMs(PASS.read(time).map_err(|bad| format!("`!pass {time}`: {bad}"))?),
@@ -67,7 +73,8 @@ fn directive(text: &str) -> Result<Action, String> {
         ("digest", "") => Action::Digest,
         _ => {
             return Err(
-                "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !words and !hex".into()
+                "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !named VERB [OBJECT], \
+                 !declarations, !words and !hex".into()
             );
         }
     })

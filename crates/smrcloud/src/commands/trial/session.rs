@@ -1,6 +1,7 @@
 //! Carries out the actions of `smrcloud try`, and words their results.
 
 use serde::Serialize;
+use smr_app::declared::fault_in;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
 use smr_remote::trial::{Trial, TrialError, Tried};
@@ -122,9 +123,10 @@ impl Reply {
     fn of(outcome: Option<CommandOutcome>) -> Reply {
         let none = Reply::default();
         match outcome {
-            Some(CommandOutcome::Answer(bytes)) => {
-                Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none }
-            }
+            Some(CommandOutcome::Answer(bytes)) => match fault_in(&bytes) {
+                None => Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none },
+                fault => Reply { fault, ..none },
+            },
             // All clients of a trial may write.
             Some(CommandOutcome::Fault(CommandFault::ReadsOnly)) => {
                 Reply { fault: Some(STATE_FULL.into()), ..none }

@@ -2,6 +2,7 @@
 //! the fewest escapes, and numbers without an exponent or needless zeros.
 
 mod number;
+mod value;
 
 use std::io::{self, Write};
 
@@ -12,7 +13,14 @@ use serde_json::{Error, Serializer, Value};
 use smr_app::host::JsonNumbers;
 use smr_app::state::VALUE_BYTES_MAX;
 
-pub(crate) fn canonical(text: &[u8], numbers: JsonNumbers) -> Result<Vec<u8>, Error> {
+pub(crate) use number::compare;
+pub use value::Json;
+
+/// The stored form of a JSON text.
+///
+/// # Errors
+/// The text is malformed, or a number cannot be stored.
+pub fn canonical(text: &[u8], numbers: JsonNumbers) -> Result<Vec<u8>, Error> {
     if numbers == JsonNumbers::Rounded {
         return rewrite(text, Rounded);
     }
@@ -56,12 +64,16 @@ impl Exact {
         }
         Ok((indexed, Exact(numbers)))
     }
+
+    fn get(&self, index: Option<u64>) -> &str {
+        let number = index.and_then(|index| self.0.get(usize::try_from(index).ok()?));
+        number.expect("each number was replaced by its index")
+    }
 }
 
 impl Formatter for Exact {
     fn write_u64<W: Write + ?Sized>(&mut self, writer: &mut W, index: u64) -> io::Result<()> {
-        let number = usize::try_from(index).ok().and_then(|index| self.0.get(index));
-        writer.write_all(number.expect("each number was replaced by its index").as_bytes())
+        writer.write_all(self.get(Some(index)).as_bytes())
     }
 }
 
@@ -117,6 +129,7 @@ mod tests {
             assert_eq!(stored(other, numbers).unwrap(), one);
             assert_eq!(stored(one, numbers).unwrap(), one);
         }
+        assert_eq!(Json::parse(other.as_bytes()).unwrap().to_string(), one);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The stored form of a JSON number. Numbers have the same form if and only if they have the same value.
 
+use std::cmp::Ordering;
+
 use crate::limits::NUMBER_DIGITS_MAX;
 
 /// The texts reach the log, so they do not contain the number.
@@ -31,6 +33,17 @@ pub(super) fn canonical(token: &[u8]) -> Result<String, BadNumber> {
     };
     let is_short = plain.bytes().filter(u8::is_ascii_digit).count() <= NUMBER_DIGITS_MAX;
     is_short.then(|| [sign, &plain].concat()).ok_or(BadNumber::TooLong)
+}
+
+/// Compares two numbers in their stored form.
+pub(crate) fn compare(one: &str, other: &str) -> Ordering {
+    let magnitude = |number| (str::find(number, '.').unwrap_or(number.len()), number);
+    match (one.strip_prefix('-'), other.strip_prefix('-')) {
+        (None, None) => magnitude(one).cmp(&magnitude(other)),
+        (Some(one), Some(other)) => magnitude(other).cmp(&magnitude(one)),
+        (None, Some(_)) => Ordering::Greater,
+        (Some(_), None) => Ordering::Less,
+    }
 }
 
 /// A number by the grammar of JSON.
@@ -82,6 +95,16 @@ mod tests {
         let spread = (1..5000u64).map(|step| f64::from_bits(step.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
         for float in spread.chain([f64::MAX, 5e-324]).filter(|float| float.is_finite()) {
             assert_eq!(canonical(format!("{float:e}").as_bytes()).unwrap(), float.to_string());
+        }
+    }
+
+    #[test]
+    fn numbers_compare_by_their_value() {
+        let ascending = ["-10", "-9.5", "-9", "-0.05", "0", "0.05", "0.5", "9", "9.01", "10"];
+        for (at, one) in ascending.iter().enumerate() {
+            for (other_at, other) in ascending.iter().enumerate() {
+                assert_eq!(compare(one, other), at.cmp(&other_at), "{one} and {other}");
+            }
         }
     }
 

@@ -1,0 +1,114 @@
+//! What the host knows of declared commands. The crate `smr-commands` decides what their bytes mean.
+//!
+//! From version 10 on, commands and replies with [`MARK`] belong to the host:
+//!
+//! - A client's command that begins with it is for a declared handler. An application without declarations
+//!   never gets it, so a gateway can send it to any service.
+//! - A reply of [`raised`] stands for a fault. [`CommandFault`](crate::CommandFault) has no room for the type
+//!   of an exception. As a refusal it is undone, compared and stored; the replica turns it into the fault.
+
+use std::pin::Pin;
+
+use super::{Application, Context, Place};
+
+/// No text contains it.
+pub const MARK: &[u8] = b"\xffsmrcloud\xff";
+
+/// The reply to a marked command if the application declares no commands.
+pub const UNDECLARED: &[u8] = b"error: the application declares no commands";
+
+/// The beginning of a reply of [`raised`].
+const RAISED: &[u8] = b"error: \xffsmrcloud\xff";
+
+/// Longest type of an exception that a fault names.
+const TYPE_BYTES_MAX: usize = 64;
+
+/// The declared commands of the application `A`. `smr::Commands` implements it.
+pub trait Declared<A: ?Sized>: Send + Sync {
+    /// As [`Application::execute`].
+    fn execute<'a>(&'a self, application: &'a A, ctx: &'a Context, command: &'a [u8]) -> Executing<'a>;
+
+    /// As [`Application::only_reads`].
+    fn only_reads(&self, ctx: &Context, command: &[u8]) -> bool;
+
+    /// As [`Application::frees_space`].
+    fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool;
+
+    /// As [`Application::check_command`].
+    ///
+    /// # Errors
+    /// The reason for which the command would be refused.
+    fn check(&self, command: &[u8], origin: Origin) -> Result<(), String>;
+}
+
+/// A declared command that runs, and then its reply.
+pub type Executing<'a> = Pin<Box<dyn Future<Output = Vec<u8>> + Send + 'a>>;
+
+/// The source of a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Origin {
+    /// A client has sent it.
+    Client,
+    /// Another command has started it, at once or by a timer.
+    Program,
+}
+
+impl Origin {
+    /// The source of the command at `place`.
+    #[must_use]
+    pub fn of(place: &Place) -> Origin {
+        if place.path.is_empty() { Origin::Client } else { Origin::Program }
+    }
+}
+
+/// The reply of a command that has raised an exception of this type. `None` if it is no plain name.
+#[must_use]
+pub fn raised(exception: &str) -> Option<Vec<u8>> {
+    is_plain(exception.as_bytes()).then(|| [RAISED, exception.as_bytes()].concat())
+}
+
+/// The text of the fault for which `reply` stands.
+#[must_use]
+#[inline]
+pub fn fault_in(reply: &[u8]) -> Option<String> {
+    reply.strip_prefix(RAISED).and_then(fault_of)
+}
+
+#[cold]
+fn fault_of(exception: &[u8]) -> Option<String> {
+    let name = str::from_utf8(exception).ok().filter(|_| is_plain(exception))?;
+    Some(format!("the application failed at this command: it raised {name}"))
+}
+
+fn is_plain(name: &[u8]) -> bool {
+    (1..=TYPE_BYTES_MAX).contains(&name.len()) && name.iter().all(u8::is_ascii_graphic)
+}
+
+/// Whether the host answers a client's `command` with [`UNDECLARED`].
+pub(crate) fn is_undeclared(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
+    application.commands().is_none() && command.starts_with(MARK) && ctx.has_rules_of_0_3_0()
+}
+
+pub(crate) fn only_reads(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
+    application.commands().map_or_else(|| application.only_reads(command), |all| all.only_reads(ctx, command))
+}
+
+pub(crate) fn frees_space(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
+    let declared = application.commands();
+    declared.map_or_else(|| application.frees_space(command), |all| all.frees_space(ctx, command))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_name_of_an_exception_reaches_the_caller() {
+        let reply = raised("java.io.IOException").unwrap();
+        assert!(smr_wire::client::is_error(&reply));
+        assert!(fault_in(&reply).unwrap().ends_with("this command: it raised java.io.IOException"));
+        assert_eq!(["", "a\nb", "a b", &"x".repeat(65)].map(raised), [const { None }; 4]);
+        assert_eq!([fault_in(b"error: no"), fault_in(RAISED)], [None, None]);
+    }
+}

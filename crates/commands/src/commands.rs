@@ -1,0 +1,227 @@
+//! Finds the handler of a command.
+
+use std::collections::BTreeMap;
+
+use smr_app::Context;
+use smr_app::declared::{MARK, Origin};
+use smr_app::text::Words;
+use smr_wire::client::ERROR_PREFIX;
+
+use crate::declaration::{Builds, Declaration, Others};
+use crate::form::{Form, NO_SUCH_VERB, WRONG_ARGUMENTS};
+use crate::json::Json;
+use crate::schema::Schemas;
+use crate::verb::{Arguments, Verb};
+use crate::{catalog, help};
+
+/// The commands that a program has declared.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Commands {
+    verbs: BTreeMap<String, Verb>,
+    schemas: Schemas,
+    others: Others,
+    builds: Builds,
+}
+
+/// The rules by which a command is read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Rules {
+    /// A client's command before version 10. It has only words.
+    Words,
+    /// A client's command.
+    Client,
+    /// A command of a timer or of another command. It has only words, and may have a private verb.
+    Program,
+}
+
+impl Rules {
+    /// The rules for the command that runs in `ctx`.
+    #[must_use]
+    pub fn of(ctx: &Context) -> Rules {
+        match Origin::of(ctx.place()) {
+            Origin::Client if !ctx.has_rules_of_0_3_0() => Rules::Words,
+            origin => origin.into(),
+        }
+    }
+}
+
+impl From<Origin> for Rules {
+    fn from(origin: Origin) -> Rules {
+        if origin == Origin::Client { Rules::Client } else { Rules::Program }
+    }
+}
+
+/// What a command means, unless it is refused.
+#[derive(PartialEq, Eq, Debug)]
+pub enum Meaning {
+    /// The program executes it.
+    Call(Call),
+    /// The host answers it.
+    Reply(String),
+}
+
+/// A command that the program takes.
+#[derive(PartialEq, Eq, Debug)]
+pub struct Call {
+    /// The code that executes it.
+    pub handler: Handler,
+    /// They fit the declaration.
+    pub arguments: Arguments,
+    /// It decides the form of the reply.
+    pub form: Form,
+    /// As declared.
+    pub reads_only: bool,
+    /// As declared.
+    pub frees_space: bool,
+}
+
+/// A handler of a program.
+#[derive(PartialEq, Eq, Debug)]
+pub enum Handler {
+    /// An index into [`Declaration::commands`].
+    Command(u32),
+    /// The fallback, with the whole command.
+    Fallback(Vec<u8>),
+}
+
+impl Commands {
+    /// Checks a declaration.
+    ///
+    /// # Errors
+    /// The reason, for the author of the program.
+    pub fn new(Declaration { commands, schemas, others, builds }: Declaration) -> Result<Commands, String> {
+        let (schemas, mut verbs) = (Schemas::new(&schemas)?, BTreeMap::new());
+        for (index, command) in (0..).zip(commands) {
+            let name = command.usage.split_whitespace().next().ok_or("a command has no verb")?.to_owned();
+            if verbs.insert(name.clone(), Verb::new(index, command, &schemas)?).is_some() {
+                return Err(format!("two commands have the verb `{name}`"));
+            }
+        }
+        Ok(Commands { verbs, schemas, others, builds })
+    }
+
+    /// As declared.
+    #[must_use]
+    pub fn builds(&self) -> Builds {
+        self.builds
+    }
+
+    /// What `command` means.
+    ///
+    /// # Errors
+    /// The reason for which it is refused.
+    pub fn read(&self, command: &[u8], rules: Rules) -> Result<Meaning, String> {
+        let marked = command.strip_prefix(MARK).filter(|_| rules == Rules::Client);
+        if marked.is_some_and(<[u8]>::is_empty) {
+            return Ok(Meaning::Reply(catalog::write(self.public(), &self.schemas, self.builds)));
+        }
+        let has_new_forms = marked.is_some() || (rules == Rules::Client && self.others != Others::AllPassed);
+        let command = marked.unwrap_or(command);
+        if has_new_forms && let Some((verb, object)) = self.named(command) {
+            return Ok(call(verb, verb.read_named(fields(object)?, &self.schemas)?, Form::Named));
+        }
+        let mut words = Words::new(command);
+        let first = words.word().ok().flatten().map(|word| word.bytes).unwrap_or_default();
+        match self.verb(&first, rules) {
+            Some(verb) => Ok(call(verb, verb.read_words(texts(words)?, &self.schemas)?, Form::Words)),
+            None if has_new_forms && first == b"help" => self.help(&texts(words)?).map(Meaning::Reply),
+            None if marked.is_some() => Err(NO_SUCH_VERB.to_owned()),
+            None if self.others == Others::Refused => Err(self.unknown()),
+            None => Ok(Meaning::Call(Call {
+                handler: Handler::Fallback(command.to_vec()),
+                arguments: Arguments::Words(Vec::new()),
+                form: Form::Words,
+                reads_only: false,
+                frees_space: false,
+            })),
+        }
+    }
+
+    /// The call that `command` means in `ctx`.
+    ///
+    /// # Errors
+    /// The reply, if the command reaches no handler.
+    pub fn call(&self, ctx: &Context, command: &[u8]) -> Result<Call, Vec<u8>> {
+        match self.read(command, Rules::of(ctx)) {
+            Ok(Meaning::Call(call)) => Ok(call),
+            Ok(Meaning::Reply(reply)) => Err(reply.into_bytes()),
+            Err(why) => Err([ERROR_PREFIX, why.as_bytes()].concat()),
+        }
+    }
+
+    /// Whether `command` changes nothing. That holds for each command that reaches no handler.
+    #[must_use]
+    pub fn only_reads(&self, ctx: &Context, command: &[u8]) -> bool {
+        self.call(ctx, command).ok().is_none_or(|call| call.reads_only)
+    }
+
+    /// Whether a client's `command` is declared to free space.
+    #[must_use]
+    pub fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {
+        self.call(ctx, command).is_ok_and(|call| call.frees_space)
+    }
+
+    /// Checks a command without executing it.
+    ///
+    /// # Errors
+    /// The reason for which it would be refused.
+    pub fn check(&self, command: &[u8], origin: Origin) -> Result<(), String> {
+        self.read(command, origin.into()).map(drop)
+    }
+
+    fn verb(&self, name: &[u8], rules: Rules) -> Option<&Verb> {
+        let verb = self.verbs.get(str::from_utf8(name).ok()?)?;
+        (rules == Rules::Program || !verb.declared.is_private).then_some(verb)
+    }
+
+    /// The verb and the text of the arguments, if `command` has the named form.
+    fn named<'a>(&self, command: &'a [u8]) -> Option<(&Verb, &'a [u8])> {
+        let (name, rest) = command.split_at(command.iter().position(u8::is_ascii_whitespace)?);
+        Some((self.verb(name, Rules::Client)?, rest.strip_prefix(b"\n")?))
+    }
+
+    fn public(&self) -> impl Iterator<Item = (&str, &Verb)> {
+        let all = self.verbs.iter().map(|(name, verb)| (name.as_str(), verb));
+        all.filter(|(_, verb)| !verb.declared.is_private)
+    }
+
+    fn help(&self, words: &[String]) -> Result<String, String> {
+        match words {
+            [] => Ok(help::list(self.public().map(|(_, verb)| verb), self.builds)),
+            [name] => {
+                let verb = self.verb(name.as_bytes(), Rules::Client).ok_or_else(|| self.unknown())?;
+                Ok(help::page(verb, self.builds))
+            }
+            _ => Err("say `help [VERB]`".to_owned()),
+        }
+    }
+
+    fn unknown(&self) -> String {
+        let usages: Vec<&str> = self.public().map(|(_, verb)| verb.declared.usage.as_str()).collect();
+        format!("unknown command; there are: {}", usages.join(", "))
+    }
+}
+
+fn call(Verb { index, declared, .. }: &Verb, arguments: Arguments, form: Form) -> Meaning {
+    let (reads_only, frees_space) = (declared.reads_only, declared.frees_space);
+    Meaning::Call(Call { handler: Handler::Command(*index), arguments, form, reads_only, frees_space })
+}
+
+fn texts(mut words: Words<'_>) -> Result<Vec<String>, String> {
+    let mut texts = Vec::new();
+    while let Some(word) = words.word().map_err(|error| error.to_string())? {
+        texts.push(String::from_utf8(word.bytes).map_err(|_| "an argument is not UTF-8")?);
+    }
+    Ok(texts)
+}
+
+/// The refusal leaves out the parser's message, which an update of the parser could change.
+fn fields(object: &[u8]) -> Result<BTreeMap<String, Json>, String> {
+    match Json::parse(object) {
+        Ok(Json::Object(fields)) => Ok(fields),
+        _ => Err(WRONG_ARGUMENTS.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

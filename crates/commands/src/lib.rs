@@ -1,0 +1,27 @@
+//! The declared commands of a program, and what the bytes of a command mean. Programs in all languages use
+//! this crate, so they accept and refuse alike. `docs/commands.md` has the rules.
+//!
+//! ```text
+//!   Declaration --> Commands --bytes--> a Call of a handler, with checked arguments
+//!                                       a reply of the host: help, or the Catalog
+//!                                       a refusal
+//! ```
+//!
+//! The texts of this crate are replies. Replicas with other texts would disagree, so a released text changes
+//! only with a version.
+
+mod catalog;
+mod commands;
+mod declaration;
+pub mod form;
+mod help;
+pub mod json;
+pub mod limits;
+mod schema;
+mod verb;
+
+pub use catalog::{Catalog, Listed};
+pub use commands::{Call, Commands, Handler, Meaning, Rules};
+pub use declaration::{Builds, Command, Declaration, Others, Parameter};
+pub use schema::REFERENCE_PREFIX;
+pub use verb::{Argument, Arguments, arguments_of};
