@@ -32,6 +32,43 @@ paths:
             application/json:
               schema: { $ref: "#/components/schemas/Answer" }
         default: { $ref: "#/components/responses/Failure" }
+  /v1/commands/{verb}:
+    post:
+      operationId: command
+      summary: Execute a declared command with named arguments. /v1/openapi.json has the types of each.
+      parameters:
+        - { name: verb, in: path, required: true, schema: { type: string } }
+        - name: deadline_ms
+          in: query
+          schema: { type: integer, minimum: 1, maximum: 3600000, default: 30000 }
+        - name: Idempotency-Key
+          in: header
+          description: As for /v1/call.
+          schema: { type: string, minLength: 1, maxLength: 255 }
+      requestBody:
+        description: An empty body stands for an empty object.
+        content:
+          application/json:
+            schema: { type: object }
+            example: { slot: mon 9, patient: Ann }
+      responses:
+        "200":
+          description: The result. A text reply is a string, and other bytes are an object with the field `base64`.
+          content:
+            application/json:
+              schema: {}
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/openapi.json:
+    get:
+      operationId: openapi
+      summary: Describe the declared commands of the program that runs now.
+      responses:
+        "200":
+          description: An OpenAPI 3.1 document.
+          content:
+            application/json:
+              schema: { type: object }
+        default: { $ref: "#/components/responses/Failure" }
   /v1/descriptor:
     get:
       operationId: describe
@@ -63,6 +100,8 @@ components:
         | 400 | invalid | did not run |
         | 403 | forbidden | did not run |
         | 404 | not_found | did not run |
+        | 405 | method_not_allowed | did not run |
+        | 409 | refused | was refused by the application; only for /v1/commands |
         | 413 | too_large | did not run |
         | 422 | key_reused | did not run; the key belongs to another command |
         | 500 | fault | made the application fail |

@@ -1,6 +1,7 @@
 //! Reasons why a call has no answer, and their forms in HTTP and gRPC.
 
 use axum::http::StatusCode;
+use smr_app::declared::has_traceback;
 use smr_client::{Failure, KEY_REUSED, KEYS_FULL};
 use smr_wire::Refusal;
 use tonic::Status;
@@ -16,11 +17,23 @@ pub(crate) struct Error {
     pub(crate) text: String,
 }
 
+impl Error {
+    /// Adds to a fault the command that shows its traceback.
+    pub(crate) fn in_service(mut self, name: &str) -> Error {
+        if self.code == Code::Fault && has_traceback(&self.text) {
+            self.text += &format!("; `smrcloud logs {name}` shows the traceback");
+        }
+        self
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Code {
     Invalid,
     Forbidden,
     NotFound,
+    MethodNotAllowed,
+    Refused,
     TooLarge,
     KeyReused,
     Fault,
@@ -46,6 +59,10 @@ impl Code {
             Code::Invalid => ("invalid", StatusCode::BAD_REQUEST, Grpc::InvalidArgument),
             Code::Forbidden => ("forbidden", StatusCode::FORBIDDEN, Grpc::PermissionDenied),
             Code::NotFound => ("not_found", StatusCode::NOT_FOUND, Grpc::Unimplemented),
+            Code::MethodNotAllowed => {
+                ("method_not_allowed", StatusCode::METHOD_NOT_ALLOWED, Grpc::Unimplemented)
+            }
+            Code::Refused => ("refused", StatusCode::CONFLICT, Grpc::FailedPrecondition),
             Code::TooLarge => ("too_large", StatusCode::PAYLOAD_TOO_LARGE, Grpc::OutOfRange),
             Code::KeyReused => ("key_reused", StatusCode::UNPROCESSABLE_ENTITY, Grpc::FailedPrecondition),
             Code::Fault => ("fault", StatusCode::INTERNAL_SERVER_ERROR, Grpc::Internal),

@@ -101,7 +101,7 @@ impl Gateway {
     }
 
     pub(crate) async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
-        let Descriptor { service, service_key, ref proofs, .. } = self.config.descriptor;
+        let Descriptor { service, service_key, ref proofs, ref name, .. } = self.config.descriptor;
         if call.wants_proof && proofs.contains(&ProofKind::Channel) {
             return Err(Code::Invalid
                 .because("this service gives no proofs: with `against = \"crash\"` see docs/clients.md"));
@@ -109,11 +109,12 @@ impl Gateway {
         let (command, began) = (self.bytes_of(call.command)?, Instant::now());
         self.check_size(command.len(), call.key).await?;
         let proven = match self.begin_or_join(command, call.key, call.deadline)? {
-            Accepted::Began(attempt) => attempt.answer().await?,
-            Accepted::Joined(attempt) => timeout(call.deadline, attempt.answer()).await.map_err(|_| {
-                Code::Unknown.because("an earlier call with this idempotency key still runs")
-            })??,
+            Accepted::Began(attempt) => attempt.answer().await,
+            Accepted::Joined(attempt) => timeout(call.deadline, attempt.answer())
+                .await
+                .map_err(|_| Code::Unknown.because("an earlier call with this idempotency key still runs"))?,
         };
+        let proven = proven.map_err(|error| error.in_service(name))?;
         let room = self.bodies.room_for_reply(proven.outcome.len());
         timeout(call.deadline.saturating_sub(began.elapsed()), room).await.map_err(|_| {
             Code::Unknown.because("the command has run, but unread responses leave no room for its reply")

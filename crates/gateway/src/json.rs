@@ -17,7 +17,7 @@ use crate::gateway::{Answer, Call, Command, DEADLINE, DEADLINE_MAX, Gateway};
 use crate::headers;
 use crate::keys::Key;
 
-const JSON: &str = "application/json";
+pub(crate) const JSON: &str = "application/json";
 
 pub(crate) async fn call(
     State(gateway): State<Arc<Gateway>>,
@@ -45,7 +45,10 @@ pub(crate) async fn health(State(gateway): State<Arc<Gateway>>) -> Response {
 }
 
 pub(crate) async fn not_found() -> Error {
-    Code::NotFound.because("there are POST /v1/call, GET /v1/descriptor and GET /v1/health")
+    Code::NotFound.because(
+        "there are POST /v1/call, POST /v1/commands/VERB, GET /v1/openapi.json, GET /v1/descriptor and \
+         GET /v1/health",
+    )
 }
 
 impl IntoResponse for Error {
@@ -86,11 +89,20 @@ fn parse(body: &[u8], key: Option<Key>) -> Result<Call, Error> {
             .map_err(|error| Code::Invalid.because(format!("`command_base64` is not Base64: {error}")))?,
         _ => return Err(Code::Invalid.because("give exactly one of `command`, `words` and `command_base64`")),
     };
-    let deadline = request.deadline_ms.map_or(DEADLINE, Duration::from_millis);
+    Ok(Call {
+        command,
+        key,
+        deadline: deadline(request.deadline_ms)?,
+        wants_proof: request.proof == Some(true),
+    })
+}
+
+pub(crate) fn deadline(deadline_ms: Option<u64>) -> Result<Duration, Error> {
+    let deadline = deadline_ms.map_or(DEADLINE, Duration::from_millis);
     if deadline.is_zero() || deadline > DEADLINE_MAX {
         return Err(Code::Invalid.because(format!("`deadline_ms` must be 1 to {}", DEADLINE_MAX.as_millis())));
     }
-    Ok(Call { command, key, deadline, wants_proof: request.proof == Some(true) })
+    Ok(deadline)
 }
 
 fn answer(answer: &Answer) -> Value {
@@ -105,8 +117,13 @@ fn answer(answer: &Answer) -> Value {
     document
 }
 
-fn response(document: &Value) -> Response {
-    let mut text = format!("{document}\n");
+pub(crate) fn response(document: &Value) -> Response {
+    text_response(document.to_string().into_bytes())
+}
+
+/// A response with this JSON text.
+pub(crate) fn text_response(mut text: Vec<u8>) -> Response {
+    text.push(b'\n');
     // The budget counts the length.
     text.shrink_to_fit();
     ([(CONTENT_TYPE, HeaderValue::from_static(JSON))], text).into_response()

@@ -6,15 +6,19 @@
 //!               |          `- budget of all bodies     |- keys (pure): is this call a repeat?
 //!               `- standard: health, reflection        `- windows (pure): which session has room for it?
 //! ```
+//!
+//! `commands` stands beside `json`. It has the routes of declared commands, and `openapi` their document.
 
 mod admission;
 mod budget;
+mod commands;
 mod error;
 mod gateway;
 mod grpc;
 mod headers;
 mod json;
 mod keys;
+mod openapi;
 mod proof;
 mod protocol;
 mod routes;

@@ -22,7 +22,7 @@ use crate::gateway::Gateway;
 use crate::protocol::Protocol;
 use crate::unread::ReadToEnd;
 use crate::unsent::Unsent;
-use crate::{grpc, headers, json};
+use crate::{commands, grpc, headers, json};
 
 pub(crate) struct Routes {
     json: TowerToHyperService<Router>,
@@ -37,11 +37,15 @@ impl Routes {
     pub(crate) fn new(gateway: &Arc<Gateway>, standard: Router, listen: IpAddr) -> Routes {
         let admission = Arc::new(Admission::new(Arc::clone(gateway)));
         let whole = from_fn_with_state(Arc::clone(&admission), Admission::whole);
+        let named = post(commands::call).route_layer((whole.clone(), DefaultBodyLimit::disable()));
+        let document = get(commands::document).route_layer(whole.clone());
         let json = Router::new()
             .route("/v1/call", post(json::call).route_layer((whole.clone(), DefaultBodyLimit::disable())))
             .route("/v1/descriptor", get(json::descriptor).route_layer(whole.clone()))
             .route("/v1/health", get(json::health))
             .method_not_allowed_fallback(json::not_found)
+            .route("/v1/commands/{verb}", named.fallback(commands::wrong_method))
+            .route("/v1/openapi.json", document.fallback(commands::wrong_method))
             .fallback(json::not_found)
             .with_state(Arc::clone(gateway));
         let service = grpc::service(Arc::clone(gateway));

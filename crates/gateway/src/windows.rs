@@ -10,6 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use smr_app::declared::MARK;
 use smr_crypto::Digest;
 use smr_wire::client::SESSION_WINDOW_MAX;
 
@@ -28,7 +29,8 @@ pub(crate) struct Windows([Window; SESSIONS]);
 impl Windows {
     /// A place at which `command` can be sent at once.
     pub(crate) fn take(&mut self, command: &[u8]) -> Option<Place> {
-        let verb = command.split(|byte| *byte == b' ').next().unwrap_or_default();
+        let command = command.strip_prefix(MARK).unwrap_or(command);
+        let verb = command.split(u8::is_ascii_whitespace).next().unwrap_or_default();
         let verb = Digest::of("SMRCLOUD-GATEWAY-VERB", &[verb]);
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
         let may_spread = self.0.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
@@ -87,6 +89,8 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use smr_commands::form::named;
+
     use super::*;
 
     #[test]
@@ -111,6 +115,15 @@ mod tests {
             assert_eq!(place.session == waiting.session, position < WINDOW, "{position}");
             windows.release(place);
         }
+    }
+
+    #[test]
+    fn both_forms_of_a_verb_share_a_session() {
+        let mut windows = Windows::default();
+        let commands =
+            [b"pay 1".to_vec(), named("pay", r#"{"n":2}"#), named("pay", r#"{"n":3}"#), named("a", "{}")];
+        let [first, second, third, other] = commands.map(|command| windows.take(&command).unwrap().session);
+        assert!(first == second && first == third && first != other);
     }
 
     #[test]

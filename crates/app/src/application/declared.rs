@@ -20,6 +20,9 @@ pub const UNDECLARED: &[u8] = b"error: the application declares no commands";
 /// The beginning of a reply of [`raised`].
 const RAISED: &[u8] = b"error: \xffsmrcloud\xff";
 
+/// The beginning of the text of a fault.
+const FAILED: &str = "the application failed at this command: ";
+
 /// Longest type of an exception that a fault names.
 const TYPE_BYTES_MAX: usize = 64;
 
@@ -75,10 +78,16 @@ pub fn fault_in(reply: &[u8]) -> Option<String> {
     reply.strip_prefix(RAISED).and_then(fault_of)
 }
 
+/// Whether the log of a replica has a traceback for the fault with this text.
+#[must_use]
+pub fn has_traceback(fault: &str) -> bool {
+    fault.strip_prefix(FAILED).is_some_and(|why| why == "it panicked" || why.starts_with("it raised "))
+}
+
 #[cold]
 fn fault_of(exception: &[u8]) -> Option<String> {
     let name = str::from_utf8(exception).ok().filter(|_| is_plain(exception))?;
-    Some(format!("the application failed at this command: it raised {name}"))
+    Some(format!("{FAILED}it raised {name}"))
 }
 
 fn is_plain(name: &[u8]) -> bool {
@@ -101,7 +110,10 @@ pub(crate) fn frees_space(application: &impl Application, ctx: &Context, command
 
 #[cfg(test)]
 mod tests {
+    use smr_uds::Fault;
+
     use super::*;
+    use crate::CommandFault;
 
     #[test]
     fn only_a_plain_name_of_an_exception_reaches_the_caller() {
@@ -110,5 +122,12 @@ mod tests {
         assert!(fault_in(&reply).unwrap().ends_with("this command: it raised java.io.IOException"));
         assert_eq!(["", "a\nb", "a b", &"x".repeat(65)].map(raised), [const { None }; 4]);
         assert_eq!([fault_in(b"error: no"), fault_in(RAISED)], [None, None]);
+    }
+
+    #[test]
+    fn exceptions_and_panics_have_a_traceback() {
+        let faults = [Fault::Panicked, Fault::Deadlock].map(|fault| CommandFault::Task(fault).to_string());
+        assert_eq!(faults.map(|fault| has_traceback(&fault)), [true, false]);
+        assert!(has_traceback(&fault_in(&raised("E").unwrap()).unwrap()));
     }
 }

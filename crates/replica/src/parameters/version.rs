@@ -62,6 +62,8 @@ impl Version {
     ///   ([`crate::settling::waits`]).
     /// - The state keeps [idempotency keys](crate::idempotency), and the id of a session shows this version.
     /// - Stored JSON numbers keep their value.
+    /// - Declared commands have a named form and `help`, and a fault names its exception
+    ///   ([`smr_app::declared`]).
     /// - Timers may have names. New timers lie in pages, which count towards the size of the state.
     /// - The administrator can order the scheduler [`auto`](crate::scheduling::AUTO).
     /// - Replicas store digests of their results, and compare a replay with them ([`crate::witness`]). A

@@ -1,5 +1,6 @@
 //! `smrcloud call`: sends one command, and verifies the answer.
 
+mod declared;
 mod kv;
 
 use std::ffi::OsString;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 use smr_app::builtin::{self, Builtin};
+use smr_app::declared::has_traceback;
 use smr_app::usage;
 use smr_client::{Client, Failure, Proven, Trouble as Obstacle};
 use smr_crypto::threshold::ServiceKey;
@@ -24,6 +26,7 @@ use smr_wire::client::ProofKind;
 use smr_wire::{ClientId, Refusal, Slot};
 use tokio::time::{Instant, sleep};
 
+use self::declared::Marked;
 use self::kv::Answered;
 use crate::arguments::duration;
 use crate::callee::Callee;
@@ -38,10 +41,10 @@ pub(crate) struct Call {
     /// The service's name, or a file with its descriptor.
     service: String,
     /// The command. Several arguments are joined with spaces. For the built-in `kv` and `bank`, and for
-    /// applications in other languages, one of several arguments stays one word: `put "two words" v` stores
+    /// programs that declare their commands, one of several arguments stays one word: `put "two words" v` stores
     /// under the key `two words`. That needs a service that was deployed from here, or a file of `smrcloud
     /// descriptor --full`; otherwise write '"two words"'. Put `--` before words that begin with a dash and
-    /// are no numbers.
+    /// are no numbers. `help` lists the commands.
     #[arg(required_unless_present = "stdin", allow_negative_numbers = true)]
     words: Vec<OsString>,
     /// Read the command from standard input, as any bytes. One newline at the end is removed. For the
@@ -192,12 +195,19 @@ impl Call {
     ) -> Result<Answered, Trouble> {
         let (builtin, name) = (callee.builtin(), callee.descriptor.name.clone());
         let until = Instant::now() + self.timeout;
+        let marked = Marked::of(&callee, &self.arguments());
         let (client, answer) = loop {
             let left = until.saturating_duration_since(Instant::now()).as_millis();
             let deadline_ms = u64::try_from(left).unwrap_or(u64::MAX).max(1);
             let config = smr_client::Config { deadline_ms, ..smr_client::Config::default() };
             let client = services::client(callee.descriptor.clone(), key, config)?;
-            let answer = self.answer(&client, &name, command.clone(), output).await;
+            let call = async {
+                match &marked {
+                    Some(marked) => marked.call(&client, command.clone(), until).await,
+                    None => client.call_proven(command.clone()).await,
+                }
+            };
+            let answer = self.answer(&client, &name, call, output).await;
             let is_full = matches!(answer, Err(Failure::Refused(Refusal::Full)));
             if !is_full || Instant::now() + ROOM_PAUSE >= until {
                 break (client, answer);
@@ -218,10 +228,9 @@ impl Call {
         &self,
         client: &Client,
         name: &str,
-        command: Vec<u8>,
+        answer: impl Future<Output = Result<Proven, Failure>>,
         output: Output,
     ) -> Result<Proven, Failure> {
-        let answer = client.call_proven(command);
         tokio::pin!(answer);
         // The time counts from the start of the call, because under load even the first `Busy` takes seconds.
         let busy_for_long = async { tokio::join!(sleep(BUSY_NOTE_AFTER), client.busy()) };
@@ -402,6 +411,9 @@ fn explain(failure: &Failure, name: &str) -> Trouble {
     match failure {
         Failure::Forbidden { why: smr_wire::client::STATE_FULL } => trouble.reason("state_full").help(STATE_FULL),
         Failure::Forbidden { .. } => trouble.reason("forbidden").help(FORBIDDEN),
+        Failure::Fault(fault) if has_traceback(fault) => {
+            trouble.help(format!("`smrcloud logs {name}` shows the traceback"))
+        }
         Failure::Expired => trouble.reason("expired").help(EXPIRED),
         Failure::Unknown(unknown) if matches!(unknown.last, Some(Obstacle::Expires { .. })) => {
             trouble.code(Code::Unknown).help(AFTER_THAT)
