@@ -64,7 +64,9 @@ def test_a_test_calls_typed_commands_and_releases_versions() -> None:
             stub.command("set", {"key": "pen", "euros": Decimal("0.5")})
         stub.release("3")
         with pytest.raises(ReleaseRefused, match="no-drafts"):
-            stub.release("a version with spaces", "2")
+            stub.release("2")
+        with pytest.raises(ValueError, match="one word"):
+            stub.release("version 2")
         assert stub.command("show", result=Shown) == Shown(("pen",), {"pen": {"cents": 300}})
 
 

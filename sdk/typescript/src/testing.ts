@@ -50,8 +50,7 @@ export class Service implements AsyncDisposable {
 
   /** As `Client.command`. Gives `undefined` if the command waits, and a `FaultError` if it fails. */
   async command(verb: string, input: object = {}): Promise<unknown> {
-    if (!/^\S+$/.test(verb)) throw new TypeError(`a verb is one word, not "${verb}"`);
-    const reply = await this.#reply(`!named ${verb} ${writeValue(input)}`);
+    const reply = await this.#reply(`!named ${oneWord(verb)} ${writeValue(input)}`);
     if (reply?.startsWith(REFUSAL)) throw new Refusal(reply.slice(REFUSAL.length));
     return reply === undefined ? undefined : readValue(reply);
   }
@@ -61,8 +60,7 @@ export class Service implements AsyncDisposable {
    * with a `ReleaseError` if the current version stays.
    */
   async release(further: readonly string[] = []): Promise<void> {
-    const words = further.map((word) => JSON.stringify(checkText(word)));
-    const reply = await this.#reply(["!release", ...words].join(" "));
+    const reply = await this.#reply(["!release", ...further.map(oneWord)].join(" "));
     if (reply?.startsWith(REFUSAL)) throw new ReleaseError(reply.slice(REFUSAL.length));
   }
 
@@ -117,6 +115,11 @@ export class Service implements AsyncDisposable {
   #note(text: string): void {
     this.#log = (this.#log + text).slice(-MAX_LOG_CHARACTERS);
   }
+}
+
+function oneWord(text: string): string {
+  if (/^\S+$/.test(checkText(text))) return text;
+  throw new TypeError(`a verb or an argument of a release must be one word, not "${text}"`);
 }
 
 export interface Outcome {

@@ -61,9 +61,10 @@ test("a test calls typed commands and releases versions", async () => {
     message: /^argument `euros`/,
   });
   await stub.release(["3"]);
-  await assert.rejects(stub.release(["a version with spaces", "2"]), {
+  await assert.rejects(stub.release(["2"]), {
     name: "ReleaseError",
     message: /no-drafts/,
   });
+  await assert.rejects(stub.release(["version 2"]), /one word/);
   assert.deepEqual(await stub.command("show"), { motto: ["pen"], offers: { pen: { cents: 300 } } });
 });

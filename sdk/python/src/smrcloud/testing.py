@@ -64,9 +64,7 @@ class Service:
     def command(self, verb: str, arguments: Mapping[str, object] = ..., *, result: object = None) -> Any: ...
     def command(self, verb: str, arguments: Mapping[str, object] = {}, *, result: object = None) -> Any:
         """As `Client.command`. Gives None if the command waits, and raises `Fault` if it fails."""
-        if verb.split() != [verb]:
-            raise ValueError(f"a verb is one word, not {verb!r}")
-        reply = self._call(f"!named {verb} {write_value(dict(arguments))}")
+        reply = self._call(f"!named {_one_word(verb)} {write_value(dict(arguments))}")
         if reply is not None and reply.startswith(REFUSAL_PREFIX):
             raise Refusal(reply.removeprefix(REFUSAL_PREFIX))
         return None if reply is None else read_value(reply, result)
@@ -76,8 +74,7 @@ class Service:
 
         Raises `ReleaseRefused` if the current version stays.
         """
-        words = (json.dumps(argument, ensure_ascii=False) for argument in arguments)
-        reply = self._call(" ".join(["!release", *words])) or ""
+        reply = self._call(" ".join(["!release", *map(_one_word, arguments)])) or ""
         if reply.startswith(REFUSAL_PREFIX):
             raise ReleaseRefused(reply.removeprefix(REFUSAL_PREFIX))
 
@@ -126,6 +123,12 @@ class Service:
         if report["differences"]:
             raise Differences("\n".join(report["differences"]))
         return Outcome(report["reply"], report["fault"])
+
+
+def _one_word(text: str) -> str:
+    if text.split() != [text]:
+        raise ValueError(f"a verb or an argument of a release must be one word, not {text!r}")
+    return text
 
 
 @dataclass(frozen=True)
