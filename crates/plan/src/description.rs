@@ -40,6 +40,7 @@ mod application;
 mod backups;
 mod clients;
 mod command;
+mod dev;
 mod places;
 mod reader;
 mod scheduler;
@@ -63,6 +64,7 @@ pub(crate) use backups::KEEP_MAX;
 pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
 pub use command::{Commands, Transport};
+pub use dev::Dev;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;
 
@@ -97,6 +99,7 @@ pub struct Description {
     pub backups: Option<Backups>,
     /// Places for replicas, in the order of the text. Empty: all replicas run on this machine.
     pub places: Vec<Place>,
+    pub dev: Dev,
     /// Positions for errors of the planner.
     pub(crate) spans: Spans,
 }
@@ -164,6 +167,7 @@ impl Description {
         let backups = reader.section(Section::Backups);
         let backups =
             backups.and_then(|_| backups::backups(&mut reader, durability, trusted_hardware, &wishes));
+        let dev = dev::dev(&mut reader);
 
         let may_lie =
             trusted_hardware.is_some() || wishes.survives.iter().any(|hazard| hazard.is_byzantine());
@@ -200,6 +204,7 @@ impl Description {
                 settings,
                 backups,
                 places,
+                dev,
             })
         })();
         let read = reader.finish().none_in(read)?;

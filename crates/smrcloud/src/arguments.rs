@@ -27,7 +27,9 @@ pub(crate) fn own_name() -> String {
     // The shell may find another release.
     let found = std::env::split_paths(&path).map(|dir| dir.join(NAME)).find(|file| file.is_file());
     if found.is_some_and(|found| found.canonicalize().is_ok_and(|found| found == exe)) {
-        return NAME.to_owned();
+        // The `PATH` of npx is not that of the shell. With `--no`, npx asks no registry for the name.
+        let is_under_npm = std::env::var_os("npm_command").is_some();
+        return if is_under_npm { format!("npx --no {NAME}") } else { NAME.to_owned() };
     }
     shell_word(exe.strip_prefix(std::env::current_dir().unwrap_or_default()).unwrap_or(&exe))
 }
@@ -36,8 +38,13 @@ pub(crate) fn own_name() -> String {
 fn shell_word(path: &Path) -> String {
     let path = path.to_string_lossy();
     let path = if path.contains('/') { path.into_owned() } else { format!("./{path}") };
-    let is_plain = path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) }
+    quoted(&path)
+}
+
+/// The word that a shell reads as `text`.
+pub(crate) fn quoted(text: &str) -> String {
+    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ mod completion;
 mod core_use;
 mod deployment_words;
 mod descriptor;
+mod dev;
 mod down;
 mod drain;
 mod entry_points;
@@ -96,8 +97,16 @@ verbs! {
         Down: down;
     }
     "Describe and test" {
-        /// Ask what a service needs, and write its description.
+        /// Write a project in your language, or only a description.
+        ///
+        /// With --language, it writes a small application with a test and a description. Without, it asks
+        /// what a service needs, and writes its description. It replaces no file.
         Init: init;
+        /// Run a project with a gateway, and release each saved change.
+        ///
+        /// The service has one replica on this machine, and the name of the description with `-dev` at its
+        /// end. `call`, `inspect` and `logs` take that name. Its state stays for the next run.
+        Dev: dev;
         /// Show what `up` would build, and what it will deliver.
         Plan: plan;
         /// Measure the places of a description, for a better plan.

@@ -312,7 +312,7 @@ impl Trouble {
 
 impl Trouble {
     /// The error for programs. For errors in a file, it contains positions instead of excerpts.
-    fn json(&self) -> serde_json::Value {
+    pub(crate) fn json(&self) -> serde_json::Value {
         let Some(Problems { problems, further, .. }) = &self.mistakes else {
             let mut json = serde_json::json!({ "error": self.what, "help": self.help });
             if let Some(reason) = self.reason {

@@ -6,6 +6,9 @@ mod house;
 mod links;
 mod manifests;
 mod processes;
+#[expect(dead_code, reason = "its `main` runs only in a project of `smrcloud init`")]
+#[path = "../templates/rust/src/main.rs"]
+mod project_in_rust;
 mod sources;
 mod tiers;
 mod torture;

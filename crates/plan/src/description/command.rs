@@ -64,7 +64,7 @@ pub(super) fn image(reader: &mut Reader<'_>, section: Section) -> Option<String>
 
 /// The values of [`OPTIONS`].
 pub(super) fn options(reader: &mut Reader<'_>) -> (Vec<String>, Transport) {
-    (files(reader).unwrap_or_default(), transport(reader).unwrap_or_default())
+    (paths(reader, Section::Application, "files").unwrap_or_default(), transport(reader).unwrap_or_default())
 }
 
 fn builds(reader: &mut Reader<'_>) -> Option<Vec<Vec<String>>> {
@@ -96,9 +96,10 @@ pub(super) fn words(reader: &mut Reader<'_>, line: &Found<Vec<Found<&str>>>) -> 
     Some(line.value.iter().map(|word| word.value.to_owned()).collect())
 }
 
-fn files(reader: &mut Reader<'_>) -> Option<Vec<String>> {
-    reader.stated(Section::Application, "files")?;
-    let files = reader.texts(Section::Application, "files")?;
+/// A list of paths below the directory of the description.
+pub(super) fn paths(reader: &mut Reader<'_>, section: Section, key: &'static str) -> Option<Vec<String>> {
+    reader.stated(section, key)?;
+    let files = reader.texts(section, key)?;
     for file in files.iter().filter(|file| !is_below(file.value)) {
         let message = format!("{} is no path below the directory of the description", quoted(file.value));
         reader.problem(file.span.clone(), message, "put it there, or a symbolic link to it");

@@ -48,10 +48,12 @@ pub(super) enum Section {
     Place,
     /// `[backups]`, optional.
     Backups,
+    /// `[dev]`, optional.
+    Dev,
 }
 
 impl Section {
-    pub(super) const ALL: [Section; 10] = [
+    pub(super) const ALL: [Section; 11] = [
         Section::Root,
         Section::Application,
         Section::Wish,
@@ -62,6 +64,7 @@ impl Section {
         Section::Settings,
         Section::Place,
         Section::Backups,
+        Section::Dev,
     ];
 
     pub(super) const fn keys(self) -> &'static [&'static str] {
@@ -76,6 +79,7 @@ impl Section {
                 "settings",
                 "place",
                 "backups",
+                "dev",
             ],
             Section::Application => {
                 &["builtin", "program", "programs", "command", "commands", "files", "transport", "image"]
@@ -102,6 +106,7 @@ impl Section {
             Section::Client => &["key", "may"],
             Section::Settings => CHANGEABLE,
             Section::Backups => &["every", "keep", "folder", "command", "passphrase_file", "timeout"],
+            Section::Dev => &["build", "ignore"],
             Section::Place => &[
                 "name", "zone", "docker", "ssh", "image", "address", "ports", "cores", "memory", "replicas",
                 "region", "price", "platform", "failures", "repair",
@@ -132,6 +137,7 @@ impl Section {
             Section::Settings => "[settings]",
             Section::Place => "[[place]]",
             Section::Backups => "[backups]",
+            Section::Dev => "[dev]",
         }
     }
 }
@@ -173,6 +179,9 @@ impl<'a> Reader<'a> {
         }
         if reader.stated(Section::Root, "backups").is_some() {
             reader.open(Section::Backups, "backups");
+        }
+        if reader.stated(Section::Root, "dev").is_some() {
+            reader.open(Section::Dev, "dev");
         }
         reader
     }
@@ -557,6 +566,8 @@ fn example(section: Section, key: &str) -> &'static str {
         "memory" => "memory = \"2 GiB\"",
         "replicas" => "replicas = 1",
         "clients" => "clients = [\"the public key of a client\"]",
+        "build" => "build = [\"go\", \"build\"]",
+        "ignore" => "ignore = [\"generated\"]",
         "every" => "every = \"1 h\"",
         "keep" => "keep = 24",
         "folder" => "folder = \"backups\"",

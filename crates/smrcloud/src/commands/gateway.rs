@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, Command, FromArgMatches};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use smr_gateway::{Config, KeyLimits};
@@ -107,29 +107,24 @@ impl Gateway {
         }
     }
 
+    fn connect(&self, config: Config, key: &ClientKey) -> Result<smr_gateway::Gateway, Trouble> {
+        let (name_or_file, service) = (self.service.clone(), config.descriptor.service);
+        let gateway = smr_gateway::Gateway::connect(config, || key.identity()).map_err(Trouble::new)?;
+        let gateway = gateway.following(move || command_bytes_max(&name_or_file, service));
+        Ok(if self.keys_for.is_some() { gateway.naming_the_time_of_keys() } else { gateway })
+    }
+
     async fn start(
         &self,
         config: Config,
         key: &ClientKey,
         output: Output,
     ) -> Result<(smr_gateway::Gateway, TcpListener), Trouble> {
-        let listener = TcpListener::bind(self.listen).await.map_err(|error| {
-            Trouble::new(format!("cannot listen on {}: {error}", self.listen))
-                .help("--listen names another address")
-        })?;
+        let listener = bind(self.listen, output).await?;
         let listen = listener.local_addr().map_err(Trouble::new)?;
-        if !listen.ip().to_canonical().is_loopback() {
-            output.warning(&format!(
-                "{listen} is not a loopback address: every program that reaches it calls with the \
-                 gateway's rights, and the network can read and change calls and answers"
-            ));
-        }
         let ready =
             Ready { name: config.descriptor.name.clone(), listen, client: ClientId(key.identity().public()) };
-        let (name_or_file, service) = (self.service.clone(), config.descriptor.service);
-        let gateway = smr_gateway::Gateway::connect(config, || key.identity()).map_err(Trouble::new)?;
-        let gateway = gateway.following(move || command_bytes_max(&name_or_file, service));
-        let gateway = if self.keys_for.is_some() { gateway.naming_the_time_of_keys() } else { gateway };
+        let gateway = self.connect(config, key)?;
         let keeps_keys = gateway.follows_0_3(FIRST_SESSION);
         tokio::spawn(async move {
             if keeps_keys.await == Ok(false) {
@@ -154,6 +149,28 @@ fn key_in_home() -> Result<ClientKey, Trouble> {
         files::private_dir(home.path()).map_err(Trouble::new)?;
     }
     Ok(ClientKey::read_or_make(&home.path().join(KEY_FILE))?.0)
+}
+
+/// Opens the port for callers.
+pub(super) async fn bind(address: SocketAddr, output: Output) -> Result<TcpListener, Trouble> {
+    let listener = TcpListener::bind(address).await.map_err(|error| {
+        Trouble::new(format!("cannot listen on {address}: {error}")).help("--listen names another address")
+    })?;
+    let listen = listener.local_addr().map_err(Trouble::new)?;
+    if !listen.ip().to_canonical().is_loopback() {
+        output.warning(&format!(
+            "{listen} is not a loopback address: every program that reaches it calls with the \
+             gateway's rights, and the network can read and change calls and answers"
+        ));
+    }
+    Ok(listener)
+}
+
+/// The gateway that this command makes without flags. It needs a runtime.
+pub(super) fn usual(name: &str) -> Result<smr_gateway::Gateway, Trouble> {
+    let flags = Gateway::augment_args(Command::new("gateway")).get_matches_from(["gateway", name]);
+    let gateway = Gateway::from_arg_matches(&flags).map_err(Trouble::new)?;
+    gateway.connect(gateway.config(Callee::find(name)?), &key_in_home()?)
 }
 
 /// The limit of `service` in its record or descriptor file as it is now.

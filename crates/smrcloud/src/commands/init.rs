@@ -1,6 +1,9 @@
-//! `smrcloud init`: writes a service description. On a terminal it asks what the service needs.
+//! `smrcloud init`: writes a project, or only a service description. For that, it asks on a terminal what the
+//! service needs.
 
 mod interview;
+mod project;
+mod template;
 
 use std::fs::File;
 use std::io::Write;
@@ -15,12 +18,17 @@ use super::plan::Plan;
 use crate::output::{self, Output, Trouble};
 use crate::services;
 use interview::{Interview, POSTPONED};
+use project::Project;
+use template::Language;
 
 #[derive(Args)]
 pub(crate) struct Init {
-    /// The file to write; the service is named after it.
-    #[arg(default_value = "kv.toml")]
-    file: PathBuf,
+    /// The description to write, by default kv.toml. With --language, the directory of the project, by
+    /// default this one. The service is named after it.
+    path: Option<PathBuf>,
+    /// Write a project in this language.
+    #[arg(long, ignore_case = true)]
+    language: Option<Language>,
 }
 
 #[derive(Serialize)]
@@ -31,34 +39,42 @@ struct Written {
 
 impl Init {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let stem = self.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let name = services::name(&stem).map_err(|trouble| {
-            trouble.help("the service is named after the file: say `smrcloud init shop.toml`")
-        })?;
-        let unwritten = |error: std::io::Error| {
-            Trouble::new(format!("{}: {error}", self.file.display()))
-                .help("name a file that is not there yet")
+        let Some(language) = self.language else {
+            return describe(&self.path.unwrap_or("kv.toml".into()), output);
         };
-        if !output.is_interactive() {
-            write(&self.file, &description(&name, &self.file)).map_err(unwritten)?;
-            let shown = output.result(&Written { file: self.file.clone(), name }, text);
-            shown.map_err(|lost| lost.but(format!("{} is written", self.file.display())))?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        // Answers must not be lost to a file that cannot be written.
-        write(&self.file, "").and_then(|()| std::fs::remove_file(&self.file)).map_err(unwritten)?;
-        let ended = || Trouble::new("the questions were not answered to their end; nothing was written");
-        let text = Interview::hold(&name, &mut ask).ok_or_else(ended)?;
-        write(&self.file, &text).map_err(unwritten)?;
-        if text.contains(POSTPONED) {
-            output.warning(POSTPONED);
-        }
-        let file = self.file.display();
-        output.progress(&format!("\n{file} is written; edit it to change an answer.\n"))?;
-        Plan::of(self.file.clone()).run(output)?;
-        output.progress(&format!("`smrcloud up {file}` starts the service."))?;
+        let project = Project::write(language, &self.path.unwrap_or(".".into()))?;
+        output.result(&project, Project::text).map_err(|lost| lost.but("the project is written"))?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn describe(path: &Path, output: Output) -> Result<ExitCode, Trouble> {
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let name = services::name(&stem).map_err(|trouble| {
+        trouble.help("the service is named after the file: say `smrcloud init shop.toml`")
+    })?;
+    let unwritten = |error: std::io::Error| {
+        Trouble::new(format!("{}: {error}", path.display())).help("name a file that is not there yet")
+    };
+    if !output.is_interactive() {
+        write(path, description(&name, path)).map_err(unwritten)?;
+        let shown = output.result(&Written { file: path.to_owned(), name }, text);
+        shown.map_err(|lost| lost.but(format!("{} is written", path.display())))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    // Answers must not be lost to a file that cannot be written.
+    write(path, "").and_then(|()| std::fs::remove_file(path)).map_err(unwritten)?;
+    let ended = || Trouble::new("the questions were not answered to their end; nothing was written");
+    let text = Interview::hold(&name, &mut ask).ok_or_else(ended)?;
+    write(path, &text).map_err(unwritten)?;
+    if text.contains(POSTPONED) {
+        output.warning(POSTPONED);
+    }
+    let file = path.display();
+    output.progress(&format!("\n{file} is written; edit it to change an answer.\n"))?;
+    Plan::of(path.to_owned()).run(output)?;
+    output.progress(&format!("`smrcloud up {file}` starts the service."))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn ask(question: &str) -> Option<String> {
@@ -73,9 +89,9 @@ fn description(name: &ServiceName, file: &Path) -> String {
 }
 
 /// Writes a new file completely, or leaves none.
-fn write(file: &Path, text: &str) -> std::io::Result<()> {
+fn write(file: &Path, bytes: impl AsRef<[u8]>) -> std::io::Result<()> {
     let mut new = File::create_new(file)?;
-    new.write_all(text.as_bytes()).inspect_err(|_| {
+    new.write_all(bytes.as_ref()).inspect_err(|_| {
         // A later command would take the incomplete file for a description.
         let _ = std::fs::remove_file(file);
     })

@@ -1,0 +1,156 @@
+//! What `dev` prints: a line of JSON for each event, or its words.
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+
+use serde::Serialize;
+use serde_json::Value;
+use smr_plan::ServiceName;
+
+use crate::arguments::own_name;
+use crate::output::{Log, Output, Trouble, Unwritten};
+
+#[derive(Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(super) enum Event<'a> {
+    Building {
+        command: &'a [String],
+    },
+    BuildOutput {
+        line: &'a str,
+    },
+    /// The service and its gateway answer.
+    Ready {
+        name: &'a ServiceName,
+        listen: SocketAddr,
+        took_ms: u64,
+    },
+    Released {
+        took_ms: u64,
+    },
+    /// After a refusal, the files are those of the running version again.
+    Unchanged,
+    Refused {
+        /// As the error of any command.
+        #[serde(flatten)]
+        error: Value,
+        #[serde(skip)]
+        text: String,
+        /// Whether an earlier version answers.
+        runs: bool,
+    },
+    /// A line that the application has printed, or of a traceback.
+    Output {
+        line: &'a str,
+    },
+    /// The supervisor has restarted the replica, or has failed to.
+    Repair {
+        text: &'a str,
+    },
+    Ended {
+        name: &'a ServiceName,
+    },
+}
+
+impl Event<'_> {
+    pub(super) fn refused(trouble: &Trouble, runs: bool) -> Event<'static> {
+        Event::Refused { error: trouble.json(), text: trouble.to_string(), runs }
+    }
+
+    fn text(&self) -> String {
+        #[expect(clippy::cast_precision_loss, reason = "seconds for people")]
+        let seconds = |ms: &u64| format!("{:.1} s", *ms as f64 / 1000.0);
+        match self {
+            Event::Building { .. } => "building".to_owned(),
+            Event::BuildOutput { line } | Event::Output { line } => format!("  {line}"),
+            Event::Ready { name, listen, took_ms } => format!(
+                "{name} is ready at http://{listen} after {}. Try, in another terminal:\n  \
+                 {smrcloud} call {name} help\n  {smrcloud} inspect {name}\n  \
+                 curl http://{listen}/v1/openapi.json\n\
+                 Each saved change is released. Ctrl-C stops the service; its state stays.",
+                seconds(took_ms),
+                smrcloud = own_name(),
+            ),
+            Event::Released { took_ms } => format!("released in {}", seconds(took_ms)),
+            Event::Unchanged => "the running version has these files".to_owned(),
+            Event::Refused { text, runs: true, .. } => format!("{text}\nThe previous version continues."),
+            Event::Refused { text, .. } => format!("{text}\nThe service starts at the next saved change."),
+            Event::Repair { text } => (*text).to_owned(),
+            Event::Ended { name } => format!("{name} is stopped"),
+        }
+    }
+}
+
+/// The output, which the loop of releases and the reader of the log share.
+pub(super) struct Events(RefCell<Log>);
+
+impl Events {
+    pub(super) fn new(output: Output) -> Events {
+        Events(RefCell::new(Log::new(output)))
+    }
+
+    pub(super) fn show(&self, event: &Event<'_>) {
+        self.0.borrow_mut().event(event, Event::text);
+    }
+
+    pub(super) fn finish(self) -> Result<(), Unwritten> {
+        self.0.into_inner().finish()
+    }
+}
+
+/// The part of a line of the replica's log that the author of the application wants to read.
+pub(super) fn for_author(line: &str) -> Option<String> {
+    if let Ok(entry) = serde_json::from_str::<Value>(line)
+        && let (Some(level), Some(fields)) = (entry["level"].as_str(), entry["fields"].as_object())
+    {
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let others =
+            fields.iter().filter(|(name, _)| *name != "message").map(|(name, value)| match &**name {
+                "line" => text(value),
+                name => format!("{name}={}", text(value)),
+            });
+        let words: Vec<String> = fields.get("message").map(text).into_iter().chain(others).collect();
+        return (entry["target"] == "application" || level == "ERROR").then(|| words.join(" "));
+    }
+    // A Rust program prints into the log itself.
+    let Some((level, target, text)) = entry(line) else { return Some(line.to_owned()) };
+    let printed = text.strip_prefix("line=").map(unquoted);
+    (target == "application" || level == "ERROR").then(|| printed.unwrap_or_else(|| text.to_owned()))
+}
+
+/// The level, target and text of `TIME LEVEL TARGET: TEXT`.
+fn entry(line: &str) -> Option<(&str, &str, &str)> {
+    let (time, rest) = line.split_once(' ')?;
+    let (level, rest) = rest.trim_start().split_once(' ')?;
+    let (target, text) = rest.split_once(": ")?;
+    (time.ends_with('Z') && ["INFO", "WARN", "ERROR"].contains(&level)).then_some((level, target, text))
+}
+
+/// The escapes of Rust are those of JSON, but for control characters. These stay escaped.
+fn unquoted(field: &str) -> String {
+    serde_json::from_str(field).unwrap_or_else(|_| field.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_author_reads_output_tracebacks_and_errors_and_nothing_else_of_the_replica() {
+        let text = |rest: &str| for_author(&format!("2026-01-01T00:00:00.000000Z {rest}"));
+        for (line, shown) in [
+            (r#" INFO application: line="said \"a: b\"""#, r#"said "a: b""#),
+            (" INFO application: line=7", "7"),
+            (" WARN application: a command failed verb=add slot=3", "a command failed verb=add slot=3"),
+            (" WARN application: |   File \"app.py\"", "|   File \"app.py\""),
+            ("ERROR smr_node: the disk is full", "the disk is full"),
+        ] {
+            assert_eq!(text(line).as_deref(), Some(shown));
+        }
+        assert_eq!(text(" INFO smr_node::run: ready"), None);
+        assert_eq!(for_author("printed by Rust: a b").as_deref(), Some("printed by Rust: a b"));
+        let json = |target| format!(r#"{{"level":"INFO","target":"{target}","fields":{{"line":"a b"}}}}"#);
+        assert_eq!(for_author(&json("application")).as_deref(), Some("a b"));
+        assert_eq!(for_author(&json("smr_node")), None);
+    }
+}

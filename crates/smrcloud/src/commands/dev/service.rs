@@ -1,0 +1,159 @@
+//! The service of `dev`. It is an ordinary one in the user's home, so all other commands reach it.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::Duration;
+
+use smr_cloud::apply::apply;
+use smr_cloud::logs::Logs;
+use smr_cloud::{
+    DeployOptions, Home, Lifetime, Losses, Places, Progress, Record, RecordStore, ServiceDir, Supervision,
+    remove,
+};
+use smr_plan::ServiceName;
+
+use super::events::{Event, Events, for_author};
+use super::project::Project;
+use crate::commands::{deployment_words, down, up};
+use crate::output::Trouble;
+use crate::services::{self, Stop};
+
+/// In the directory of a service: a file that says that `dev` has made it. In the home: the folder of locks.
+const MARK: &str = "dev";
+
+const LOG_POLL: Duration = Duration::from_millis(100);
+
+pub(super) struct Service {
+    home: Home,
+    dir: ServiceDir,
+    /// The replica ends with this value.
+    provider: Places,
+    _lock: File,
+}
+
+/// The outcome of a release, after which the service runs.
+pub(super) enum Release {
+    Done,
+    /// The service ran these files before.
+    Same,
+    Refused(Trouble),
+}
+
+impl Service {
+    /// Fails if another `dev` runs the service, or if a service of this name was deployed in another way.
+    pub(super) fn claim(name: &ServiceName) -> Result<Service, Trouble> {
+        let home = services::home()?;
+        let (dir, locks) = (home.service(name), home.path().join(MARK));
+        smr_node::files::private_dir(&locks).map_err(Trouble::new)?;
+        let unusable = |error| Trouble::new(format!("cannot lock a file in {}: {error}", locks.display()));
+        let lock = File::create(locks.join(name.as_str())).map_err(unusable)?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(fs::TryLockError::Error(error)) => return Err(unusable(error)),
+            Err(fs::TryLockError::WouldBlock) => {
+                return Err(Trouble::new(format!("another `smrcloud dev` runs {name}"))
+                    .help("stop it, or give this project another `name`"));
+            }
+        }
+        if dir.path().exists() && !dir.path().join(MARK).exists() {
+            return Err(Trouble::new(format!(
+                "there is a service {name}, which `smrcloud dev` has not made"
+            ))
+            .help("give this project another `name`"));
+        }
+        Ok(Service { provider: Places::new(home.clone()), home, dir, _lock: lock })
+    }
+
+    pub(super) fn name(&self) -> &ServiceName {
+        self.dir.name()
+    }
+
+    /// Creates or resumes the service if it does not run. After an error, it runs only if it did before.
+    pub(super) async fn release(&self, project: &Project, stop: &Stop) -> Result<Release, Trouble> {
+        let options =
+            up::with_variables(&options(project.dir())?, &project.blueprint, self.record().as_ref())?;
+        let (mut has_tried_state, mut marked) = (false, Ok(()));
+        let on_progress = |progress| match progress {
+            Progress::Prepared { dir } => marked = fs::write(dir.join(MARK), ""),
+            Progress::Rehearsing => has_tried_state = true,
+            _ => {}
+        };
+        let (home, blueprint) = (&self.home, &project.blueprint);
+        let deployed =
+            apply(home, blueprint, &options, &self.provider, true, on_progress, stop.asked()).await;
+        let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
+        marked
+            .map_err(|error| Trouble::new(format!("cannot write to {}: {error}", deployed.dir.display())))?;
+        let advice = has_tried_state.then(|| "`smrcloud dev --fresh` starts with an empty state".to_owned());
+        let shortfalls = deployed.shortfalls();
+        Ok(match deployed.unchanged {
+            Some(why) => Release::Refused(down::trouble(why, advice)),
+            None if !shortfalls.is_empty() => Release::Refused(Trouble::new(shortfalls.join("\n"))),
+            None if deployed.started == 0 => Release::Same,
+            None => Release::Done,
+        })
+    }
+
+    /// Restarts the replica whenever it ends. Returns when another command has stopped the service.
+    pub(super) async fn supervise(&self, events: &Events) -> Result<(), Trouble> {
+        let options = options(Path::new("."))?;
+        let mut on_event = |event| {
+            if matches!(event, smr_cloud::Event::Repaired(_) | smr_cloud::Event::NotRepaired { .. }) {
+                events.show(&Event::Repair { text: &deployment_words::of_event(&event) });
+            }
+        };
+        // A supervision also ends when another command has replaced the replica, as `rollback` does.
+        while self.record().is_some_and(|record| !record.stopped) {
+            Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new()).run(&mut on_event).await;
+        }
+        Ok(())
+    }
+
+    /// The log from its present end on.
+    pub(super) async fn logs(&self) -> Logs {
+        let mut logs = Logs::new(self.dir.clone(), None);
+        let _ = logs.read(&self.provider, 0).await;
+        logs
+    }
+
+    pub(super) async fn follow(&self, logs: &mut Logs, events: &Events) -> Infallible {
+        loop {
+            self.show(logs, events).await;
+            tokio::time::sleep(LOG_POLL).await;
+        }
+    }
+
+    /// Shows the new lines of the log. There is none before the first release.
+    pub(super) async fn show(&self, logs: &mut Logs, events: &Events) {
+        let lines = logs.read(&self.provider, usize::MAX).await.unwrap_or_default();
+        for line in lines.iter().filter_map(|line| for_author(&line.text)) {
+            events.show(&Event::Output { line: &line });
+        }
+    }
+
+    pub(super) async fn stop(&self) -> Result<(), Trouble> {
+        self.remove(false).await
+    }
+
+    pub(super) async fn erase(&self) -> Result<(), Trouble> {
+        self.remove(true).await
+    }
+
+    async fn remove(&self, erases: bool) -> Result<(), Trouble> {
+        if !self.dir.path().exists() {
+            return Ok(());
+        }
+        let removed =
+            remove(&self.home, self.name(), &self.provider, down::STOP_TIMEOUT, erases, Losses::Refused);
+        removed.await.map(drop).map_err(|error| down::trouble(&error, error.help()))
+    }
+
+    fn record(&self) -> Option<Record> {
+        self.dir.record().ok().flatten()
+    }
+}
+
+fn options(base: &Path) -> Result<DeployOptions, Trouble> {
+    Ok(DeployOptions { lifetime: Lifetime::WithParent, may_run: true, ..services::options(base)? })
+}

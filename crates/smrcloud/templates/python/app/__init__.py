@@ -1,0 +1,1 @@
+"""The application. Each release contains this whole package."""
