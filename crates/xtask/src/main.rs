@@ -1,6 +1,7 @@
 //! Chores of the repository, as `cargo xtask <chore>`.
 
 mod bench;
+mod dist;
 mod hunt;
 mod instructions;
 mod limits;
@@ -13,12 +14,14 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: cargo xtask specs|hunt|bench [--json] [--only WORD] [--list]
        cargo xtask bench [--peer PEER]... [--program PATH] [--seconds N] [--rounds N] [--records N]
+       cargo xtask dist [--json] [--program PATH] [--out DIR]
        cargo xtask instructions|limits
 
   specs           checks the specifications in specs/ with TLC, and runs of the simulator against them
   hunt            switches on each known bug in bugs/, which the simulator or a test must find;
                   RECORD=1 records the runs that find them
   bench           measures services on this machine, and writes the sections of docs/performance.md
+  dist            builds an archive, a Debian package, a wheel and an npm package with a static smrcloud
   instructions    compares the instructions of hot paths with the recorded counts; RECORD=1 records them
   limits          writes docs/limits.md from the settings in the code
 
@@ -28,7 +31,8 @@ usage: cargo xtask specs|hunt|bench [--json] [--only WORD] [--list]
   --peer PEER     loads another system after each round, and prints ratios. PEER is etcd, zookeeper, or a
                   program that takes CLIENTS SECONDS and prints JSON with operations_per_second, p50_ms,
                   p99_ms, and cpu_ms, the processor time of its servers for one operation
-  --program PATH  measures this smrcloud, and builds none
+  --program PATH  measures or packs this smrcloud, and builds none
+  --out DIR       the folder for the packages (default target/dist)
   --seconds N     the length of a round, 1 to 3600 (default 2)
   --rounds N      the rounds of which the median is taken (default 3)
   --records N     the records of the largest state (default 1000000)
@@ -71,6 +75,7 @@ fn main() -> ExitCode {
         Some("specs") => specs::run,
         Some("hunt") => hunt::run,
         Some("bench") => bench::run,
+        Some("dist") => return dist::Options::read(words).map_or_else(misuse, |options| dist::run(&options)),
         Some("instructions") if words.next().is_none() => return instructions::run(),
         Some("limits") if words.next().is_none() => return limits::run(),
         _ => return misuse(),
