@@ -6,6 +6,7 @@ mod cores;
 mod distance;
 mod drill;
 mod recovery;
+mod tutorial;
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -1,0 +1,3 @@
+from . import bookings, office, seats  # noqa: F401 - they declare the commands
+
+office.run()
