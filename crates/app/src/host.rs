@@ -5,9 +5,11 @@ mod activity;
 mod atomic;
 mod kept;
 mod meter;
+mod migrations;
 mod pending;
 mod queue;
 mod recent;
+pub mod release;
 mod rulings;
 pub mod timers;
 mod times;
@@ -26,13 +28,15 @@ pub use crate::application::JsonNumbers;
 use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable, declared,
 };
-use crate::state::{Chunk, Damaged, State, Taken};
+use crate::state::{Chunk, Damaged, State, Stored, Taken};
 use crate::timers::Timers;
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
 pub use kept::{HostState, Waiting, without_waiting};
 pub use meter::{Failed, Measured, Meter};
+pub use migrations::MigrationProgress;
+use migrations::{Migrated, Restoring};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
@@ -83,6 +87,7 @@ impl<A: Application> Host<A> {
             sink,
             snapshot_bytes,
             snapshots: AtomicU64::new(0),
+            migrations: Mutex::default(),
         })))
     }
 
@@ -128,7 +133,8 @@ pub trait AnyHost: Send + Sync {
 
     /// Replaces the state by the one after `slot`, and reports [`HostEvent::Restored`]. Earlier operations
     /// without a report are dropped. The host waits for running commands, but ignores their outcomes. The
-    /// tables share the memory of the chunks.
+    /// tables share the memory of the chunks. [Migrations](State::migrate) that the state lacks run before the
+    /// report.
     fn restore(&self, slot: Slot, chunks: Vec<Chunk>);
 
     /// For tests: flips a bit in the application's memory ([`crate::state::State::flip_bit`]).
@@ -177,6 +183,26 @@ pub trait AnyHost: Send + Sync {
     /// Whether the application is [atomic](Application::atomic).
     fn is_atomic(&self) -> bool {
         false
+    }
+
+    /// The application's [containers](Application::state).
+    fn containers(&self) -> Option<&State> {
+        None
+    }
+
+    /// How far migrations have come.
+    fn migration_progress(&self) -> MigrationProgress {
+        MigrationProgress::default()
+    }
+
+    /// Checks for the trial of a release that the application can continue with the state in `chunks`. Call
+    /// it once they are restored, before any slot.
+    ///
+    /// # Errors
+    /// The application would refuse a waiting or delayed command, or cannot read an entry.
+    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
+        let _ = chunks;
+        Ok(())
     }
 
     /// The scheduler of the commands. The owner of the host must poll it.
@@ -270,6 +296,18 @@ impl<A: Application> AnyHost for Host<A> {
     fn contention(&self) -> Vec<(Arc<str>, usize)> {
         let state = self.0.application.state();
         state.map(|state| state.contention(&self.0.scheduler.queued_keys())).unwrap_or_default()
+    }
+
+    fn containers(&self) -> Option<&State> {
+        self.0.application.state()
+    }
+
+    fn migration_progress(&self) -> MigrationProgress {
+        self.0.progress().clone()
+    }
+
+    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
+        release::check_pending(&*self.0.application, chunks)
     }
 
     fn scheduler(&self) -> &Scheduler {
@@ -547,6 +585,7 @@ struct Inner<A> {
     snapshot_bytes: AtomicU64,
     /// Number of snapshots taken. Differs between replicas.
     snapshots: AtomicU64,
+    migrations: Mutex<MigrationProgress>,
 }
 
 impl<A: Application> Inner<A> {
@@ -577,21 +616,25 @@ impl<A: Application> Inner<A> {
                 self.scheduler.suspend(reached).expect(ROOM);
             }
             Act::Resume => self.scheduler.resume(Resume::Recall).expect("it is suspended"),
-            Act::Checkpoint { slot, strategy, trace, waiting, restores } => {
-                let taken = catch_unwind(AssertUnwindSafe(|| self.take_state(strategy, trace, waiting)));
+            Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant } => {
+                let take = || self.take_state(strategy, trace, waiting, dormant.map(|stored| *stored));
+                let taken = catch_unwind(AssertUnwindSafe(take));
                 let taken = taken.unwrap_or(Err(CheckpointFailure::Panicked));
                 let event = match taken {
                     Ok(state) => HostEvent::Checkpointed { slot, state },
                     Err(why) => HostEvent::CheckpointFailed { slot, why },
                 };
-                self.rested(restores, event, Vec::new());
+                self.rested(restores, Some(event), Vec::new());
             }
-            Act::Restore { slot, chunks, restores } => {
-                let (result, waiting) = match self.restore(&chunks) {
-                    Ok(waiting) => (Ok(()), waiting),
-                    Err(error) => (Err(error), Vec::new()),
-                };
-                self.rested(restores, HostEvent::Restored { slot, result }, waiting);
+            Act::Restore { slot, chunks, restores } => self.restore(slot, &chunks, restores),
+            Act::Reverse { slot, first, restores } => {
+                let before = self.queue().replace_dormant(None);
+                self.reverse(slot, &first, restores, before);
+            }
+            Act::Migrated(migrated) => {
+                let Migrated { restores, event, waiting, dormant } = *migrated;
+                self.queue().replace_dormant(dormant);
+                self.rested(restores, event, waiting);
             }
             Act::Report(event) => (self.sink)(event),
         }
@@ -602,8 +645,13 @@ impl<A: Application> Inner<A> {
         strategy: Strategy,
         trace: u64,
         waiting: Vec<Arc<PendingCommand>>,
+        dormant: Option<Stored>,
     ) -> Result<Taken, CheckpointFailure> {
-        let (cut, kept) = (self.application.cut(), HostState::new(trace, waiting, &self.timers));
+        let cut = match self.application.state().zip(dormant) {
+            Some((state, stored)) => state.cut_of(stored),
+            None => self.application.cut(),
+        };
+        let kept = HostState::new(trace, waiting, &self.timers);
         self.queue().cut_taken();
         let host = Arc::downgrade(self);
         let timers = kept.pages.clone();
@@ -624,12 +672,23 @@ impl<A: Application> Inner<A> {
         })
     }
 
-    /// Restores a state, and returns the commands that wait in it.
-    fn restore(&self, chunks: &[Chunk]) -> Result<Vec<Arc<PendingCommand>>, RestoreError> {
-        let (kept, application) = HostState::read(chunks)?;
-        catch_unwind(AssertUnwindSafe(|| self.application.restore_chunks(application)))
-            .unwrap_or_else(|_| Err(RestoreError::new("the application panicked at it")))?;
-        Ok(kept.take_over(&self.timers))
+    fn restore(self: &Arc<Self>, slot: Slot, chunks: &[Chunk], restores: u64) {
+        self.progress().failure = None;
+        let before = self.queue().replace_dormant(None);
+        let restored = match HostState::read(chunks) {
+            Ok((kept, chunks))
+                if self.application.state().is_some_and(|state| state.must_migrate(chunks)) =>
+            {
+                let (chunks, waiting) = (chunks.to_vec(), kept.take_over(&self.timers));
+                return self.restore_and_migrate(Restoring { slot, restores, chunks, waiting }, before);
+            }
+            Ok((kept, chunks)) => catch_unwind(AssertUnwindSafe(|| self.application.restore_chunks(chunks)))
+                .unwrap_or_else(|_| Err(RestoreError::new("the application panicked at it")))
+                .map(|()| kept.take_over(&self.timers)),
+            Err(error) => Err(error),
+        };
+        let result = restored.as_ref().map(drop).map_err(Clone::clone);
+        self.rested(restores, Some(HostEvent::Restored { slot, result }), restored.unwrap_or_default());
     }
 
     fn admit(self: &Arc<Self>, tickets: Range<u64>) {
@@ -756,13 +815,13 @@ impl<A: Application> Inner<A> {
         self.pump();
     }
 
-    fn rested(&self, restores: u64, event: HostEvent, waiting: Vec<Arc<PendingCommand>>) {
+    fn rested(&self, restores: u64, event: Option<HostEvent>, waiting: Vec<Arc<PendingCommand>>) {
         let bytes = self.application.state().map_or(0, State::page_bytes) + self.timers.page_bytes();
         self.snapshot_bytes.store(bytes, Ordering::Relaxed);
         self.atomic.iter().for_each(|atomic| atomic.forget_conditions());
-        let is_wanted = self.queue().rested(restores, &event, waiting);
+        let is_wanted = self.queue().rested(restores, event.as_ref(), waiting);
         // An unwanted event is dropped here. If it contains a snapshot, dropping that locks the queue.
-        if is_wanted {
+        if is_wanted && let Some(event) = event {
             (self.sink)(event);
         }
     }

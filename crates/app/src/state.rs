@@ -98,21 +98,26 @@ mod held;
 mod key;
 mod key_range;
 mod many;
+mod migration;
+mod migrator;
 mod page;
+mod record;
 mod run;
 mod scan;
 mod section;
+mod stored;
 mod stripes;
 mod table;
 mod timer_pages;
 mod transaction;
 mod tree;
 mod value;
+mod versions;
 mod view;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use stripes::Stripes;
 
@@ -123,7 +128,12 @@ pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use entry::{Entries, Entry};
 pub use key::{Key, KeyBytes, Prefix};
 pub use many::Many;
+pub use migration::{Batch, Converted, Converter, Migration, Unconverted};
+pub(crate) use migrator::Migrator;
+pub use migrator::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX};
 pub use section::{SECTION_CHUNKS_MAX, Section};
+pub use stored::entry_name;
+pub(crate) use stored::{Stored, shown};
 pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
 pub use table::Table;
 pub use timer_pages::{TIMER_COMMAND_BYTES_MAX, Timer};
@@ -131,17 +141,22 @@ pub(crate) use timer_pages::{TimerBlocks, TimerChanges, TimerPages};
 pub(crate) use transaction::{Effects, Further, Interrupt, Transaction, lock_key, lock_timer_names};
 pub use tree::Load;
 pub use value::Value;
+pub use versions::MIGRATION_NAME_BYTES_MAX;
 pub use view::{RangeView, View, Whole};
 
 /// Default number of stripes of a table. With more stripes, more commands run concurrently, but a view of all
 /// entries takes more locks.
 pub const STRIPES: u32 = 16;
 
-/// The named containers of an application. Their names and types must be equal on all replicas, and a
-/// checkpoint can be restored only into the same containers.
+/// The named containers of an application. Their names and types must be equal on all replicas. A later
+/// version of the program changes them by a [`Migration`].
 #[derive(Debug, Default)]
 pub struct State {
     tables: BTreeMap<String, Arc<Stripes>>,
+    /// Oldest first.
+    migrations: Vec<Migration>,
+    /// The containers that only other versions of the program declare, and the record of migrations.
+    carried: Mutex<Stored>,
     /// Number of snapshots taken. It selects the unchanged pages that the next one hashes again. Differs
     /// between replicas.
     cuts: AtomicU64,
@@ -229,39 +244,24 @@ impl State {
     /// If a command holds a lock, or if the caller is inside [`smr_uds::Mutex::at_rest`].
     #[must_use]
     pub fn cut(&self) -> Cut {
-        Cut::of_tables(self.tables.values(), self.cuts.fetch_add(1, Ordering::Relaxed))
+        self.cut_of(self.stored())
     }
 
     /// Replaces the whole state, while no command runs. Containers that the chunks do not name become empty.
+    /// Those that the program does not declare stay unchanged, and are part of its checkpoints.
     ///
     /// # Errors
-    /// If the chunks do not fit the containers. The state is unchanged then.
+    /// If the chunks do not fit the containers or their migrations. The state is unchanged then.
     ///
     /// # Panics
     /// If a command holds a lock, or if the caller is inside [`smr_uds::Mutex::at_rest`].
     pub fn restore(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
-        let (heads, pages) = cut::read(chunks)?;
-        if !heads.is_sorted_by(|one, next| one.name < next.name) {
-            return Err(RestoreError::new("its tables do not ascend"));
+        self.check_record(chunks)?;
+        let mut stored = Stored::read_as(chunks, &self.tables)?;
+        for table in self.tables.values() {
+            table.replace(stored.tables.remove(&table.name).unwrap_or_else(|| table.empty()));
         }
-        let mut trees: BTreeMap<&str, _> =
-            self.tables.iter().map(|(name, table)| (name.as_str(), table.empty())).collect();
-        let mut rest = pages.as_slice();
-        for head in &heads {
-            let table = self.tables.get(&head.name);
-            let table = table.ok_or_else(|| RestoreError::new(format!("there is no table {}", head.name)))?;
-            let count = head.blocks.iter().flatten().map(|count| *count as usize).sum();
-            let (own, after) =
-                rest.split_at_checked(count).ok_or_else(|| RestoreError::new("a chunk is missing"))?;
-            trees.insert(&table.name, table.check(own, &head.blocks)?);
-            rest = after;
-        }
-        if !rest.is_empty() {
-            return Err(RestoreError::new("it has too many chunks"));
-        }
-        for (name, trees) in trees {
-            self.tables[name].replace(trees);
-        }
+        *self.carried() = stored;
         Ok(())
     }
 }

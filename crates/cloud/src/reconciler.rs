@@ -17,6 +17,7 @@ pub(crate) mod deposit;
 pub(crate) mod described;
 pub(crate) mod finish;
 mod ports;
+mod rehearsal;
 pub(crate) mod start;
 
 use std::collections::BTreeSet;

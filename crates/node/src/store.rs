@@ -23,6 +23,7 @@ use std::{fs, io};
 
 use smr_crypto::Digest;
 use smr_replica::Genesis;
+use smr_wire::Slot;
 
 use self::files::Files;
 use crate::alarm::{Alarm, Ended};
@@ -42,6 +43,13 @@ pub(crate) const LIFE_FILE: &str = "life";
 pub fn stored_bytes(dir: &Path) -> u64 {
     let files = fs::read_dir(dir.join(STORE_DIR)).into_iter().flatten();
     files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()
+}
+
+/// The slot of the newest state on the disk of the replica in `dir`, which may run meanwhile.
+#[must_use]
+pub fn newest_slot(dir: &Path) -> Option<Slot> {
+    let files = Files::beside_its_user(&dir.join(STORE_DIR)).ok()?;
+    Some(Slot(smr_store::newest_checkpoint(files).ok()??.slot))
 }
 
 /// Whether the store was copied, or put back from a backup, since the replica last used it. Later promises

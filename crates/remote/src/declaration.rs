@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use smr_app::host::ATOMIC_NEEDS_STATE;
 use smr_commands::{Builds, Commands, Others};
 use smr_proto::v1::container::Kind;
-use smr_proto::v1::{Command, Container, Declaration, Parameter};
+use smr_proto::v1::migration::Change;
+use smr_proto::v1::{Command, Container, Convert, Declaration, Migration, Parameter, Rename};
 
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 
@@ -21,6 +22,9 @@ pub(crate) struct Declared {
     pub(crate) containers: Vec<Container>,
     pub(crate) keeper: Keeper,
     pub(crate) is_atomic: bool,
+    /// With different names, and of known kinds.
+    pub(crate) migrations: Vec<Migration>,
+    pub(crate) reads_samples: bool,
 }
 
 /// Where the state of an application is.
@@ -57,6 +61,7 @@ impl Declared {
         check_name(&name)?;
         let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
         check_containers(&containers, keeper)?;
+        check_migrations(&declaration.migrations, keeper)?;
         let others = match (has_fallback, version) {
             (false, _) => Others::Refused,
             (true, ..=2) => Others::AllPassed,
@@ -70,6 +75,8 @@ impl Declared {
             containers,
             keeper,
             is_atomic: atomic,
+            migrations: declaration.migrations,
+            reads_samples: declaration.reads_samples,
         })
     }
 }
@@ -106,6 +113,31 @@ fn check_containers(containers: &[Container], keeper: Keeper) -> Result<(), Stri
     Ok(())
 }
 
+fn check_migrations(migrations: &[Migration], keeper: Keeper) -> Result<(), String> {
+    if migrations.len() > DECLARED_MAX {
+        return Err(format!("it has more than {DECLARED_MAX} migrations; omit the oldest ones"));
+    }
+    let mut names = BTreeSet::new();
+    for Migration { name, change } in migrations {
+        check_name(name)?;
+        if keeper == Keeper::Process {
+            return Err(format!("with `snapshot` and `restore` it may have no migrations, but has `{name}`"));
+        }
+        if !names.insert(name) {
+            return Err(format!("two migrations have the name `{name}`"));
+        }
+        match change
+            .as_ref()
+            .ok_or_else(|| format!("smrcloud does not know the kind of migration `{name}`"))?
+        {
+            Change::Drop(container) | Change::Convert(Convert { container, .. }) => check_name(container),
+            Change::Rename(Rename { from, to }) => check_name(from).and(check_name(to)),
+        }
+        .map_err(|why| format!("migration `{name}`: {why}"))?;
+    }
+    Ok(())
+}
+
 fn check_name(name: &str) -> Result<(), String> {
     if (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) && name.trim() == name {
         return Ok(());
@@ -135,5 +167,10 @@ mod tests {
         assert!(refusal(|it| it.own_memory = true).contains("only mutexes"));
         assert!(refusal(|it| it.containers[0].kind = 9).contains("kind of `slots`"));
         assert!(refusal(|it| it.containers.extend_from_within(..)).contains("two containers"));
+        fn drop(container: &str) -> Migration {
+            Migration { name: "m".to_owned(), change: Some(Change::Drop(container.to_owned())) }
+        }
+        assert!(refusal(|it| it.migrations = vec![drop("a"), drop("b")]).contains("two migrations"));
+        assert!(refusal(|it| it.migrations = vec![drop("")]).contains("migration `m`: a name needs"));
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 
-use smr_app::host::{BadHostConfig, Meter};
-use smr_app::state::Chunk;
+use smr_app::host::{BadHostConfig, Meter, MigrationProgress};
+use smr_app::state::{Chunk, State};
 use smr_app::{
     AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotRules, SlotWork, Strategy,
     WhichCommand,
@@ -12,7 +12,9 @@ use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
 use tokio::runtime::{Builder, Handle, Runtime};
 
+use crate::declaration::Declared;
 use crate::link::{Link, Recipe};
+use crate::migration;
 use crate::note::{self, Note, OnNote};
 use crate::process::{GRACE, Launch, Process, StartError};
 use crate::relay::Relay;
@@ -61,6 +63,16 @@ impl Remote {
         self.failure.get().cloned()
     }
 
+    /// Ends the trial of a release: the host reports no outcome of a timed command.
+    ///
+    /// # Errors
+    /// A command has failed.
+    pub fn check_rehearsal(&self) -> Result<(), String> {
+        let refusal =
+            |why: &String| format!("it fails at a waiting or timed command: {}", migration::summary(why));
+        self.failure.get().map(refusal).map_or(Ok(()), Err)
+    }
+
     /// A host before slot 1, as [`Host::new`]. It does not wait for its process.
     ///
     /// # Errors
@@ -82,6 +94,8 @@ fn runtime() -> Result<&'static Handle, StartError> {
 pub(crate) struct RemoteHost {
     host: Host<Relay>,
     pub(crate) link: Arc<Link>,
+    declared: Arc<Declared>,
+    runtime: &'static Handle,
 }
 
 impl RemoteHost {
@@ -94,7 +108,8 @@ impl RemoteHost {
             first.get_or_init(|| why);
         });
         let relay = Relay::new(Arc::clone(&of.recipe.declared), Arc::clone(&link), failed);
-        Ok(RemoteHost { host: Host::new(relay, config, sink)?, link })
+        let declared = Arc::clone(&of.recipe.declared);
+        Ok(RemoteHost { host: Host::new(relay, config, sink)?, link, declared, runtime: of.runtime })
     }
 }
 
@@ -152,6 +167,20 @@ impl AnyHost for RemoteHost {
 
     fn contention(&self) -> Vec<(Arc<str>, usize)> {
         self.host.contention()
+    }
+
+    fn containers(&self) -> Option<&State> {
+        self.host.containers()
+    }
+
+    fn migration_progress(&self) -> MigrationProgress {
+        self.host.migration_progress()
+    }
+
+    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
+        self.host.examine(chunks)?;
+        let read = |state| migration::read_samples(state, &self.declared, &self.link, self.runtime);
+        self.containers().filter(|_| self.declared.reads_samples).map_or(Ok(()), read)
     }
 
     fn scheduler(&self) -> &Scheduler {

@@ -15,6 +15,7 @@ mod dispatcher;
 mod host;
 pub mod limits;
 mod link;
+mod migration;
 mod note;
 mod preview;
 mod process;

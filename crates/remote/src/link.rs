@@ -78,6 +78,15 @@ impl Link {
         self.looks.borrow().given_up.clone()
     }
 
+    /// Waits until the run at `place` is given up.
+    pub(crate) async fn giving_up(&self, place: &Place) {
+        let mut looks = self.looks.clone();
+        if looks.wait_for(|look| look.given_up.as_ref() == Some(place)).await.is_err() {
+            // A closed link must not give the run a result.
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// Why the last processes ended, if several in a row answered nothing.
     pub(crate) fn trouble(&self) -> Option<String> {
         self.looks.borrow().trouble.clone()

@@ -17,6 +17,7 @@ use smr_proto::v1::{Nothing, Start, from_host, start};
 use crate::broken::Broken;
 use crate::declaration::{Declared, Keeper};
 use crate::link::{Link, Progress};
+use crate::migration;
 use crate::preview::Previewed;
 use crate::run::{Container, Run};
 
@@ -26,7 +27,7 @@ pub(crate) type Failed = Box<dyn Fn(String) + Send + Sync>;
 pub(crate) struct Relay {
     declared: Arc<Declared>,
     state: State,
-    containers: Vec<Container>,
+    containers: Arc<[Container]>,
     link: Arc<Link>,
     failed: Failed,
 }
@@ -35,6 +36,7 @@ impl Relay {
     pub(crate) fn new(declared: Arc<Declared>, link: Arc<Link>, failed: Failed) -> Relay {
         let mut state = State::new();
         let containers = declared.containers.iter().map(|one| Container::new(one, &mut state)).collect();
+        migration::declare(&mut state, &declared, &containers, &link);
         Relay { declared, state, containers, link, failed }
     }
 

@@ -94,8 +94,12 @@ impl<'a> Run<'a> {
         ctx: &'a Context,
         call: &Call,
     ) -> Run<'a> {
-        let (reads_only, held) = (call.reads_only, BTreeMap::new());
-        Run { containers, declared, ctx, reads_only, held, operations: 0, read: ReadBytes(0) }
+        Run { reads_only: call.reads_only, ..Run::writing(containers, declared, ctx) }
+    }
+
+    pub(crate) fn writing(containers: &'a [Container], declared: &'a Declared, ctx: &'a Context) -> Run<'a> {
+        let held = BTreeMap::new();
+        Run { containers, declared, ctx, reads_only: false, held, operations: 0, read: ReadBytes(0) }
     }
 
     pub(crate) async fn perform(&mut self, operation: v1::Operation) -> Result<v1::Result, Broken> {

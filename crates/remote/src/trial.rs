@@ -5,6 +5,7 @@
 //! Further processes check the commands of a program that is not atomic for lost updates and deadlocks.
 
 mod differences;
+mod release;
 mod replica;
 mod scratch;
 
@@ -48,6 +49,8 @@ pub struct Trial {
     has_diverged: bool,
     /// Whether the next commands run as if the state exceeded its limit.
     is_full: bool,
+    /// Whether the next slot is the first of a release.
+    begins_release: bool,
     checker: Checker,
     spares: Spares,
     /// The last state that a check has replayed from `log`.
@@ -110,6 +113,7 @@ impl Trial {
             waiting: 0,
             has_diverged: false,
             is_full: false,
+            begins_release: false,
             checker: Checker::default(),
             spares: Spares::default(),
         })
@@ -145,6 +149,7 @@ impl Trial {
         let timers = commands.is_empty();
         let mut rules = SlotRules::new(JsonNumbers::Exact);
         rules.over_limit = over_limit;
+        rules.begins_release = std::mem::take(&mut self.begins_release);
         let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
         let work = SlotWork { slot, time, seed, commands, timers, fill: true, rulings };
         let [first, second] = self.decide(work, rules)?;
@@ -256,6 +261,11 @@ impl Trial {
 
     fn begin_again(&mut self) -> Result<(), TrialError> {
         self.replicas = replicas_of(&self.remotes)?;
+        self.replay()
+    }
+
+    /// Brings both replicas from the last checkpoint to the last slot.
+    fn replay(&mut self) -> Result<(), TrialError> {
         self.has_diverged = false;
         let endless = |_| TrialError::Failed("a command that has ended before does not end now".to_owned());
         for replica in &self.replicas {

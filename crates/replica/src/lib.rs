@@ -90,6 +90,7 @@ pub use message::{Incoming, Message};
 pub use orders::Order;
 pub use orders::administrator::NewAdministrator;
 pub use orders::checkpoint::CheckpointOrder;
+pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
 pub use orders::scheduler::NewScheduling;
 pub use orders::settings::NewSettings;

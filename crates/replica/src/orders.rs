@@ -11,6 +11,7 @@ pub mod administrator;
 pub mod checkpoint;
 mod members;
 mod release;
+pub mod reversal;
 pub mod rights;
 pub mod scheduler;
 pub mod settings;
@@ -94,6 +95,7 @@ orders! {
     Checkpoint(checkpoint::CheckpointOrder) = 13,
     Schedule(scheduler::NewScheduling) = 14,
     Rights(rights::NewRights) = 15,
+    Reversal(reversal::Reversal) = 64,
 }
 
 impl Order {

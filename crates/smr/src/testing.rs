@@ -80,6 +80,7 @@
 //! then all pairs of the first 8. It compares started commands only with each other, and does not reorder
 //! woken ones. Where that leaves a doubt, the test passes and prints a line that begins with `undecided`.
 
+mod release;
 mod replica;
 
 use std::collections::BTreeMap;
@@ -87,8 +88,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
-use smr_app::{AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotWork};
+use smr_app::{
+    AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork,
+};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::config::COMMAND_BYTES_MAX;
 use smr_replica::scheduling::Scheduling;
@@ -96,6 +100,7 @@ use smr_serial::{Checker, Recorder};
 use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
 
+pub use release::Refused;
 use replica::{Fresh, Replica};
 
 /// Executes `commands` one after the other on a new application, and returns the replies.
@@ -252,12 +257,17 @@ impl<A: Application> Service<A> {
 
     /// Executes a slot on both replicas and compares them. Returns the replies to its commands.
     fn execute(&mut self, commands: Vec<HostCommand>) -> Vec<Reply> {
+        self.execute_under(commands, &SlotRules::new(JsonNumbers::Exact))
+    }
+
+    fn execute_under(&mut self, commands: Vec<HostCommand>, rules: &SlotRules) -> Vec<Reply> {
         let texts: Vec<String> =
             commands.iter().map(|one| String::from_utf8_lossy(&one.command).into_owned()).collect();
         let what = if texts.is_empty() { "timed commands".to_owned() } else { texts.join("; ") };
         let work = self.next_slot(commands);
         let slot = work.slot;
-        let [first, second] = self.replicas.each_mut().map(|replica| or_panic(replica.execute(work.clone())));
+        let [first, second] =
+            self.replicas.each_mut().map(|replica| or_panic(replica.execute(work.clone(), rules.clone())));
         assert_eq!(first, second, "two replicas answer differently to: {what}");
         let [chunks, others] = self.replicas.each_mut().map(|replica| or_panic(replica.checkpoint(slot)));
         assert!(digests(&chunks) == digests(&others), "two replicas come to different states after: {what}");

@@ -16,7 +16,6 @@ use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, entry, program, rehearsal, replay};
 use smr_remote::{Launch, Remote, Transport};
-use smr_transport::untrusted::one_line;
 
 use crate::output;
 
@@ -86,11 +85,7 @@ impl Packed {
 
     fn rehearse(&self, arguments: impl Iterator<Item = OsString>) -> Result<ExitCode, String> {
         let code = rehearsal::run_with(arguments, |dir| self.start(dir.join(REHEARSAL_DIR)));
-        // The host reports no outcome of a timed command.
-        match self.started.get().and_then(|(remote, _)| remote.failure()) {
-            Some(failure) => Err(format!("it fails at a waiting or timed command: {}", summary(&failure))),
-            None => Ok(code),
-        }
+        self.started.get().map_or(Ok(()), |(remote, _)| remote.check_rehearsal()).map(|()| code)
     }
 
     /// Unpacks the application into `dir`, and starts it there.
@@ -132,10 +127,4 @@ impl Packed {
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))
     }
-}
-
-/// A failure in one line, without the indented lines of its stack trace. Python names the error after them.
-fn summary(failure: &str) -> String {
-    let lines = failure.lines().filter(|line| !line.starts_with(char::is_whitespace));
-    one_line(&lines.collect::<Vec<_>>().join(" "))
 }

@@ -14,6 +14,7 @@
 //! depend on timing. A checkpoint contains the waiting commands as plain data. Every replica reruns them
 //! before the commands of the next slot.
 
+mod dormancy;
 mod open;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,6 +26,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::activity::{Activity, CommandResult, Computing, May};
 use super::meter::Meter;
+use super::migrations::{Dormant, Migrated};
 use super::pending::{Allowed, PendingCommand};
 use super::recent::Recent;
 use super::times::Times;
@@ -33,7 +35,7 @@ use super::{
     SlotRules, SlotWork, Strategy, WhichCommand,
 };
 use crate::application::Place;
-use crate::state::Chunk;
+use crate::state::{Chunk, Stored};
 use crate::writes::last;
 use open::{OpenSlot, Part};
 
@@ -64,6 +66,10 @@ pub(super) struct ExecutionQueue {
     spawned: u32,
     /// Waiting commands of the restored state. They start with the next slot.
     carried: Vec<Arc<PendingCommand>>,
+    /// The state of checkpoints, while its migrations have not taken effect.
+    dormant: Option<Dormant>,
+    /// The end of the migrations of the current pause, until the host acts on it.
+    migrated: Option<Box<Migrated>>,
     /// Whether the last entry into the scheduler was a fill marker.
     filled: bool,
     /// Number of restores. Outcomes from before the last one are ignored.
@@ -98,6 +104,8 @@ impl ExecutionQueue {
             busy: 0,
             spawned: 0,
             carried: Vec::new(),
+            dormant: None,
+            migrated: None,
             filled: true,
             restores: 0,
             rest: Rest::None,
@@ -110,12 +118,16 @@ impl ExecutionQueue {
     }
 
     /// Appends the commands of the next slot.
-    pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
+    pub(super) fn execute(&mut self, work: SlotWork, mut rules: SlotRules) -> Result<(), HostError> {
         let expected = self.next_slot.ok_or(HostError::NoState)?;
         if work.slot != expected {
             return Err(HostError::NotNext { slot: work.slot, expected });
         }
+        let reverses = rules.reverses.take();
         self.give(Operation::Execute(work, rules))?;
+        if let Some(first) = reverses {
+            self.waiting.push_back(Operation::Reverse(expected, first));
+        }
         self.next_slot = Some(expected.next());
         Ok(())
     }
@@ -275,7 +287,7 @@ impl ExecutionQueue {
     pub(super) fn rested(
         &mut self,
         restores: u64,
-        event: &HostEvent,
+        event: Option<&HostEvent>,
         carried: Vec<Arc<PendingCommand>>,
     ) -> bool {
         if let Rest::Busy(suspension) = std::mem::replace(&mut self.rest, Rest::None) {
@@ -285,7 +297,10 @@ impl ExecutionQueue {
             return false;
         }
         self.carried.extend(carried);
-        if matches!(event, HostEvent::Restored { result: Err(_), .. } | HostEvent::CheckpointFailed { .. }) {
+        if matches!(
+            event,
+            Some(HostEvent::Restored { result: Err(_), .. } | HostEvent::CheckpointFailed { .. })
+        ) {
             self.next_slot = None;
             self.waiting.clear();
         }
@@ -321,7 +336,7 @@ impl ExecutionQueue {
     fn possible(&mut self) -> Option<Act> {
         loop {
             if matches!(self.rest, Rest::Coming | Rest::Busy(_)) {
-                return None;
+                return self.migrated.take().map(Act::Migrated);
             }
             // The last slot may still have entries that have not entered.
             let whole = self.entering.is_empty() || self.open.len() > 1;
@@ -365,7 +380,11 @@ impl ExecutionQueue {
             return None;
         }
         let suspension = suspension.clone();
-        if matches!(self.waiting.front(), Some(Operation::Restore(..))) && !suspension.waiting.is_empty() {
+        if !matches!(self.waiting.front(), Some(Operation::Checkpoint(..))) && !suspension.waiting.is_empty()
+        {
+            if matches!(self.waiting.front(), Some(Operation::Reverse(..))) {
+                self.carry(&suspension.waiting);
+            }
             // Commands that waited before the restore continue until they end; their outcomes are ignored.
             self.resume();
             return Some(Act::Resume);
@@ -378,9 +397,11 @@ impl ExecutionQueue {
                 let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
                 let waiting = suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect();
                 let trace = if self.compares { 0 } else { suspension.trace };
-                Some(Act::Checkpoint { slot, strategy, trace, waiting, restores })
+                let dormant = self.dormant.as_ref().map(|dormant| Box::new(dormant.stored.clone()));
+                Some(Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant })
             }
             Operation::Restore(slot, chunks) => Some(Act::Restore { slot, chunks, restores }),
+            Operation::Reverse(slot, first) => Some(Act::Reverse { slot, first, restores }),
         }
     }
 
@@ -415,6 +436,7 @@ impl ExecutionQueue {
     }
 
     fn begin(&mut self, work: SlotWork, rules: SlotRules) {
+        let skips = self.stays_dormant(&work, &rules);
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
         let Rulings { stops, corrections, deadlines, readers } = rulings;
         let SlotRules { over_limit, json_numbers, .. } = rules;
@@ -432,6 +454,9 @@ impl ExecutionQueue {
             (stops, self.compares),
             json_numbers,
         ));
+        if skips {
+            return;
+        }
         if matches!(self.rest, Rest::Suspended(_)) {
             self.entering.push_back(Entry::Resume);
         }
@@ -586,9 +611,15 @@ pub(super) enum Act {
         trace: u64,
         waiting: Vec<Arc<PendingCommand>>,
         restores: u64,
+        /// The application's state, if it is not that of its containers.
+        dormant: Option<Box<Stored>>,
     },
     /// Restore a state, and call [`ExecutionQueue::rested`].
     Restore { slot: Slot, chunks: Vec<Chunk>, restores: u64 },
+    /// Reverse migrations, and call [`ExecutionQueue::migrated`].
+    Reverse { slot: Slot, first: Box<str>, restores: u64 },
+    /// Call [`ExecutionQueue::rested`] after migrations.
+    Migrated(Box<Migrated>),
     /// Pass an event to the sink.
     Report(HostEvent),
 }
@@ -602,6 +633,7 @@ enum Operation {
     Execute(SlotWork, SlotRules),
     Checkpoint(Slot, Strategy),
     Restore(Slot, Vec<Chunk>),
+    Reverse(Slot, Box<str>),
 }
 
 /// An entry into the scheduler.

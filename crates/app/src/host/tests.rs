@@ -2,6 +2,7 @@
 
 mod deadlines;
 mod determinism;
+mod migrations;
 mod reads;
 mod rulings;
 mod slots;

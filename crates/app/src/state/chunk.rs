@@ -24,6 +24,10 @@ impl RestoreError {
     pub fn new(reason: impl Into<String>) -> RestoreError {
         RestoreError(reason.into())
     }
+
+    pub(crate) fn reason(&self) -> &str {
+        &self.0
+    }
 }
 
 /// A chunk of a checkpoint: bytes and their digest ([`Digest::of_bulk`]). Clones are cheap. A chunk of a

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use super::chunk::{Chunk, RestoreError};
 use super::page::Page;
 use super::section::Section;
-use super::stripes::Stripes;
+use super::stored::Stored;
 use super::timer_pages::TimerPages;
 use super::tree::{Block, Tree};
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -45,12 +45,12 @@ pub struct Cut {
 }
 
 enum Parts {
-    Tables { tables: Vec<TableCut>, number: u64 },
+    Tables { tables: Vec<TableCut>, record: Vec<String>, number: u64 },
     Own(Vec<u8>),
 }
 
 struct TableCut {
-    stripes: Arc<Stripes>,
+    name: Arc<str>,
     trees: Vec<Tree>,
 }
 
@@ -78,10 +78,9 @@ impl Cut {
         Cut { before: None, parts: Arc::new(Parts::Own(bytes)), _held: None }
     }
 
-    pub(super) fn of_tables<'a>(tables: impl Iterator<Item = &'a Arc<Stripes>>, number: u64) -> Cut {
-        let cut =
-            |stripes: &Arc<Stripes>| TableCut { trees: stripes.at_rest(), stripes: Arc::clone(stripes) };
-        let parts = Parts::Tables { tables: tables.map(cut).collect(), number };
+    pub(super) fn of_tables(Stored { tables, record }: Stored, number: u64) -> Cut {
+        let tables = tables.into_iter().map(|(name, trees)| TableCut { name, trees }).collect();
+        let parts = Parts::Tables { tables, record, number };
         Cut { before: None, parts: Arc::new(parts), _held: None }
     }
 
@@ -121,8 +120,8 @@ impl Cut {
         let mut left = VecDeque::new();
         match &*self.parts {
             Parts::Own(bytes) => sections.extend(Section::of_all(&Chunk::pieces(bytes))),
-            Parts::Tables { tables, .. } => {
-                sections.extend(Section::of_all(&head(tables)));
+            Parts::Tables { tables, record, .. } => {
+                sections.extend(Section::of_all(&head(tables, record)));
                 for (place, table) in tables.iter().enumerate() {
                     let blocks = table.trees.iter().flat_map(Tree::shared_blocks);
                     left.extend(blocks.map(|block| (place, Arc::clone(block))));
@@ -166,10 +165,14 @@ impl Taken {
                 cut.before.as_ref().map_or(0, |before| before.timers.page_bytes())
                     + match &*cut.parts {
                         Parts::Own(bytes) => bytes.len() as u64,
-                        Parts::Tables { tables, .. } => {
+                        Parts::Tables { tables, record, .. } => {
                             let pages: u64 =
                                 tables.iter().flat_map(|table| &table.trees).map(Tree::page_bytes).sum();
-                            pages + head(tables).iter().map(|chunk| chunk.bytes().len() as u64).sum::<u64>()
+                            pages
+                                + head(tables, record)
+                                    .iter()
+                                    .map(|chunk| chunk.bytes().len() as u64)
+                                    .sum::<u64>()
                         }
                     }
             }
@@ -255,7 +258,7 @@ impl Cut {
 
     fn name_of(&self, table: usize) -> String {
         match &*self.parts {
-            Parts::Tables { tables, .. } => tables[table].stripes.name.to_string(),
+            Parts::Tables { tables, .. } => tables[table].name.to_string(),
             Parts::Own(_) => String::new(),
         }
     }
@@ -279,19 +282,42 @@ pub(super) struct TableHead {
     pub(super) blocks: Vec<Vec<u32>>,
 }
 
-fn head(tables: &[TableCut]) -> Vec<Chunk> {
+/// The first chunks of a state.
+pub(super) struct Head {
+    pub(super) tables: Vec<TableHead>,
+    /// The migrations that have run. It is written only if there are any, so earlier releases read other states.
+    pub(super) record: Vec<String>,
+    /// Number of its chunks.
+    chunks: usize,
+}
+
+fn head(tables: &[TableCut], record: &[String]) -> Vec<Chunk> {
     let heads = tables.iter().map(|table| TableHead {
-        name: table.stripes.name.to_string(),
+        name: table.name.to_string(),
         blocks: table.trees.iter().map(Tree::blocks).collect(),
     });
     let heads: Vec<TableHead> = heads.collect();
-    Chunk::before_others(&borsh::to_vec(&heads).expect("writing to memory cannot fail"))
+    let mut bytes = smr_wire::encode(&heads);
+    if !record.is_empty() {
+        smr_wire::encode_onto(&mut bytes, &record);
+    }
+    Chunk::before_others(&bytes)
+}
+
+pub(super) fn read_head(chunks: &[Chunk]) -> Result<Head, RestoreError> {
+    let wrong = || RestoreError::new("it does not begin with what tables there are");
+    let (head, pages) = Chunk::split_others(chunks).ok_or_else(wrong)?;
+    let read = || {
+        let mut rest = &head[..];
+        let tables = Vec::deserialize(&mut rest)?;
+        let record = if rest.is_empty() { Vec::new() } else { borsh::from_slice(rest)? };
+        Ok(Head { tables, record, chunks: chunks.len() - pages.len() })
+    };
+    read().map_err(|error: std::io::Error| RestoreError::new(error.to_string()))
 }
 
 /// The descriptions of the tables, and the pages of all tables.
 pub(super) fn read(chunks: &[Chunk]) -> Result<(Vec<TableHead>, Vec<Arc<Page>>), RestoreError> {
-    let wrong = || RestoreError::new("it does not begin with what tables there are");
-    let (head, pages) = Chunk::split_others(chunks).ok_or_else(wrong)?;
-    let heads = borsh::from_slice(&head).map_err(|error| RestoreError::new(error.to_string()))?;
-    Ok((heads, pages.iter().map(|chunk| Arc::clone(chunk.page())).collect()))
+    let head = read_head(chunks)?;
+    Ok((head.tables, chunks[head.chunks..].iter().map(|chunk| Arc::clone(chunk.page())).collect()))
 }

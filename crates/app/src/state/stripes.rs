@@ -11,6 +11,7 @@ use smr_uds::{Condvar, Mutex, MutexGuard};
 
 use super::chunk::RestoreError;
 use super::page::Page;
+use super::stored::entry_name;
 use super::transaction::Transaction;
 use super::tree::Tree;
 
@@ -155,10 +156,19 @@ impl Stripes {
         for ((place, blocks), before) in blocks.iter().enumerate().zip(self.at_rest()) {
             let count = blocks.iter().map(|count| *count as usize).sum();
             let (own, after) = rest.split_at_checked(count).ok_or_else(|| wrong("a chunk is missing"))?;
-            trees.push(before.replaced(own, blocks, |page| self.check_page(place, page)).map_err(wrong)?);
+            let tree = before.replaced(own, blocks, |page| self.check_page(place, page));
+            trees.push(tree.map_err(|what| self.misfit(own).unwrap_or_else(|| wrong(what)))?);
             rest = after;
         }
         if rest.is_empty() { Ok(trees) } else { Err(wrong("too many chunks")) }
+    }
+
+    /// Names the first entry of these pages that is not of the table's types.
+    fn misfit(&self, pages: &[Arc<Page>]) -> Option<RestoreError> {
+        let pages = pages.iter().filter(|page| page.is_well_formed());
+        let mut entries = pages.flat_map(|page| (0..page.count()).map(|index| page.entry(index)));
+        let (key, _) = entries.find(|(key, value)| !(self.fits)(key, value))?;
+        Some(RestoreError::new(format!("{} is not of the declared types", entry_name(&self.name, key))))
     }
 
     fn check_page(&self, place: usize, page: &Page) -> Result<(), &'static str> {

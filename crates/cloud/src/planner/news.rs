@@ -69,6 +69,8 @@ pub enum Progress {
     Rehearsing,
     /// The service accepts no more commands before another program takes over.
     Finishing,
+    /// The current program reverses this migration and the later ones, for an earlier version.
+    Reversing { migration: String },
     /// The described program takes over.
     Changing,
     /// The described program takes over although the previous one has not finished.

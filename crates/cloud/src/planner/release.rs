@@ -8,6 +8,9 @@
 //!       n-f replicas have finished after the same slot --> start the new one, and go back if it fails
 //!       otherwise --> start the current one
 //! ```
+//!
+//! If the rehearsal finds that the new program is an earlier version, the current one also reverses its later
+//! migrations when it finishes.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +32,8 @@ use crate::state::options::Losses;
 pub(super) struct Candidate {
     pub(super) builds: Builds,
     pub(super) rehearsal: Option<Rehearsal>,
+    /// Whether it has rehearsed a second time, because the service had no current state at first.
+    pub(super) has_retried: bool,
 }
 
 /// What `up` does after a failure.
@@ -83,8 +88,13 @@ impl Round<'_> {
             phase => phase,
         };
         up.fallback = self.fallback_to_current();
-        let Candidate { builds, rehearsal } = up.candidate.as_ref().expect("the program was copied");
-        let (builds, has_no_state) = (builds.clone(), *rehearsal == Some(Rehearsal::NoState));
+        let Candidate { builds, rehearsal, has_retried } =
+            up.candidate.as_ref().expect("the program was copied");
+        let (builds, retries) = (builds.clone(), *rehearsal == Some(Rehearsal::NoState) && !has_retried);
+        let reverses = match rehearsal {
+            Some(Rehearsal::Reverses { migration }) => Some(migration.clone()),
+            _ => None,
+        };
         let Some(kept) = &self.wanted.runs else {
             return self.replace_program(builds, Progress::FirstKept, up);
         };
@@ -111,11 +121,17 @@ impl Round<'_> {
                 // Builds that stay would execute commands before the log names the others, so the old program
                 // has to order that. A replica that lags may still catch up, and then keeps its store.
                 let keeps_some = (1..builds.all().count()).contains(&builds.new_since(&kept.program).count());
-                if keeps_some || self.rest().is_none_or(|rest| !rest.behind.is_empty()) {
+                if keeps_some || reverses.is_some() || self.rest().is_none_or(|rest| !rest.behind.is_empty())
+                {
                     return self.start_all(up);
                 }
                 self.stop_all();
                 up.enter(Phase::Select)
+            }
+            Phase::Finish if retries => {
+                up.candidate.iter_mut().for_each(|candidate| candidate.has_retried = true);
+                self.push(rehearse);
+                up.enter(Phase::Finish)
             }
             Phase::Finish => {
                 if let Some(due) = both(self.record.blueprint.faults, self.replicas, &builds.digests())? {
@@ -124,10 +140,12 @@ impl Round<'_> {
                     return self.wait_in_time(Wait::Ordered, up);
                 }
                 self.report(Progress::Finishing);
-                self.push(Step::Finish);
-                // A service that is younger than its first checkpoint has one only now.
-                if has_no_state {
-                    self.push(rehearse);
+                match reverses {
+                    Some(migration) => {
+                        self.report(Progress::Reversing { migration: migration.clone() });
+                        self.push(Step::Reverse { migration, extra: up.reading });
+                    }
+                    None => self.push(Step::Finish),
                 }
                 self.stop_all();
                 up.enter(Phase::Select)

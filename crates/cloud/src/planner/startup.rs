@@ -48,7 +48,7 @@ pub(crate) struct Startup {
     holds_back_auto: bool,
     /// Whether the service and its stores are known to be no copies.
     pub(super) is_checked: bool,
-    /// Time that the replicas may need to read their stores.
+    /// Time that the replicas may need to read their stores, and to run migrations.
     pub(super) reading: Duration,
     pub(super) started: BTreeSet<ReplicaId>,
     /// Why the last replica that could not be started was not.
@@ -180,10 +180,13 @@ impl Startup {
             }
             (_, Outcome::Copied(builds)) => {
                 let news = Progress::in_place(&builds).map(News::from).collect();
-                self.candidate = Some(Candidate { builds, rehearsal: None });
+                self.candidate = Some(Candidate { builds, rehearsal: None, has_retried: false });
                 return news;
             }
-            (_, Outcome::Rehearsed(rehearsal)) => {
+            (_, Outcome::Rehearsed { rehearsal, took }) => {
+                // Each replica runs the migrations at its start, and all may share one machine.
+                let migrating = Duration::from_secs(took.as_secs()) * record.blueprint.replicas.into();
+                self.reading = self.reading.max(migrating);
                 self.candidate.iter_mut().for_each(|candidate| candidate.rehearsal = Some(rehearsal.clone()));
                 None
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use smr_node::operator;
 use smr_plan::{Blueprint, Place};
@@ -69,6 +70,11 @@ pub(crate) enum Step {
     },
     /// Has the replicas accept no more commands, and write a checkpoint that covers all accepted ones.
     Finish,
+    /// As [`Step::Finish`], but the checkpoint has the state before this migration. That may take `extra` time.
+    Reverse {
+        migration: String,
+        extra: Duration,
+    },
     /// Stops all replicas but these.
     StopAllBut(BTreeSet<ReplicaId>),
     /// Selects the programs with which replicas start.
@@ -114,7 +120,10 @@ pub(crate) enum Outcome {
     Copied(Builds),
     /// The successor of an erased replica is stored on the disk of the service instead.
     DiskGivenUp(Disk),
-    Rehearsed(Rehearsal),
+    Rehearsed {
+        rehearsal: Rehearsal,
+        took: Duration,
+    },
     Configured(Vec<NotConfigured>),
 }
 
@@ -150,6 +159,7 @@ impl fmt::Display for Step {
             Step::CopyProgram(_) => "copy the program",
             Step::Rehearse { .. } => "try the program with a copy of the state",
             Step::Finish => "finish the accepted commands",
+            Step::Reverse { migration, .. } => return write!(f, "reverse migration `{migration}`"),
             Step::StopAllBut(_) => "stop the replicas",
             Step::Select(_) => "select the program",
             Step::DeletePrograms => "delete unused programs",

@@ -27,7 +27,7 @@ use smr_replica::Reconfiguration;
 use smr_replica::initial_state::InitialState;
 use smr_wire::Slot;
 
-use crate::provider::rehearsal::Rehearsal;
+use crate::provider::rehearsal::{Rehearsal, Stage};
 use crate::provider::{Handle, Provider, ProviderError};
 
 pub(crate) use here::perform;
@@ -52,6 +52,8 @@ pub enum Request {
     Rehearse {
         program: PathBuf,
         patience_ms: u64,
+        #[serde(default)]
+        stage: Stage,
     },
     /// The last lines of the log after this position.
     Log {
@@ -228,10 +230,11 @@ impl dyn Provider + '_ {
         &self,
         handle: &Handle,
         program: &Path,
+        stage: Stage,
         time_limit: Duration,
     ) -> Result<Rehearsal, ProviderError> {
         let patience_ms = u64::try_from(time_limit.as_millis()).unwrap_or(u64::MAX);
-        match self.ask(handle, Request::Rehearse { program: program.to_owned(), patience_ms }).await? {
+        match self.ask(handle, Request::Rehearse { program: program.to_owned(), patience_ms, stage }).await? {
             Reply::Rehearsed(rehearsal) => Ok(rehearsal),
             _ => Err(ProviderError::OtherReply),
         }

@@ -279,9 +279,9 @@ impl Provider for Places {
             Handle::Process { .. } => self.processes.ask(handle, request),
             Handle::Agent(away) => Box::pin(async {
                 let request = match request {
-                    Request::Rehearse { program, patience_ms } => {
+                    Request::Rehearse { program, patience_ms, stage } => {
                         let program = self.send_program(away, &program).await?;
-                        Request::Rehearse { program: program.to_string().into(), patience_ms }
+                        Request::Rehearse { program: program.to_string().into(), patience_ms, stage }
                     }
                     request => request,
                 };

@@ -14,7 +14,7 @@ use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
 
 use super::deposit::deposit;
-use super::finish::finish;
+use super::finish::{finish, reverse};
 use super::{Executor, abandoned};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, collect, exit_report, running};
 use crate::inventory::{Detail, Inventory};
@@ -135,12 +135,19 @@ impl Executor for Administrator<'_> {
             Step::RefuseCopy(exited) => self.refuse_a_copy(record, exited).await?,
             Step::CopyProgram(asked) => return self.copy_program(asked).await.map(Outcome::Copied),
             Step::Rehearse { builds, current, files } => {
-                return self.rehearse(record, builds, current, files).await.map(Outcome::Rehearsed);
+                let began = Instant::now();
+                let rehearsal = self.rehearse(record, builds, current, files).await?;
+                return Ok(Outcome::Rehearsed { rehearsal, took: began.elapsed() });
             }
             Step::Finish => {
                 finish(service, record, provider, FINISH_TIMEOUT)
                     .await
                     .then_some(())
+                    .ok_or(DeployError::Unfinished)?;
+            }
+            Step::Reverse { migration, extra } => {
+                reverse(service, record, provider, migration, FINISH_TIMEOUT + *extra)
+                    .await
                     .ok_or(DeployError::Unfinished)?;
             }
             Step::StopAllBut(spared) => {

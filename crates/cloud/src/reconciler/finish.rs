@@ -9,7 +9,7 @@ use std::time::Duration;
 use smr_crypto::{IdentityKey, PublicKey};
 use smr_node::operator::{Client, OperatorError, Order};
 use smr_node::{NodeStatus, Public};
-use smr_replica::{CheckpointOrder, Version};
+use smr_replica::{CheckpointOrder, Reversal, Version};
 use smr_transport::tls::ChannelKey;
 use smr_wire::{ServiceId, Slot};
 use tokio::sync::watch;
@@ -58,15 +58,40 @@ pub(crate) async fn finish(
     provider: &dyn Provider,
     time_limit: Duration,
 ) -> bool {
+    finish_with(service, record, provider, None, time_limit).await.is_some()
+}
+
+/// As [`finish`], but the last checkpoint has the state before `migration`. Returns its slot.
+pub(crate) async fn reverse(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    migration: &str,
+    time_limit: Duration,
+) -> Option<Slot> {
+    let last = finish_with(service, record, provider, None, time_limit).await?;
+    let (key, id) = service.signer(record).ok()?;
+    let reversal = Reversal::sign(&key, id, last, migration.to_owned());
+    finish_with(service, record, provider, Some(reversal), time_limit).await
+}
+
+/// The slot after which enough replicas have finished.
+async fn finish_with(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    reversal: Option<Reversal>,
+    time_limit: Duration,
+) -> Option<Slot> {
     // Without the administrator's key no replica accepts the order, but replicas can still be stopped.
-    let Ok(channel) = service.administrator() else { return false };
+    let channel = service.administrator().ok()?;
     let (signer, faults) = (service.signer(record).ok(), record.blueprint.faults);
-    let finisher = Arc::new(Finisher { channel, signer, faults, statuses: Mutex::default() });
+    let finisher = Arc::new(Finisher { channel, signer, faults, reversal, statuses: Mutex::default() });
     let mut running = Vec::new();
     for kept in &record.replicas {
         let Ok(seen) = provider.look(&kept.handle).await else { continue };
         if seen.free_bytes < ROOM_BYTES {
-            return false;
+            return None;
         }
         let public = kept.public.clone().filter(|_| seen.location.runs());
         running.extend(public.map(|public| (&kept.handle, public)));
@@ -96,12 +121,12 @@ pub(crate) async fn finish(
                 *how = Finishing::Unable;
             }
         }
-        let is_enough = done(&states) >= needed;
-        let since = is_enough.then(|| *enough_since.get_or_insert_with(Instant::now));
+        let finished = most_done(&states).filter(|(count, _)| *count >= needed).map(|(_, slot)| slot);
+        let since = finished.map(|_| *enough_since.get_or_insert_with(Instant::now));
         let grace = if states.contains(&Finishing::Under) { GRACE } else { SETTLING };
         let is_late = began.elapsed() > time_limit || since.is_some_and(|since| since.elapsed() > grace);
         if is_over(&states, needed) || is_late {
-            return is_enough;
+            return finished;
         }
         let _ = timeout(LOOK, receiver.changed()).await;
     }
@@ -110,7 +135,7 @@ pub(crate) async fn finish(
 /// Whether waiting is pointless: all able replicas have finished, or too few are able.
 fn is_over(states: &[Finishing], needed: usize) -> bool {
     let able = states.iter().filter(|how| **how != Finishing::Unable).count();
-    able < needed || done(states) == able
+    able < needed || most_done(states).map_or(0, |(count, _)| count) == able
 }
 
 /// Shared by the connections to all replicas.
@@ -119,6 +144,8 @@ struct Finisher {
     /// Without a signature, finishing takes longer.
     signer: Option<Signer>,
     faults: u16,
+    /// Replicas have finished only with a checkpoint after this order.
+    reversal: Option<Reversal>,
     /// The last report of each replica, by its identity key.
     statuses: Mutex<BTreeMap<PublicKey, NodeStatus>>,
 }
@@ -141,7 +168,12 @@ async fn follow(
     let mut client = Client::connect(&member.address, member.channel, &finisher.channel, ASK_TIMEOUT).await?;
     loop {
         client.order(Order::Finish).await?;
-        let status = client.status().await?;
+        let mut status = client.status().await?;
+        if let Some(reversal) = &finisher.reversal
+            && status.finished.take_if(|slot| *slot <= reversal.last).is_some()
+        {
+            client.submit(reversal.clone()).await?;
+        }
         report(match status.finished {
             None if status.halted.is_some() => Finishing::Unable,
             None => Finishing::Under,
@@ -166,10 +198,13 @@ pub(crate) fn checkpoint_order((key, service): &Signer, reports: Reports<'_>) ->
     Some(Order::Checkpoint(CheckpointOrder::sign(key, *service, last)))
 }
 
-/// The largest number of replicas that have finished after the same slot.
-fn done(states: &[Finishing]) -> usize {
+/// The largest number of replicas that have finished after the same slot, and that slot.
+fn most_done(states: &[Finishing]) -> Option<(usize, Slot)> {
     let same = |how: &Finishing| states.iter().filter(|other| *other == how).count();
-    states.iter().filter(|how| matches!(how, Finishing::Done(_))).map(same).max().unwrap_or_default()
+    states
+        .iter()
+        .filter_map(|how| if let Finishing::Done(slot) = how { Some((same(how), *slot)) } else { None })
+        .max()
 }
 
 #[cfg(test)]

@@ -278,11 +278,16 @@ impl World {
             Step::Rehearse { .. } if self.random.below(4) == 0 => {
                 return Err(DeployError::Rehearsal { why: String::new() });
             }
-            Step::Rehearse { .. } => return Ok(Outcome::Rehearsed(Rehearsal::Passed)),
-            Step::Finish if self.voting() < finished_needed(&record.blueprint) => {
+            Step::Rehearse { .. } => {
+                return Ok(Outcome::Rehearsed {
+                    rehearsal: Rehearsal::Passed,
+                    took: std::time::Duration::ZERO,
+                });
+            }
+            Step::Finish | Step::Reverse { .. } if self.voting() < finished_needed(&record.blueprint) => {
                 return Err(DeployError::Unfinished);
             }
-            Step::Finish => (0..self.machines.len())
+            Step::Finish | Step::Reverse { .. } => (0..self.machines.len())
                 .for_each(|index| self.machines[index].has_finished = self.votes(index)),
             Step::StopAllBut(spared) => {
                 let stopped = self

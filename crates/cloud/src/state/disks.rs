@@ -39,6 +39,7 @@ const OWN_NAMES: &[&str] = &[
     "ran",
     "rehearsal",
     "replica.log",
+    smr_node::rehearsal::REVERSED_FILE,
     "settings.json",
     "store",
     "store-damaged",

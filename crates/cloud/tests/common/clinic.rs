@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use smr_app::state::{State, Table};
+use smr_app::state::{Migration, State, Table};
 use smr_app::{Application, Context, RestoreError};
 use smr_cloud::{
     DeployOptions, Deployed, Handle, Home, Lifetime, Losses, Processes, RecordStore, deploy, remove,
@@ -34,6 +34,7 @@ pub(crate) fn version() -> Option<char> {
 }
 
 /// Books places. Each version answers differently. Version `R` cannot read a state, and `H` never has.
+/// Versions `M` and `D` migrate; `M` fails at the place `odd`, except in a rehearsal.
 struct Clinic {
     version: char,
     /// Whether the file `closed` lay beside the service's home at the start. It stands for a changed package.
@@ -45,7 +46,21 @@ struct Clinic {
 impl Clinic {
     fn new() -> Clinic {
         let mut state = State::new();
-        let places = state.table("places");
+        let migrates = matches!(version(), Some('M' | 'D'));
+        let places = state.table(if migrates { "bookings" } else { "places" });
+        if migrates {
+            let is_trial = std::env::args().nth(1).is_some_and(|verb| verb == "rehearse");
+            let mark = move |place: String, by: String| async move {
+                assert!(is_trial || place != "odd", "it is odd");
+                Some(format!("{by}+"))
+            };
+            let unmark = async |_: String, by: String| Some(by.trim_end_matches('+').to_owned());
+            state.migrate(Migration::rename("bookings", "places", "bookings"));
+            state.migrate(Migration::convert_reversibly("marks", "bookings", mark, unmark));
+        }
+        if version() == Some('D') {
+            state.migrate(Migration::drop("tidy", "drafts"));
+        }
         let is_closed = std::env::current_exe().unwrap().ancestors().any(|dir| dir.join("closed").exists());
         Clinic { version: version().unwrap(), is_closed, state, places }
     }
@@ -53,12 +68,18 @@ impl Clinic {
 
 impl Application for Clinic {
     /// `VERSION PLACE` books a place if this is that version. An empty command lists the booked places.
+    /// `by PLACE` gives the version that has booked it, and `free PLACE` frees it.
     async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
         let command = String::from_utf8_lossy(command).into_owned();
         let Some((version, place)) = command.split_once(' ') else {
             let booked = self.places.view().await;
             return booked.iter().map(|(place, _)| format!("{place} ")).collect::<String>().into_bytes();
         };
+        match version {
+            "by" => return self.places.get(place).await.unwrap_or_default().into_bytes(),
+            "free" => return self.places.remove(place).await.to_string().into_bytes(),
+            _ => {}
+        }
         if version != self.version.to_string() || self.is_closed {
             return b"refused".to_vec();
         }

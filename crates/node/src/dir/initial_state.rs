@@ -22,27 +22,34 @@ const CHUNK_BYTES_MAX: usize = 64 << 20;
 /// # Errors
 /// An IO error.
 pub fn write(dir: &Path, state: &InitialState) -> Result<(), FileError> {
-    let path = dir.join(INITIAL_FILE);
+    write_chunks(&dir.join(INITIAL_FILE), state.chunks())
+}
+
+/// Writes chunks into a file that only its owner can read.
+pub(crate) fn write_chunks(path: &Path, chunks: &[Chunk]) -> Result<(), FileError> {
     let write = || {
-        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
+        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
         let mut file = BufWriter::new(file);
-        for chunk in state.chunks() {
+        for chunk in chunks {
             let bytes = u32::try_from(chunk.bytes().len()).expect("a chunk is small");
             file.write_all(&bytes.to_le_bytes())?;
             file.write_all(chunk.bytes())?;
         }
         file.into_inner()?.sync_all()
     };
-    write().map_err(|error| FileError::io(&path, error))
+    write().map_err(|error| FileError::io(path, error))
+}
+
+pub(crate) fn read_chunks(path: &Path) -> Result<Vec<Chunk>, FileError> {
+    let file = files::open(path)?.ok_or_else(|| FileError::io(path, io::ErrorKind::NotFound.into()))?;
+    chunks(BufReader::new(file)).map_err(|error| FileError::io(path, error))
 }
 
 /// The state to which the genesis commits. Empty if it names none.
 pub(crate) fn read(dir: &Path, genesis: &Genesis) -> Result<Vec<Chunk>, FileError> {
     let Some(expected) = genesis.initial_state() else { return Ok(Vec::new()) };
     let path = dir.join(INITIAL_FILE);
-    let file = files::open(&path)?.ok_or_else(|| FileError::io(&path, io::ErrorKind::NotFound.into()))?;
-    let chunks = chunks(BufReader::new(file)).map_err(|error| FileError::io(&path, error))?;
-    let state = InitialState::of_chunks(chunks);
+    let state = InitialState::of_chunks(read_chunks(&path)?);
     if state.digest() != *expected {
         return Err(FileError::malformed(&path, &"the genesis names another state"));
     }

@@ -1,29 +1,32 @@
-//! Tries a program on a copy of a service's state, before the service changes to it. `up` calls the program
-//! as
-//! `program rehearse DIR`, with the directory of a replica, which may run meanwhile.
+//! Tries a program on a copy of a service's state, before the service changes to it; see
+//! [`smr_app::host::release`]. `up` calls the programs with the directory of a replica, which may run meanwhile:
 //!
-//! The application restores the newest state on disk. Then waiting commands and due timed commands run on it.
-//! Nothing is written.
+//! ```text
+//!   next rehearse DIR                      tries the newest state on disk, or exits with MUST_REVERSE; then
+//!   current rehearse DIR --reverse NAME    writes that state without the migrations from NAME on to a file
+//!   next rehearse DIR --reversed           tries the state in that file, and deletes it
+//! ```
 
 use std::ffi::OsString;
-use std::io::{Write, stderr};
+use std::fs;
+use std::io::{Write, stderr, stdout};
 use std::num::NonZeroUsize;
 use std::panic;
 use std::path::Path;
 use std::process::{ExitCode, exit};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use smr_app::state::Chunk;
-use smr_app::{AnyHost, CommandFault, CommandOutcome, HostEvent, Rulings, SlotRules, SlotWork};
-use smr_replica::system::SystemState;
+use smr_app::host::release::{self, Driven, StateCopy};
+use smr_app::{AnyHost, HostEvent};
 use smr_transport::untrusted::one_line;
 use smr_uds::Workers;
-use smr_wire::Slot;
 
 use crate::clock::clock;
+use crate::dir::initial_state::{read_chunks, write_chunks};
 use crate::process::core_dumps;
 use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
 use crate::run::applications::Applications;
@@ -35,6 +38,25 @@ pub const VERB: &str = "rehearse";
 
 /// Exit code if the replica has no state on disk that could be tried.
 pub const NO_STATE: u8 = 3;
+
+/// Exit code if the program is an earlier version. The last line on standard output names the oldest migration
+/// that the current program has to reverse.
+pub const MUST_REVERSE: u8 = 4;
+
+/// Has the current program reverse the migration in the next argument, and the later ones.
+pub const REVERSE: &str = "--reverse";
+
+/// Has the next program try the result of [`REVERSE`].
+pub const REVERSED: &str = "--reversed";
+
+/// The file with that result, in the directory of the replica.
+pub const REVERSED_FILE: &str = "reversed.state";
+
+/// A line on standard output, whenever migrations have made progress.
+pub const MIGRATING: &str = "smrcloud: migrating";
+
+/// Whether the copy is restored, and commands run on it. A migration reports its own panic, with the key.
+static RUNS_COMMANDS: AtomicBool = AtomicBool::new(false);
 
 pub(super) const FAILED: u8 = 1;
 
@@ -55,21 +77,33 @@ pub fn run_with(
     arguments: impl IntoIterator<Item = OsString>,
     start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
 ) -> ExitCode {
-    let mut arguments = arguments.into_iter();
-    let (Some(dir), None) = (arguments.next(), arguments.next()) else {
-        return ended(USAGE, "name the directory of a replica, and nothing else");
+    let arguments: Vec<OsString> = arguments.into_iter().collect();
+    let (dir, stage) = match &arguments[..] {
+        [dir] => (dir, Stage::First),
+        [dir, flag, name] if flag == REVERSE => (dir, Stage::Reverse(name.to_string_lossy().into_owned())),
+        [dir, flag] if flag == REVERSED => (dir, Stage::Reversed),
+        _ => return ended(USAGE, "name the directory of a replica"),
     };
     // The memory contains the data of clients.
     let _ = core_dumps::forbid();
     // A panic of a timed command has no other effect that the host reports.
     panic::set_hook(Box::new(|panic| {
         ended(FAILED, &panic.to_string());
-        exit(FAILED.into());
+        if RUNS_COMMANDS.load(Ordering::Relaxed) {
+            exit(FAILED.into());
+        }
     }));
-    match rehearse(Path::new(&dir), start) {
+    match rehearse(Path::new(dir), stage, start) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::NoState(why)) => ended(NO_STATE, &why),
         Err(Failure::Program(why)) => ended(FAILED, &why),
+        Err(Failure::MustReverse(migration)) => {
+            let _ = writeln!(stdout(), "\n{migration}");
+            ended(
+                MUST_REVERSE,
+                &format!("it does not have migration `{migration}`, which has changed the state"),
+            )
+        }
     }
 }
 
@@ -84,9 +118,21 @@ enum Failure {
     NoState(String),
     /// The program cannot continue with the state.
     Program(String),
+    /// It can only continue with the state before this migration.
+    MustReverse(String),
 }
 
-fn rehearse(dir: &Path, start: impl FnOnce(&Path) -> Result<Applications, NodeError>) -> Result<(), Failure> {
+enum Stage {
+    First,
+    Reverse(String),
+    Reversed,
+}
+
+fn rehearse(
+    dir: &Path,
+    stage: Stage,
+    start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
+) -> Result<(), Failure> {
     let no_state = |error: &dyn ToString| Failure::NoState(error.to_string());
     let program = |error: &dyn ToString| Failure::Program(error.to_string());
     let genesis = read_genesis(&dir.join(GENESIS_FILE)).map_err(|error| no_state(&error))?;
@@ -106,44 +152,72 @@ fn rehearse(dir: &Path, start: impl FnOnce(&Path) -> Result<Applications, NodeEr
     let host = host.map_err(|error| program(&error))?;
     let cores = available_parallelism().unwrap_or(NonZeroUsize::MIN);
     let _workers = Workers::start(host.scheduler(), cores).map_err(|error| no_state(&error))?;
-    execute(&*host, &events, certificate.checkpoint.slot, &system, chunks).map_err(Failure::Program)
+    let (slot, time, seed) = (certificate.checkpoint.slot, system.time.max(clock()), system.history);
+    let mut copy = StateCopy { slot, chunks, time, seed, json_numbers: system.version.json_numbers() };
+    let (mut tried, file) = (Tried { host: &*host, events, batches: 0 }, dir.join(REVERSED_FILE));
+    match stage {
+        Stage::First => {
+            let first = release::first_to_reverse(&*host, &copy.chunks).map_err(Failure::Program)?;
+            first.map_or(Ok(()), |first| Err(Failure::MustReverse(first)))?;
+        }
+        Stage::Reverse(first) => {
+            let reversed = release::reverse(&mut tried, &copy, &first).map_err(Failure::Program)?;
+            return write_chunks(&file, &reversed).map_err(|error| program(&error));
+        }
+        Stage::Reversed => {
+            let reversed = read_chunks(&file).map_err(|error| program(&error))?;
+            let _ = fs::remove_file(&file);
+            release::check_reversed(&*host, &copy.chunks, &reversed).map_err(Failure::Program)?;
+            copy.chunks = reversed;
+        }
+    }
+    release::rehearse(&mut Rehearsing(tried), &copy).map_err(Failure::Program)
 }
 
-/// Restores the state after `slot`, and lets its waiting and timed commands run.
-fn execute(
-    host: &dyn AnyHost,
-    events: &Receiver<HostEvent>,
-    slot: Slot,
-    system: &SystemState,
-    chunks: Vec<Chunk>,
-) -> Result<(), String> {
-    let (time, seed) = (system.time.max(clock()), system.history);
-    let mut last = slot;
-    let mut open = |timers| {
-        last = last.next();
-        let rulings = Rulings::default();
-        let work = SlotWork { slot: last, time, seed, commands: Vec::new(), timers, fill: true, rulings };
-        host.execute_under(work, SlotRules::new(system.version.json_numbers()))
-            .map_err(|error| error.to_string())
-    };
-    host.restore(slot, chunks);
-    loop {
-        match events.recv_timeout(LOOK) {
-            Ok(HostEvent::Restored { result, .. }) => {
-                result.map_err(|why| format!("it cannot read the state after slot {slot}: {why}"))?;
-                open(true)?;
+/// A host with threads.
+struct Tried<'a> {
+    host: &'a dyn AnyHost,
+    events: Receiver<HostEvent>,
+    /// Batches of migrations at the last look.
+    batches: u64,
+}
+
+impl Driven for Tried<'_> {
+    fn host(&self) -> &dyn AnyHost {
+        self.host
+    }
+
+    fn event(&mut self) -> Result<Option<HostEvent>, String> {
+        loop {
+            match self.events.recv_timeout(LOOK) {
+                Ok(event) => return Ok(Some(event)),
+                Err(RecvTimeoutError::Timeout) if self.host.scheduler().is_starving() => return Ok(None),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(error) => return Err(error.to_string()),
             }
-            Ok(HostEvent::Executed { late, .. }) => {
-                return late.into_iter().try_for_each(|late| match late.outcome {
-                    CommandOutcome::Fault(CommandFault::Task(fault)) => {
-                        Err(format!("it fails at the command that waits since slot {}: {fault}", late.slot))
-                    }
-                    _ => Ok(()),
-                });
+            let batches = self.host.migration_progress().batches;
+            if std::mem::replace(&mut self.batches, batches) < batches {
+                let _ = writeln!(
+                    stdout(),
+                    "
+{MIGRATING}"
+                );
             }
-            Ok(other) => return Err(format!("the application reported {other:?}")),
-            Err(RecvTimeoutError::Timeout) if !host.scheduler().is_starving() => {}
-            Err(_) => open(false)?,
         }
+    }
+}
+
+/// The host of the next program. A panic of its commands ends the process.
+struct Rehearsing<'a>(Tried<'a>);
+
+impl Driven for Rehearsing<'_> {
+    fn host(&self) -> &dyn AnyHost {
+        self.0.host
+    }
+
+    fn event(&mut self) -> Result<Option<HostEvent>, String> {
+        let event = self.0.event()?;
+        RUNS_COMMANDS.fetch_or(matches!(event, Some(HostEvent::Restored { .. })), Ordering::Relaxed);
+        Ok(event)
     }
 }

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use smr_app::host::release::Driven;
 use smr_app::state::{Chunk, Section};
 use smr_app::{
     AnyHost, CommandOutcome, CommandResult, HostEvent, LateOutcome, Place, SlotRules, SlotWork, Strategy,
@@ -17,6 +18,7 @@ use smr_wire::Slot;
 
 use super::TrialError;
 use crate::host::{Remote, RemoteHost};
+use crate::process::GRACE;
 
 /// Pause between two looks whether the host can still report.
 const LOOK: Duration = Duration::from_millis(50);
@@ -93,6 +95,19 @@ impl Replica {
                 return Err(failed(format!("no new process of the application continues: {why}")));
             }
         }
+    }
+}
+
+impl Driven for &Replica {
+    fn host(&self) -> &dyn AnyHost {
+        &self.host
+    }
+
+    fn event(&mut self) -> Result<Option<HostEvent>, String> {
+        // A migration that is given up fails with a better reason a moment later.
+        let event = Replica::event(self).map_err(|error| error.to_string())?;
+        let event = event.or_else(|_| self.events.recv_timeout(GRACE));
+        event.map(Some).map_err(|_| "a waiting or timed command computes without end".to_owned())
     }
 }
 

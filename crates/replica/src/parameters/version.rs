@@ -68,6 +68,7 @@ impl Version {
     /// - The administrator can order the scheduler [`auto`](crate::scheduling::AUTO).
     /// - Replicas store digests of their results, and compare a replay with them ([`crate::witness`]). A
     ///   service that falls idle takes a checkpoint.
+    /// - The administrator can order that migrations are [reversed](crate::orders::reversal).
     /// - Replicas probe each other, and [tune](crate::tuning) their timeouts and open slots.
     pub const V0_3_0: Version = Version(10);
 

@@ -50,6 +50,8 @@ impl Replica {
         // more commands.
         let (mut fill, mut timers) = (self.system.configurations.barrier().is_some(), false);
         fill |= self.system.configurations.current().scheduling.fills_each_slot();
+        let begins_release = self.system.programs.last().is_some_and(|released| released.from == slot);
+        let mut reverses = None;
         let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
         for (index, entry) in batch.entries().iter().enumerate() {
             let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
@@ -71,7 +73,12 @@ impl Replica {
                     match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
                         Some(Applied::Timers) => timers = !is_reserved,
                         Some(Applied::Settled(decisions)) => settled.extend(decisions),
-                        Some(Applied::Checkpoint) => is_ordered = true,
+                        Some(Applied::Checkpoint) => {
+                            is_ordered = true;
+                            if let Some(Order::Reversal(reversal)) = Order::read(payload) {
+                                reverses = Some(reversal.migration.into());
+                            }
+                        }
                         Some(Applied::Fill) | None => {}
                         Some(applied) => self.on_applied(applied),
                     }
@@ -87,7 +94,7 @@ impl Replica {
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
         let mut rules = SlotRules::new(self.system.version.json_numbers());
-        rules.over_limit = over_limit;
+        (rules.over_limit, rules.begins_release, rules.reverses) = (over_limit, begins_release, reverses);
         rules.is_replay = self.replaying.witness.commands(slot, &seed).is_some();
         let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
         // The next checkpoint shows whether the states are equal again.

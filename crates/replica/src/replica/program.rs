@@ -9,12 +9,14 @@
 
 use smr_app::state::Chunk;
 use smr_app::{SlotRules, SlotWork};
+use smr_consensus::batch::{Batch, EntryBody};
 use smr_wire::Slot;
 
 use super::Replica;
 use super::program_end::has_commands;
 use crate::interface::effect::{Effect, WhichHost};
 use crate::interface::status::Halt;
+use crate::orders::Order;
 use crate::state::programs::{OtherProgram, Running};
 use crate::state::system::SystemState;
 
@@ -84,7 +86,18 @@ impl Replica {
     /// Whether another program has to execute the next decided slot.
     pub(super) fn is_barred(&self) -> bool {
         let next = self.decided.front().filter(|_| self.other_program().is_some());
-        next.is_some_and(|(_, batch)| has_commands(batch, self.system.version))
+        next.is_some_and(|(_, batch)| has_commands(batch, self.system.version) || self.reverses(batch))
+    }
+
+    /// Whether the batch may reverse migrations, which only the named program can do.
+    fn reverses(&self, batch: &Batch) -> bool {
+        batch.entries().iter().any(|entry| match entry.body() {
+            EntryBody::Client(_) => false,
+            EntryBody::System(entry) => matches!(
+                Order::read(&entry.payload),
+                Some(Order::Reversal(reversal)) if reversal.is_due(&self.system)
+            ),
+        })
     }
 
     /// Ends a period. Ends the replica if another program has to continue, as soon as that can begin with the
@@ -115,7 +128,7 @@ impl Replica {
 mod tests {
     use std::sync::Arc;
 
-    use smr_consensus::batch::{Batch, EntryBody, SystemEntry};
+    use smr_consensus::batch::SystemEntry;
     use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
     use smr_consensus::{Entry, ProtocolName};
     use smr_crypto::{Digest, Verifier};
@@ -124,7 +137,7 @@ mod tests {
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key, secrets};
     use crate::interface::effect::{Event, Input, Timer};
-    use crate::orders::Order;
+    use crate::orders::reversal::Reversal;
     use crate::state::programs::{Begins, Release, Right};
 
     const fn build(seed: u8) -> Digest {
@@ -174,6 +187,28 @@ mod tests {
         let entry = SystemEntry::sign(&replica.local, smr_wire::encode(&command));
         assert_eq!(decides(&mut replica, 10, Some(EntryBody::System(entry))), [("restores", 10)]);
         assert_eq!(decides(&mut replica, 11, None), [("executes", 11)]);
+    }
+
+    #[test]
+    fn only_the_named_program_reverses_migrations_and_a_checkpoint_follows() {
+        let reversal = |replica: &Replica| {
+            let order =
+                Order::from(Reversal::sign(&key(ADMINISTRATOR), replica.service, Slot(8), "m".into()));
+            Some(EntryBody::System(SystemEntry::sign(&replica.local, smr_wire::encode(&order))))
+        };
+        let mut other = resting();
+        let body = reversal(&other);
+        assert!(decides(&mut other, 9, body).is_empty() && other.is_barred());
+        let mut named = resting();
+        named.releasing =
+            Releasing { running: Running { program: build(1), right: Right::Released }, resting: None };
+        let entries = reversal(&named).into_iter().map(Entry::new).collect();
+        named.decided.push_back((Slot(9), Batch::new(Timestamp(9), entries)));
+        named.admit_decided();
+        let [Effect::Execute(_, rules), Effect::Checkpoint { slot: Slot(9), .. }] = &named.effects[..] else {
+            panic!("{:?}", named.effects);
+        };
+        assert_eq!(rules.reverses.as_deref(), Some("m"));
     }
 
     #[test]

@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use smr_app::host::release::Driven;
 use smr_app::host::{JsonNumbers, SlotRules};
 use smr_app::state::{Chunk, Section};
 use smr_app::{
-    AnyHost as _, Application, CommandOutcome, Host, HostEvent, LateOutcome, SlotWork, Strategy, WhichCommand,
+    AnyHost, Application, CommandOutcome, Host, HostEvent, LateOutcome, SlotWork, Strategy, WhichCommand,
 };
 use smr_replica::config::Config;
 use smr_replica::scheduling::Scheduling;
@@ -33,8 +34,8 @@ impl<A: Application> Replica<A> {
         Replica { host, is_atomic, events, order: Seeded::new(seed) }
     }
 
-    pub(super) fn execute(&mut self, work: SlotWork) -> Result<Outcomes, String> {
-        self.host.execute_under(work, SlotRules::new(JsonNumbers::Exact)).expect("slots come in order");
+    pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) -> Result<Outcomes, String> {
+        self.host.execute_under(work, rules).expect("slots come in order");
         match self.event() {
             Some(HostEvent::Executed { outcomes, late, .. }) => Ok((outcomes, late)),
             other => Err(format!(
@@ -68,6 +69,18 @@ impl<A: Application> Replica<A> {
     }
 }
 
+impl<A: Application> Driven for Replica<A> {
+    fn host(&self) -> &dyn AnyHost {
+        &self.host
+    }
+
+    fn event(&mut self) -> Result<Option<HostEvent>, String> {
+        self.order.run(self.host.scheduler());
+        let mut events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        if events.is_empty() { Err("a command never ends".to_owned()) } else { Ok(Some(events.remove(0))) }
+    }
+}
+
 /// Gives each run of a check a new application.
 pub(super) struct Fresh<'a, A>(pub(super) &'a dyn Fn() -> A);
 
@@ -79,7 +92,7 @@ impl<A: Application> Scratch for Fresh<'_, A> {
         };
         let mut replica = Replica::hosting((self.0)(), &scheduling, 1);
         replica.restore(work.slot.minus(1), state.to_vec())?;
-        let (outcomes, late) = replica.execute(work.clone())?;
+        let (outcomes, late) = replica.execute(work.clone(), SlotRules::new(JsonNumbers::Exact))?;
         let result = |index| replica.host.result(work.slot, &WhichCommand::Nth(index));
         let results = (0..).map_while(result).collect();
         Ok(Ran { outcomes, late, results, state: replica.checkpoint(work.slot)? })

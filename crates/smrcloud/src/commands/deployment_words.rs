@@ -117,6 +117,7 @@ pub(super) fn of_progress(progress: &Progress) -> String {
         ),
         Progress::Rehearsing => "trying the new program with a copy of the state".to_owned(),
         Progress::Finishing => "finishing under the old program before the new one starts".to_owned(),
+        Progress::Reversing { migration } => format!("reversing migration `{migration}` and all later ones"),
         Progress::Changing => "continuing with the new program".to_owned(),
         Progress::Replacing => {
             "continuing with the new program, which executes unfinished commands again".to_owned()

@@ -62,12 +62,12 @@ impl Try {
         let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
         let launch =
             Launch { command: self.command, dir: ".".into(), transport, builds: smr_remote::Builds::One };
-        let mut trial = Trial::start(launch, show_note).map_err(trouble)?;
+        let mut trial = Trial::start(launch.clone(), show_note).map_err(trouble)?;
         if self.interleave {
             trial.interleave();
         }
         let mut session =
-            Session::new(trial, self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize));
+            Session::new(trial, launch, self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize));
         let found = match cases.is_empty() {
             true => converse(&mut session, output)?,
             false => check(&mut session, cases, output)?,

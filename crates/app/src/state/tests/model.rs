@@ -1,6 +1,7 @@
 //! Compares a stripe with a `BTreeMap` under the same operations.
 
 use std::ops::Bound;
+use std::sync::atomic::Ordering;
 
 use super::*;
 use crate::state::page::PAGE_BYTES_MAX;
@@ -254,7 +255,7 @@ fn chunks_that_are_spoiled_are_refused_or_hold_a_state_and_never_panic() {
 }
 
 #[test]
-fn a_state_is_restored_only_where_its_containers_are() {
+fn a_state_is_restored_into_containers_of_its_form_and_carries_the_others() {
     let make = |names: &[&str], stripes| {
         let mut state = State::new();
         names.iter().for_each(|name| drop(state.table_in_stripes::<u32, u64>(name, stripes)));
@@ -263,7 +264,9 @@ fn a_state_is_restored_only_where_its_containers_are() {
     let chunks = chunks(&make(&["a", "b"], 4));
     assert_eq!(make(&["a", "b"], 4).restore(&chunks), Ok(()));
     assert_eq!(make(&["a", "b", "new"], 4).restore(&chunks), Ok(()), "a container more is empty");
-    assert!(make(&["a", "c"], 4).restore(&chunks).is_err());
+    let earlier = make(&["a"], 4);
+    assert_eq!(earlier.restore(&chunks), Ok(()));
+    assert_eq!(self::chunks(&earlier), chunks);
     assert!(make(&["a", "b"], 5).restore(&chunks).is_err());
     assert!(make(&["a", "b"], 4).restore(&[]).is_err());
 }

@@ -23,6 +23,7 @@ use super::transfer::{AboutFiles, FILES_MAX, Incoming, OnPart, Outgoing, PART_TI
 use crate::provider::Handle;
 use crate::provider::machine::measuring::{MEASURE_TIMEOUT, ROUND_TRIP_TIMEOUT};
 use crate::provider::machine::{Reply, Request, Seen};
+use crate::provider::rehearsal::MIGRATIONS_TIMEOUT;
 
 /// How long an agent may take to connect, and to answer most questions.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
@@ -193,7 +194,9 @@ impl Client {
 
     pub(crate) async fn perform(&mut self, request: Request) -> Result<Reply, AgentError> {
         let time_limit = match &request {
-            Request::Rehearse { patience_ms, .. } => Duration::from_millis(*patience_ms) + PART_TIMEOUT,
+            Request::Rehearse { patience_ms, .. } => {
+                Duration::from_millis(*patience_ms) + MIGRATIONS_TIMEOUT + PART_TIMEOUT
+            }
             Request::Measure(_) => MEASURE_TIMEOUT + TIMEOUT,
             Request::RoundTrip(_) => ROUND_TRIP_TIMEOUT + TIMEOUT,
             _ => TIMEOUT,

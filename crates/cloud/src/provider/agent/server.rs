@@ -399,9 +399,9 @@ impl Shared {
         // A request may take long, and others continue meanwhile.
         drop(last);
         let request = match request {
-            Request::Rehearse { program, patience_ms } => {
+            Request::Rehearse { program, patience_ms, stage } => {
                 let program = self.programs.named(&program).ok_or("the program has no digest for a name")?;
-                Request::Rehearse { program, patience_ms }
+                Request::Rehearse { program, patience_ms, stage }
             }
             request => request,
         };

@@ -44,9 +44,9 @@ pub(crate) async fn perform(
                 bytes: stored_bytes(dir),
             }));
         }
-        Request::Rehearse { program, patience_ms } => {
+        Request::Rehearse { program, patience_ms, stage } => {
             let time_limit = Duration::from_millis(patience_ms);
-            return Ok(Reply::Rehearsed(rehearse_in(dir, &program, time_limit).await));
+            return Ok(Reply::Rehearsed(rehearse_in(dir, &program, &stage, time_limit).await));
         }
         Request::Keys(key) => return Ok(Reply::Keys(sealed_seeds(dir, key)?)),
         Request::Log { after: mut position, lines_max } => {

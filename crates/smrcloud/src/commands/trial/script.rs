@@ -33,6 +33,8 @@ pub(super) enum Action {
     As(u8),
     KillAfter(u32),
     Restore,
+    /// Continues with the program that these further arguments start.
+    Release(Vec<String>),
     Digest,
 }
 
@@ -70,11 +72,12 @@ fn directive(text: &str) -> Result<Action, String> {
         ("as", client) => Action::As(number(client, None)?),
         ("kill", steps) => Action::KillAfter(number(steps, Some(0))?),
         ("restore", "") => Action::Restore,
+        ("release", further) => Action::Release(further.split_whitespace().map(str::to_owned).collect()),
         ("digest", "") => Action::Digest,
         _ => {
             return Err(
                 "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !named VERB [OBJECT], \
-                 !declarations, !words and !hex".into()
+                 !declarations, !release [ARG...], !words and !hex".into()
             );
         }
     })

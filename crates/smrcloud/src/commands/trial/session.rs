@@ -4,6 +4,7 @@ use serde::Serialize;
 use smr_app::declared::fault_in;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
+use smr_remote::Launch;
 use smr_remote::trial::{Trial, TrialError, Tried};
 use smr_serial::{Anomaly, Findings};
 use smr_wire::ClientId;
@@ -16,6 +17,8 @@ const BESIDE_MAX: usize = 4096;
 
 pub(super) struct Session {
     trial: Trial,
+    /// Of the first program.
+    launch: Launch,
     command_bytes_max: usize,
     client: u8,
     beside: Vec<HostCommand>,
@@ -42,8 +45,8 @@ struct Reply {
 }
 
 impl Session {
-    pub(super) fn new(trial: Trial, command_bytes_max: usize) -> Session {
-        Session { trial, command_bytes_max, client: 0, beside: Vec::new() }
+    pub(super) fn new(trial: Trial, launch: Launch, command_bytes_max: usize) -> Session {
+        Session { trial, launch, command_bytes_max, client: 0, beside: Vec::new() }
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<Report, TrialError> {
@@ -64,6 +67,14 @@ impl Session {
             Action::As(client) => self.client = client,
             Action::KillAfter(steps) => self.trial.kill_after(steps),
             Action::Restore => tried = self.trial.restore()?,
+            Action::Release(further) => {
+                let mut launch = self.launch.clone();
+                launch.command.extend(further.into_iter().map(Into::into));
+                let released = self.trial.release(launch, super::show_note)?;
+                let reply = released.as_ref().map_or_else(|why| format!("error: {why}"), |_| "ok".to_owned());
+                tried = released.unwrap_or_default();
+                tried.outcomes.push(Some(CommandOutcome::Answer(reply.into())));
+            }
             Action::Digest => {
                 tried.outcomes.push(Some(CommandOutcome::Answer(self.trial.digest().to_string().into())));
             }

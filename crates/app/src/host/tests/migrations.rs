@@ -1,0 +1,278 @@
+//! Migrations across the versions of a program, and the trial of a release.
+
+use super::*;
+use crate::application::declared::Origin;
+use crate::host::release::{self, Driven, StateCopy};
+use crate::state::{BATCH_ENTRIES_MAX, Counter, Migration, Table};
+
+/// `set KEY NUMBER`, `get KEY`, `await KEY`, `count`, and `later COMMAND`.
+struct Shop {
+    state: State,
+    prices: Table<String, u64>,
+    converted: Counter,
+    is_atomic: bool,
+    /// A verb that this version does not have.
+    lacks: &'static str,
+}
+
+impl Application for Shop {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        let words: Vec<&str> = str::from_utf8(command).unwrap().split(' ').collect();
+        let number = match words[..] {
+            ["set", key, number] => {
+                let mut entry = self.prices.lock(key).await;
+                *entry = number.parse().ok();
+                entry.notify_all().await;
+                *entry
+            }
+            ["get", key] => self.prices.get(key).await,
+            ["await", key] => {
+                let mut entry = self.prices.lock(key).await;
+                while entry.is_none() {
+                    entry = entry.wait().await;
+                }
+                *entry
+            }
+            ["count"] => Some(self.converted.get().await),
+            _ => ctx.after(1_000_000, command["later ".len()..].to_vec()).await.ok().and(None),
+        };
+        number.map_or("none".to_owned(), |number| number.to_string()).into_bytes()
+    }
+
+    fn check_command(&self, command: &[u8], _: Origin) -> Result<(), String> {
+        if command.starts_with(self.lacks.as_bytes()) { Err("unknown command".to_owned()) } else { Ok(()) }
+    }
+
+    fn atomic(&self) -> bool {
+        self.is_atomic
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.state)
+    }
+}
+
+/// The version with this table, and these migrations.
+fn shop(table: &str, migrations: &[&str]) -> Shop {
+    let mut state = State::new();
+    let (prices, converted): (Table<String, u64>, _) = (state.table(table), state.counter("converted"));
+    for name in migrations {
+        let (counter, prices) = (converted.clone(), prices.clone());
+        let cents = move |_: String, euros: u64| {
+            let counter = counter.clone();
+            async move {
+                assert!(euros != 13, "unlucky");
+                counter.add(1).await;
+                (euros > 0).then_some(euros * 100)
+            }
+        };
+        let euros = async |_: String, cents: u64| Some(cents.checked_sub(100).expect("too cheap") / 100 + 1);
+        let waits = move |_: String, _: u64| {
+            let prices = prices.clone();
+            async move { *prices.lock("absent").await.wait().await }
+        };
+        state.migrate(match *name {
+            "offers" => Migration::rename(name, "prices", "offers"),
+            "cents" => Migration::convert_reversibly(name, "offers", cents, euros),
+            "small" => Migration::convert(name, "prices", async |_: String, _: u64| Some(1_u8)),
+            "waits" => Migration::convert(name, "prices", waits),
+            _ => Migration::drop(name, "converted"),
+        });
+    }
+    Shop { state, prices, converted, is_atomic: false, lacks: "?" }
+}
+
+fn first() -> Shop {
+    shop("prices", &[])
+}
+
+fn second() -> Shop {
+    shop("offers", &["offers", "cents"])
+}
+
+/// A replica, with its last slot.
+struct Node {
+    bench: Bench,
+    slot: u64,
+    unread: Vec<HostEvent>,
+}
+
+impl Node {
+    fn new(shop: Shop, seed: u64) -> Node {
+        let scheduler = smr_uds::Config { primaries: 4, ..preset::sequential() };
+        let bench = Bench { executor: Seeded::new(seed), ..Bench::of(shop, HostConfig::new(scheduler)) };
+        Node { bench, slot: 0, unread: Vec::new() }
+    }
+
+    fn restoring(shop: Shop, seed: u64, state: &StateCopy) -> Result<Node, String> {
+        let mut node = Node { slot: state.slot.0, ..Node::new(shop, seed) };
+        node.bench.host.restore(state.slot, state.chunks.clone());
+        let [HostEvent::Restored { result, .. }] = &node.bench.run()[..] else { panic!("not restored") };
+        result.clone().map(|()| node).map_err(|error| error.to_string())
+    }
+
+    /// The replies of a slot, and those of the commands that it wakes.
+    fn execute(&mut self, commands: &[&str], rules: SlotRules) -> Vec<String> {
+        self.slot += 1;
+        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
+        self.bench
+            .host
+            .execute_under(SlotWork { fill: true, rulings, ..work(self.slot, commands) }, rules)
+            .unwrap();
+        let [HostEvent::Executed { outcomes, late, .. }] = &self.bench.run()[..] else {
+            panic!("not executed")
+        };
+        outcomes.iter().flatten().chain(late.iter().map(|late| &late.outcome)).cloned().map(text).collect()
+    }
+
+    fn call(&mut self, commands: &[&str]) -> Vec<String> {
+        self.execute(commands, SlotRules::default())
+    }
+
+    fn reverse(&mut self, first: &str) -> StateCopy {
+        self.execute(&[], SlotRules { reverses: Some(first.into()), ..SlotRules::default() });
+        self.state()
+    }
+
+    fn state(&mut self) -> StateCopy {
+        self.bench.host.checkpoint(Slot(self.slot), Strategy::Rolling).unwrap();
+        let (slot, chunks) = taken(&self.bench.run()[0]);
+        StateCopy {
+            slot,
+            chunks,
+            time: Timestamp(0),
+            seed: Digest::default(),
+            json_numbers: JsonNumbers::Exact,
+        }
+    }
+}
+
+impl Driven for Node {
+    fn host(&self) -> &dyn AnyHost {
+        &*self.bench.host
+    }
+
+    fn event(&mut self) -> Result<Option<HostEvent>, String> {
+        self.unread.extend(self.bench.run());
+        Ok(Some(self.unread.remove(0)))
+    }
+}
+
+fn state_of(shop: Shop, commands: &[&str]) -> StateCopy {
+    let mut node = Node::new(shop, 1);
+    commands.iter().for_each(|command| drop(node.call(&[command])));
+    node.state()
+}
+
+fn refusal(current: Shop, next: Shop, state: &StateCopy) -> String {
+    release::trial(&mut Node::new(current, 1), &mut Node::new(next, 1), state.clone()).unwrap_err()
+}
+
+#[test]
+fn migrations_run_once_in_batches_and_equally_on_every_replica() {
+    let sets: Vec<String> = (0..600).map(|number| format!("set k{number} {}", number % 10)).collect();
+    let before = state_of(first(), &sets.iter().map(String::as_str).collect::<Vec<_>>());
+    let migrated = |seed| {
+        let second = || Shop { is_atomic: seed % 2 == 0, ..second() };
+        let mut node = Node::restoring(second(), seed, &before).unwrap();
+        node.bench.host.restore(before.slot, before.chunks.clone());
+        node.bench.run();
+        assert_eq!(node.bench.host.migration_progress().batches, 600_u64.div_ceil(BATCH_ENTRIES_MAX as u64));
+        assert_eq!(node.call(&["get k7", "get k10", "count"]), ["700", "none", "600"]);
+        let after = node.state();
+        assert_eq!(Node::restoring(second(), seed, &after).unwrap().call(&["get k7"]), ["700"]);
+        after.chunks
+    };
+    (1..6).for_each(|seed| assert_eq!(migrated(seed), migrated(0)));
+}
+
+#[test]
+fn checkpoints_have_the_earlier_state_until_a_command_or_the_release_begins() {
+    let before = state_of(first(), &["set a 1", "await b"]);
+    let mut node = Node::restoring(second(), 1, &before).unwrap();
+    node.call(&[]);
+    assert_eq!(node.state().chunks, before.chunks);
+    node.execute(&[], SlotRules { begins_release: true, ..SlotRules::default() });
+    assert!(Node::restoring(first(), 1, &node.state()).err().unwrap().contains("migration `offers`"));
+    assert_eq!(node.call(&["set b 5"]), ["5", "5"], "the command still waits");
+}
+
+#[test]
+fn slots_that_are_given_during_migrations_follow_them() {
+    let (before, mut node) = (state_of(first(), &["set a 1"]), Node::new(second(), 1));
+    node.bench.host.restore(before.slot, before.chunks.clone());
+    node.bench.host.restore(before.slot, before.chunks);
+    node.bench.host.execute(SlotWork { fill: true, ..work(2, &["get a"]) }).unwrap();
+    let answer = Some(CommandOutcome::Answer(b"100".to_vec()));
+    let restored = HostEvent::Restored { slot: Slot(1), result: Ok(()) };
+    assert_eq!(plain(node.bench.run()), [restored, executed(2, vec![answer], Vec::new())]);
+}
+
+#[test]
+fn a_new_service_records_its_migrations_without_effect() {
+    let state = state_of(second(), &["set a 1"]);
+    assert_eq!(Node::restoring(shop("offers", &["cents"]), 1, &state).unwrap().call(&["get a"]), ["1"]);
+}
+
+#[test]
+fn a_failed_migration_fails_the_restore_and_names_its_entry() {
+    let state = state_of(first(), &["set a 1", "set b 13"]);
+    let failure = |shop| Node::restoring(shop, 1, &state).err().unwrap();
+    assert!(
+        failure(second()).ends_with("migration `cents` fails at key `b` of `offers`: it panicked: unlucky")
+    );
+    assert!(failure(shop("prices", &["small"])).contains("of `prices` is not of the declared types"));
+    for is_atomic in [false, true] {
+        assert!(
+            failure(Shop { is_atomic, ..shop("prices", &["waits"]) }).contains("`waits` fails: it waited")
+        );
+    }
+}
+
+#[test]
+fn after_a_reversal_the_earlier_program_or_the_current_one_continues() {
+    let mut node = Node::restoring(second(), 1, &state_of(first(), &["set a 1"])).unwrap();
+    node.call(&["set b 250", "await c"]);
+    let reversed = node.reverse("offers");
+    let mut earlier = Node::restoring(first(), 2, &reversed).unwrap();
+    assert_eq!(earlier.call(&["get a", "get b", "set c 3"]), ["1", "2", "3", "3"]);
+    let mut restarted = Node::restoring(second(), 3, &reversed).unwrap();
+    for node in [&mut node, &mut restarted] {
+        node.call(&[]);
+        assert_eq!(node.state().chunks, reversed.chunks);
+        assert_eq!(node.call(&["get b", "set c 3"]), ["200", "3", "3"]);
+    }
+    assert_eq!(node.state().chunks, restarted.state().chunks);
+}
+
+#[test]
+fn a_failed_reversal_changes_nothing() {
+    let mut node = Node::new(second(), 1);
+    node.call(&["set a 150", "set b 1", "await c"]);
+    let before = node.state();
+    assert_eq!(node.reverse("offers").chunks, before.chunks);
+    assert_eq!(node.call(&["get a", "set c 3"]), ["150", "3", "3"]);
+    assert!(
+        refusal(second(), first(), &before).starts_with("migration `cents` cannot be reversed at key `b`")
+    );
+}
+
+#[test]
+fn an_earlier_program_carries_the_containers_that_it_does_not_declare() {
+    let state = state_of(shop("coupons", &[]), &["set a 1"]);
+    let mut earlier = Node::restoring(first(), 1, &state).unwrap();
+    assert_eq!(earlier.call(&["set a 2"]), ["2"]);
+    assert_eq!(Node::restoring(shop("coupons", &[]), 1, &earlier.state()).unwrap().call(&["get a"]), ["1"]);
+}
+
+#[test]
+fn the_trial_refuses_a_program_that_strands_a_command_or_cannot_be_returned_to() {
+    let state = state_of(first(), &["await a", "later set b 1"]);
+    let lacking = |lacks| refusal(first(), Shop { lacks, ..first() }, &state);
+    assert_eq!(lacking("await"), "it does not take the waiting command `await a`: unknown command");
+    assert_eq!(lacking("set"), "it does not take the delayed command `set b 1`: unknown command");
+    let dropping = || shop("prices", &["tidy"]);
+    assert!(refusal(dropping(), first(), &state_of(dropping(), &[])).contains("`tidy` cannot be reversed"));
+    let state = state_of(second(), &["set a 100"]);
+    assert!(refusal(second(), shop("offers", &[]), &state).contains("it uses `offers`, but omits"));
+}

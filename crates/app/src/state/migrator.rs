@@ -1,0 +1,224 @@
+//! Takes a stored state through migrations, forward or back. It drops and renames by itself, and hands out
+//! the entries to convert in batches. No task runs during a call.
+//!
+//! A conversion may use the program's containers. So these hold the stored entries while it lasts.
+
+use std::collections::VecDeque;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::differing::DIFFERS;
+use super::migration::{Batch, Change, Converted, Converter, Migration, Unconverted};
+use super::stored::{Stored, entry_name, has_entries, untyped};
+use super::stripes::Stripes;
+use super::tree::Tree;
+use super::value::{TOO_LONG, fits};
+use super::{State, record};
+
+/// Most entries of a batch. All replicas must have the same value.
+pub const BATCH_ENTRIES_MAX: usize = 256;
+
+/// A batch ends with the entry that reaches this many bytes. All replicas must have the same value.
+pub const BATCH_BYTES_MAX: usize = 1 << 20;
+
+pub(crate) struct Migrator {
+    stored: Stored,
+    direction: Direction,
+    /// Positions among the program's migrations. The first one is under way.
+    left: VecDeque<usize>,
+    conversion: Option<Conversion>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    Forward,
+    Back,
+}
+
+struct Conversion {
+    converter: Converter,
+    /// The entries before the conversion.
+    source: Vec<Tree>,
+    target: Arc<Stripes>,
+    /// The keys of the last batch, in the order of their stripes.
+    keys: Vec<Vec<u8>>,
+    batches: u32,
+}
+
+impl Migrator {
+    /// For the migrations of `state` that `stored` has not recorded.
+    pub(crate) fn forward(state: &State, stored: Stored) -> Result<Migrator, String> {
+        let left = record::pending(&state.migrations, &stored.record)?.collect();
+        Ok(Migrator { stored, direction: Direction::Forward, left, conversion: None })
+    }
+
+    /// For the reverses of the migration `first` and all later ones.
+    pub(crate) fn back(state: &State, stored: Stored, first: &str) -> Result<Migrator, String> {
+        let left = record::reversal(&state.migrations, &stored.record, first)?.into();
+        Ok(Migrator { stored, direction: Direction::Back, left, conversion: None })
+    }
+
+    /// The next batch to convert, or `None` after the last migration.
+    pub(crate) fn next(&mut self, state: &State) -> Result<Option<(Converter, Batch)>, String> {
+        while let Some(migration) = self.left.front().map(|index| &state.migrations[*index]) {
+            let batch = self.advance(state, migration).map_err(|why| self.failure(state, None, &why))?;
+            if batch.is_some() {
+                return Ok(batch);
+            }
+            match self.direction {
+                Direction::Forward => self.stored.record.push(migration.name.clone()),
+                Direction::Back => drop(self.stored.record.pop()),
+            }
+            self.left.pop_front();
+        }
+        Ok(None)
+    }
+
+    /// Stores the result of the last batch.
+    pub(crate) fn store(&self, state: &State, converted: Converted) -> Result<(), String> {
+        let Conversion { target, keys, .. } = self.conversion.as_ref().expect("a batch was handed out");
+        let values =
+            converted.map_err(|Unconverted { key, why }| self.failure(state, key.as_deref(), &why))?;
+        if values.len() != keys.len() {
+            let why = format!("it gave {} values for {} entries", values.len(), keys.len());
+            return Err(self.failure(state, None, &why));
+        }
+        for (key, value) in keys.iter().zip(values) {
+            if !value.as_deref().is_none_or(fits) {
+                return Err(self.failure(state, Some(key), TOO_LONG));
+            }
+            target.of(key).tree.unordered(|tree| tree.store(key, value.as_deref()));
+        }
+        Ok(())
+    }
+
+    /// The result, without empty containers: the next program may declare them in another form.
+    pub(crate) fn finish(mut self) -> Stored {
+        self.stored.tables.retain(|_, trees| has_entries(trees));
+        self.stored
+    }
+
+    /// Continues with `migration`. `None` once it is complete.
+    fn advance(
+        &mut self,
+        state: &State,
+        migration: &Migration,
+    ) -> Result<Option<(Converter, Batch)>, String> {
+        match (&migration.change, self.direction) {
+            (Change::Drop(container), _) => drop(self.stored.tables.remove(container.as_str())),
+            (Change::Rename { from, to }, Direction::Forward)
+            | (Change::Rename { from: to, to: from }, Direction::Back) => self.rename(from, to)?,
+            (Change::Convert { container, forward: converter, .. }, Direction::Forward)
+            | (Change::Convert { container, back: Some(converter), .. }, Direction::Back) => {
+                return self.convert(state, container, converter);
+            }
+            (Change::Convert { back: None, .. }, Direction::Back) => unreachable!("the reversal was checked"),
+        }
+        Ok(None)
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> Result<(), String> {
+        if self.stored.has_entries(to) {
+            return Err(format!("it renames `{from}` to `{to}`, which has entries already"));
+        }
+        let trees = self.stored.tables.remove(from);
+        self.stored.tables.extend(trees.map(|trees| (to.into(), trees)));
+        Ok(())
+    }
+
+    fn convert(
+        &mut self,
+        state: &State,
+        container: &str,
+        converter: &Converter,
+    ) -> Result<Option<(Converter, Batch)>, String> {
+        if self.conversion.is_none() && self.stored.has_entries(container) {
+            self.conversion = Some(self.lend(state, container, converter)?);
+        }
+        let Some(conversion) = &mut self.conversion else { return Ok(None) };
+        if let Some(batch) = conversion.next_batch() {
+            return Ok(Some((Arc::clone(&conversion.converter), batch)));
+        }
+        let target = Arc::clone(&conversion.target);
+        self.conversion = None;
+        self.take_back(state)?;
+        self.stored.tables.insert(Arc::clone(&target.name), target.at_rest());
+        Ok(None)
+    }
+
+    /// Gives the stored entries to the program's containers.
+    fn lend(&self, state: &State, container: &str, converter: &Converter) -> Result<Conversion, String> {
+        for table in state.tables.values() {
+            table.replace(self.entries_for(table).cloned().unwrap_or_else(|| table.empty()));
+        }
+        let source = self.stored.tables[container].clone();
+        let target = match state.tables.get(container).filter(|table| self.entries_for(table).is_some()) {
+            Some(table) => Arc::clone(table),
+            None => untyped(container, source.len()).map_err(|error| error.to_string())?,
+        };
+        target.replace(source.clone());
+        Ok(Conversion { converter: Arc::clone(converter), source, target, keys: Vec::new(), batches: 0 })
+    }
+
+    /// Stores what the conversion has left in the program's containers.
+    fn take_back(&mut self, state: &State) -> Result<(), String> {
+        for table in state.tables.values() {
+            let trees = table.at_rest();
+            if self.entries_for(table).is_some() || !self.stored.has_entries(&table.name) {
+                self.stored.tables.insert(Arc::clone(&table.name), trees);
+            } else if has_entries(&trees) {
+                return Err(format!(
+                    "it wrote to `{}`, which is another kind of container at its turn",
+                    table.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The stored container with the name of `table`, if that can hold it.
+    fn entries_for(&self, table: &Stripes) -> Option<&Vec<Tree>> {
+        self.stored.tables.get(&table.name).filter(|trees| trees.len() == table.empty().len())
+    }
+
+    fn failure(&self, state: &State, key: Option<&[u8]>, why: &str) -> String {
+        let name = &state.migrations[self.left[0]].name;
+        let fails = if self.direction == Direction::Forward { "fails" } else { "cannot be reversed" };
+        match self.conversion.as_ref().zip(key) {
+            Some((Conversion { target, .. }, key)) => {
+                format!("migration `{name}` {fails} at {}: {why}", entry_name(&target.name, key))
+            }
+            None => format!("migration `{name}` {fails}: {why}"),
+        }
+    }
+}
+
+impl Conversion {
+    /// An entry on which replicas differ stays as it is, until a command writes it.
+    fn next_batch(&mut self) -> Option<Batch> {
+        let last = self.keys.last();
+        let stripe = last.map_or(0, |key| self.target.place_of(key));
+        let after = last.map_or(Bound::Unbounded, |key| Bound::Excluded(&key[..]));
+        let later = self.source[stripe + 1..].iter().flat_map(|tree| tree.from(Bound::Unbounded));
+        let all = self.source[stripe].from(after).chain(later);
+        let entries = up_to_a_batch(all);
+        self.keys = entries.iter().map(|(key, _)| key.clone()).collect();
+        self.batches += 1;
+        (!entries.is_empty()).then_some(Batch { number: self.batches, entries })
+    }
+}
+
+/// The first readable ones of `entries` that fit into a batch.
+pub(super) fn up_to_a_batch<'a>(
+    entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut bytes = 0;
+    let has_room = |(key, value): &(&[u8], &[u8])| {
+        let before = bytes;
+        bytes += key.len() + value.len();
+        before < BATCH_BYTES_MAX
+    };
+    let readable = entries.filter(|(_, value)| *value != DIFFERS);
+    let taken = readable.take(BATCH_ENTRIES_MAX).take_while(has_room);
+    taken.map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
+}

@@ -1,0 +1,85 @@
+//! Containers without their types, as a checkpoint has them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::chunk::{Chunk, RestoreError};
+use super::cut::{self, TableHead};
+use super::stripes::{STRIPES_MAX, Stripes};
+use super::tree::Tree;
+
+/// Clones share the pages.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stored {
+    /// The tree of each stripe, by the name of the container.
+    pub(super) tables: BTreeMap<Arc<str>, Vec<Tree>>,
+    /// The migrations that have run, oldest first.
+    pub(crate) record: Vec<String>,
+}
+
+impl Stored {
+    /// Reads the chunks of a state, whatever the types of its entries are.
+    pub(crate) fn read(chunks: &[Chunk]) -> Result<Stored, RestoreError> {
+        Stored::read_as(chunks, &BTreeMap::new())
+    }
+
+    /// Also checks that the entries of the `declared` containers are of their types.
+    pub(super) fn read_as(
+        chunks: &[Chunk],
+        declared: &BTreeMap<String, Arc<Stripes>>,
+    ) -> Result<Stored, RestoreError> {
+        let (heads, pages) = cut::read(chunks)?;
+        if !heads.is_sorted_by(|one, next| one.name < next.name) {
+            return Err(RestoreError::new("its tables do not ascend"));
+        }
+        let (mut rest, mut tables) = (pages.as_slice(), BTreeMap::new());
+        for TableHead { name, blocks } in &heads {
+            let table = match declared.get(name) {
+                Some(table) => Arc::clone(table),
+                None => untyped(name, blocks.len())?,
+            };
+            let count = blocks.iter().flatten().map(|count| *count as usize).sum();
+            let (own, after) =
+                rest.split_at_checked(count).ok_or_else(|| RestoreError::new("a chunk is missing"))?;
+            tables.insert(Arc::clone(&table.name), table.check(own, blocks)?);
+            rest = after;
+        }
+        if !rest.is_empty() {
+            return Err(RestoreError::new("it has too many chunks"));
+        }
+        Ok(Stored { tables, record: cut::read_head(chunks)?.record })
+    }
+
+    pub(super) fn has_entries(&self, container: &str) -> bool {
+        self.tables.get(container).is_some_and(|trees| has_entries(trees))
+    }
+}
+
+pub(super) fn has_entries(trees: &[Tree]) -> bool {
+    trees.iter().any(|tree| tree.load().entries > 0)
+}
+
+/// An empty container that takes any entries.
+pub(super) fn untyped(name: &str, stripes: usize) -> Result<Arc<Stripes>, RestoreError> {
+    let count = u32::try_from(stripes).ok().filter(|count| (1..=STRIPES_MAX).contains(count));
+    let count = count.ok_or_else(|| RestoreError::new(format!("table {name}: {stripes} stripes")))?;
+    Ok(Arc::new(Stripes::new(name, count, |_, _| true)))
+}
+
+/// Most bytes of a key or a command in an error.
+const SHOWN_BYTES_MAX: usize = 80;
+
+/// A key or a command as an error shows it, in backticks.
+pub(crate) fn shown(bytes: &[u8]) -> String {
+    let (start, rest) = bytes.split_at(bytes.len().min(SHOWN_BYTES_MAX));
+    let text = str::from_utf8(start).ok().filter(|text| !text.contains(char::is_control));
+    let text = text.map_or_else(|| start.escape_ascii().to_string(), str::to_owned);
+    format!("`{text}{}`", if rest.is_empty() { "" } else { "..." })
+}
+
+/// An entry as an error names it. The only entry of a cell has the empty key.
+#[doc(hidden)]
+#[must_use]
+pub fn entry_name(container: &str, key: &[u8]) -> String {
+    if key.is_empty() { format!("`{container}`") } else { format!("key {} of `{container}`", shown(key)) }
+}

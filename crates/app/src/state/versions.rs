@@ -1,0 +1,115 @@
+//! A [`State`] across the versions of its program: its migrations, and the containers that it only carries.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::atomic::Ordering;
+use std::sync::{MutexGuard, PoisonError};
+
+use super::cut::{self, Cut};
+use super::migration::Migration;
+use super::migrator::{BATCH_ENTRIES_MAX, up_to_a_batch};
+use super::stored::Stored;
+use super::{Chunk, RestoreError, Section, State, record};
+
+/// Longest name of a migration.
+pub const MIGRATION_NAME_BYTES_MAX: usize = 64;
+
+impl State {
+    /// Adds a migration, after the earlier ones. When a release begins, the migrations that its state has not
+    /// recorded run before any command. A new service records all of them without effect.
+    ///
+    /// A later version may omit old migrations, but must keep the last one that has run. A program without
+    /// it counts as an earlier version, for which the service reverses the migration.
+    ///
+    /// # Panics
+    /// If a migration has this name already, or the name is not 1 to 64 printable bytes.
+    pub fn migrate(&mut self, migration: Migration) {
+        let name = &migration.name;
+        let is_plain =
+            (1..=MIGRATION_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control);
+        assert!(
+            is_plain,
+            "the name of migration {name:?} needs 1 to {MIGRATION_NAME_BYTES_MAX} printable bytes"
+        );
+        assert!(
+            self.migrations.iter().all(|other| other.name != *name),
+            "two migrations have the name {name}"
+        );
+        self.carried().record.push(name.clone());
+        self.migrations.push(migration);
+    }
+
+    /// Encoded entries from all parts of a container, at most a batch, while no command runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sample(&self, container: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let trees = self.tables.get(container).map(|table| table.at_rest()).unwrap_or_default();
+        let count: u64 = trees.iter().map(|tree| tree.load().entries).sum();
+        let step = usize::try_from(count).unwrap_or(usize::MAX).div_ceil(BATCH_ENTRIES_MAX).max(1);
+        up_to_a_batch(trees.iter().flat_map(|tree| tree.from(Bound::Unbounded)).step_by(step))
+    }
+
+    /// Whether migrations have to run before commands can use the state in `chunks`.
+    pub(crate) fn must_migrate(&self, chunks: &[Chunk]) -> bool {
+        let pending = |head: cut::Head| record::pending(&self.migrations, &head.record);
+        !self.migrations.is_empty()
+            && cut::read_head(chunks).is_ok_and(|head| pending(head).is_ok_and(|left| !left.is_empty()))
+    }
+
+    /// The oldest migration that the current program has to reverse before this one can take `chunks`.
+    pub(crate) fn first_to_reverse(&self, chunks: &[Chunk]) -> Result<Option<String>, String> {
+        // A restore reports chunks that are no state at all.
+        let record = cut::read_head(chunks).map(|head| head.record).unwrap_or_default();
+        record::first_to_reverse(&self.migrations, &record)
+    }
+
+    /// A container of this program whose entries a reversal has moved to a name that it does not know. Then it
+    /// is no earlier version, but a later one that omits the rename.
+    pub(crate) fn renamed_away(&self, current: &[Chunk], reversed: &[Chunk]) -> Option<String> {
+        let filled = |chunks| {
+            let heads = cut::read_head(chunks).into_iter().flat_map(|head| head.tables);
+            let filled = heads.filter(|head| head.blocks.iter().any(|blocks| !blocks.is_empty()));
+            filled.map(|head| head.name).collect::<BTreeSet<String>>()
+        };
+        let (current, reversed) = (filled(current), filled(reversed));
+        let is_declared = |name: &&String| self.tables.contains_key(*name);
+        reversed.difference(&current).find(|name| !is_declared(name))?;
+        current.difference(&reversed).find(is_declared).cloned()
+    }
+
+    /// All containers, while no command runs.
+    pub(crate) fn stored(&self) -> Stored {
+        let mut stored = self.carried().clone();
+        stored.tables.extend(self.tables.values().map(|table| (table.name.clone(), table.at_rest())));
+        stored
+    }
+
+    pub(crate) fn cut_of(&self, stored: Stored) -> Cut {
+        Cut::of_tables(stored, self.cuts.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Replaces the whole state by the result of migrations, and checks all entries against their types.
+    pub(crate) fn restore_migrated(&self, stored: Stored) -> Result<(), RestoreError> {
+        let sections =
+            self.cut_of(stored).sections().map_err(|damaged| RestoreError::new(damaged.to_string()))?;
+        self.restore(&Section::flat(&sections))
+    }
+
+    /// Empties the containers. A restore trusts the pages that they have, and a migration leaves unchecked ones.
+    pub(crate) fn clear(&self) {
+        self.tables.values().for_each(|table| table.replace(table.empty()));
+    }
+
+    /// Fails unless the program and the state in `chunks` have come equally far.
+    pub(super) fn check_record(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
+        let pending = record::pending(&self.migrations, &cut::read_head(chunks)?.record);
+        match self.migrations[pending.map_err(RestoreError::new)?].first() {
+            Some(Migration { name, .. }) => Err(RestoreError::new(format!("migration `{name}` has not run"))),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn carried(&self) -> MutexGuard<'_, Stored> {
+        self.carried.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,136 @@
+//! The trial before a release: the new program tries a copy of a current state, on the machine of a replica.
+
+use std::path::Path;
+use std::time::Duration;
+
+use smr_node::NodeStatus;
+use smr_node::operator::{Client, NodePhase, OperatorError, Order};
+use smr_remote::limits::ANSWER_TIMEOUT as START_TIMEOUT;
+use smr_wire::{ReplicaId, Slot};
+use tokio::time::{Instant, sleep};
+
+use super::administrator::Administrator;
+use super::finish::checkpoint_order;
+use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
+use crate::inventory::reports::Reports;
+use crate::provider::ProviderError;
+use crate::provider::rehearsal::{Rehearsal, Stage};
+use crate::state::blueprint::needed;
+use crate::state::builds::Builds;
+use crate::state::error::DeployError;
+use crate::state::programs::Programs;
+use crate::state::record::Record;
+
+/// How long the trial waits for a checkpoint, before it takes an earlier one.
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
+
+const POLL: Duration = Duration::from_millis(10);
+
+impl Administrator<'_> {
+    /// Each new build tries the state of the first replica that has one on disk, a current one if possible. A
+    /// build that has passed with an earlier state gives [`Rehearsal::NoState`].
+    pub(super) async fn rehearse(
+        &self,
+        record: &Record,
+        builds: &Builds,
+        current: &Builds,
+        files: &[String],
+    ) -> Result<Rehearsal, DeployError> {
+        let mut sources = self.take_checkpoint(record).await.unwrap_or_default();
+        sources.extend(record.replica_ids().map(|replica| (replica, Slot(0))));
+        let (mut rehearsal, known) = (Rehearsal::Passed, current.digests());
+        for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
+            let program = Programs::of(self.service).file(build)?;
+            rehearsal = Rehearsal::NoState;
+            for (replica, covers) in &sources {
+                match self.rehearse_at(record, (*replica, *covers), &program, current).await {
+                    // Another machine may be in reach.
+                    Err(DeployError::Provider(ProviderError::Agent { .. })) | Ok(Rehearsal::NoState) => {
+                        continue;
+                    }
+                    Ok(Rehearsal::Passed) if *covers == Slot(0) => {}
+                    tried => rehearsal = tried?,
+                }
+                break;
+            }
+            if let Rehearsal::Failed { why } = rehearsal {
+                let file = files.get(index).map(|file| format!("{file}: ")).unwrap_or_default();
+                return Err(DeployError::Rehearsal { why: file + &why });
+            }
+        }
+        Ok(rehearsal)
+    }
+
+    /// Tries `program` with a state of `replica` that includes the slot `covers`. For an earlier version, the
+    /// current program first reverses migrations on the copy.
+    async fn rehearse_at(
+        &self,
+        record: &Record,
+        (replica, covers): (ReplicaId, Slot),
+        program: &Path,
+        current: &Builds,
+    ) -> Result<Rehearsal, DeployError> {
+        let start = if record.blueprint.application.is_separate() { START_TIMEOUT } else { Duration::ZERO };
+        let (handle, time_limit) = (&record.replicas[replica.index()].handle, start + self.options.rehearsal);
+        let first = self.provider.rehearse(handle, program, Stage::Newest { covers }, time_limit).await?;
+        let Rehearsal::Reverses { migration } = &first else { return Ok(first) };
+        let reverser = Programs::of(self.service).file(current.of_replica(replica.index()))?;
+        let reverse = Stage::Reverse { migration: migration.clone() };
+        for (program, stage) in [(&*reverser, reverse), (program, Stage::Reversed)] {
+            match self.provider.rehearse(handle, program, stage, time_limit).await? {
+                Rehearsal::Passed => {}
+                other => return Ok(other),
+            }
+        }
+        Ok(first)
+    }
+
+    /// Has the service take a checkpoint that covers all acknowledged commands. Returns the replicas at which
+    /// it is stable, each with its slot. `None` if the service is stopped, or takes none in time.
+    async fn take_checkpoint(&self, record: &Record) -> Option<Vec<(ReplicaId, Slot)>> {
+        let (signer, faults) = (self.service.signer(record).ok()?, record.blueprint.faults);
+        let order =
+            |mut client: Client| async move { client.order(Order::TakeCheckpoint).await.map(|()| client) };
+        let asked = ask_all(self.service, record, ASK_TIMEOUT, |_| true, order).await.ok()?;
+        let mut clients: Vec<_> =
+            asked.into_iter().filter_map(|(id, client)| Some((id, client.ok()?))).collect();
+        let (began, mut order) = (Instant::now(), None);
+        while began.elapsed() < CHECKPOINT_TIMEOUT {
+            let (mut statuses, mut marks) = (Vec::new(), Vec::new());
+            for (replica, mut client) in std::mem::take(&mut clients) {
+                let Ok((status, marked)) = look(&mut client, order.clone()).await else { continue };
+                statuses.push((replica, status));
+                marks.extend(marked);
+                clients.push((replica, client));
+            }
+            marks.sort_unstable();
+            // At least one of f+1 replicas is correct.
+            if let Some(covers) = marks.get(usize::from(faults)) {
+                let stable = statuses.iter().filter(|(_, status)| status.stable >= *covers);
+                let stable: Vec<_> = stable.map(|(replica, _)| (*replica, *covers)).collect();
+                if stable.len() > usize::from(faults) {
+                    return Some(stable);
+                }
+            }
+            let works = |(_, status): &&(_, NodeStatus)| status.votes && status.phase != NodePhase::Halted;
+            if statuses.iter().filter(works).count() < needed(&record.blueprint) {
+                return None;
+            }
+            order =
+                checkpoint_order(&signer, Reports::new(statuses.iter().map(|(_, status)| status), faults));
+            sleep(POLL).await;
+        }
+        None
+    }
+}
+
+/// Sends the order for a checkpoint. Returns the replica's status, and the slot that the checkpoint must cover.
+async fn look(
+    client: &mut Client,
+    order: Option<Order>,
+) -> Result<(NodeStatus, Option<Slot>), OperatorError> {
+    if let Some(order) = order {
+        client.order(order).await?;
+    }
+    Ok((client.status().await?, client.snapshot(Slot(0)).await?.marked))
+}
