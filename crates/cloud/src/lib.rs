@@ -3,7 +3,7 @@
 //! Each folder imports only from those below it:
 //!
 //! ```text
-//!   recovery      backup, restore, rescue
+//!   recovery      backup, restore, rescue, inspect
 //!   commands      store what is wanted, and run the loop until it is reached
 //!   supervisor    runs the loop without end, for a service or a zone
 //!   reconciler    the loop: observe, plan, perform
@@ -48,7 +48,7 @@ pub use planner::wait::Wait;
 pub use planner::wish::Wish;
 pub use provider::process::Processes;
 pub use provider::{Handle, Lifetime, Places, Provider, agent, machine};
-pub use recovery::{backup, rescue, restore, scheduled};
+pub use recovery::{backup, inspect, rescue, restore, scheduled};
 pub use state::disks::Disk;
 pub use state::endpoints::OldEndpoints;
 pub use state::error::DeployError;

@@ -24,6 +24,7 @@ mod entry_points;
 mod gateway;
 mod image;
 mod init;
+mod inspect;
 mod key;
 mod logs;
 mod measure;
@@ -91,6 +92,12 @@ verbs! {
         Status: status;
         /// Print the logs of a service's replicas, in the order of time.
         Logs: logs;
+        /// Show the containers, entries, timers and waiting commands.
+        ///
+        /// They come from a certified state with everything that was acknowledged before the command began,
+        /// or from a backup. The service takes a checkpoint and sends all of it, so this takes as long as a
+        /// backup. It needs the administrator's key.
+        Inspect: inspect;
         /// Stop a service.
         ///
         /// Its state and keys stay on disk, unless --erase is given.

@@ -24,6 +24,7 @@ mod full_disk;
 mod gateway;
 mod homes;
 mod images;
+mod inspect;
 mod installed;
 mod keys;
 mod kill;

@@ -12,7 +12,7 @@
 pub(crate) mod file;
 pub(crate) mod keys;
 pub(crate) mod program;
-mod source;
+pub(crate) mod source;
 
 use std::fmt;
 use std::fs::File;

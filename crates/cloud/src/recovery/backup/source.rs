@@ -33,7 +33,7 @@ const COMPANY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const POLL: Duration = Duration::from_millis(20);
 
-pub(super) struct Sources {
+pub(crate) struct Sources {
     sources: Vec<(ReplicaId, Client)>,
     faults: usize,
     /// Why the last source was dropped.
@@ -42,7 +42,7 @@ pub(super) struct Sources {
 
 impl Sources {
     /// Connects to all replicas, and has them mark what a checkpoint has to cover.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         service: &ServiceDir,
         record: &Record,
         faults: usize,
@@ -64,7 +64,7 @@ impl Sources {
     }
 
     /// The genesis of the service with this id.
-    pub(super) async fn genesis(&mut self, service: ServiceId) -> Result<Genesis, BackupError> {
+    pub(crate) async fn genesis(&mut self, service: ServiceId) -> Result<Genesis, BackupError> {
         self.ask(async |client| {
             let genesis = Genesis::read(client.genesis().await?).ok();
             genesis.filter(|genesis| genesis.service() == service).ok_or_else(wrong)
@@ -96,7 +96,7 @@ impl Sources {
 
     /// Waits for a stable checkpoint that covers every command that was acknowledged before
     /// [`Sources::open`]. Only replicas that have it stay.
-    pub(super) async fn agree(
+    pub(crate) async fn agree(
         &mut self,
         signer: &Signer,
         genesis: &Genesis,
@@ -162,7 +162,7 @@ impl Sources {
     }
 
     /// Passes all sections of the state to `write`, in order and with their number.
-    pub(super) async fn copy<E: Into<BackupError>>(
+    pub(crate) async fn copy<E: Into<BackupError>>(
         &mut self,
         offer: &Offer,
         mut write: impl FnMut(&Section, u32) -> Result<(), E>,
