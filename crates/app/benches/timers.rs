@@ -1,4 +1,4 @@
-//! The processor time of commands and checkpoints, with ten pending timers and with a million.
+//! The processor time of commands and checkpoints, with ten to a million pending timers.
 //!
 //! `cargo bench -p smr-app --bench timers`. An atomic program runs on one thread. Each round has a slot with
 //! [`COMMANDS`] commands, and then a checkpoint. Each command replaces a random one of the timers.
@@ -98,7 +98,7 @@ fn main() {
     println!(
         "| timers | state, MB | command, us | snapshot, us | its chunks, us |\n| --- | --- | --- | --- | --- |"
     );
-    for timers in [10, 1_000_000] {
+    for timers in [10, 10_000, 1_000_000] {
         let mut service = Service::new(timers);
         service.execute("fill", 1);
         // A replica keeps its last checkpoint, so the first write to a page copies it.

@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{ArgGroup, Args};
+use clap::Args;
 use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Subject, inspect, inspect_backup};
 use smr_cloud::restore::Backup;
 
@@ -14,15 +14,13 @@ use crate::output::{Code, Output, Trouble, print};
 use crate::{input, services};
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("subject")), group(ArgGroup::new("selection").requires("subject")))]
 pub(crate) struct Inspect {
     /// The service's name, or the file of a backup; `-` is standard input.
     service: String,
     /// List the entries of this container, sorted by the bytes of their keys.
-    #[arg(group = "subject")]
     container: Option<String>,
     /// List only the timers, sorted by time. --key and --prefix select their names.
-    #[arg(long, group = "subject")]
+    #[arg(long, conflicts_with = "container")]
     timers: bool,
     /// Show only the entry with this key, and all of its value.
     #[arg(long, group = "selection", allow_hyphen_values = true)]
@@ -57,6 +55,11 @@ impl Inspect {
         let subject = match &self.container {
             Some(name) => Subject::Container(name.clone()),
             None if self.timers => Subject::Timers,
+            None if self.key.is_some() || self.prefix.is_some() => {
+                return Err(Trouble::new("--key and --prefix select entries or timers")
+                    .help("name a container after the service, or add --timers")
+                    .code(Code::Arguments));
+            }
             None => Subject::Overview,
         };
         let selection = match &self.key {
