@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use smr_app::host::timers::{DUE_MAX, TIMER_COMMAND_BYTES_MAX, TIMER_NAME_BYTES_MAX};
 use smr_replica::settings::{AGREED, LOCAL};
 
 const HEAD: &str = "\
@@ -44,8 +45,19 @@ fn page() -> String {
         section("Replica", "", "replica/src/parameters/config.rs", &replica),
         section("Connections", "Each replica has its own.", "node/src/net/limits.rs", &node),
         section("Client", "A program may choose others.", "client/src/config.rs", &client),
+        timers(),
     ];
     format!("{HEAD}{}", sections.concat())
+}
+
+fn timers() -> String {
+    format!(
+        "\n## Timers\n\nThese are fixed. Only `state_bytes_max` limits the number of \
+         [timers](applications.md#timers-and-further-commands).\n\n| | at most |\n| --- | --- |\n\
+         | bytes of a name | {TIMER_NAME_BYTES_MAX} |\n\
+         | bytes of the command of a named timer | {TIMER_COMMAND_BYTES_MAX} |\n\
+         | timers that start in one slot | {DUE_MAX} |\n"
+    )
 }
 
 /// The table of one struct of settings, which is declared in `file`. Without a `scope`, a column shows
