@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   header: one or more pieces | the pages of timers | the application's chunks
-//!   \_ trace, waiting commands, the list of timers; the times of the waiting commands; the blocks of the pages
+//!   \_ trace, waiting commands, list of timers; times of the waiting commands; blocks of the pages
 //! ```
 //!
 //! The header ends early if its further parts would be empty. So it keeps the bytes of earlier releases.

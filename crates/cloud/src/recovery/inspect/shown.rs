@@ -1,5 +1,5 @@
 //! Stored bytes in a form for people. A state has no types, so the form follows from the kind of application
-//! and from the bytes. The types of a Rust program are unknown, and a reading of its bytes is marked as a guess.
+//! and from the bytes. The types of a Rust program are unknown, so a reading of its bytes is only a guess.
 
 use serde::de::IgnoredAny;
 use serde::ser::{Serialize, SerializeMap, Serializer};
