@@ -239,7 +239,7 @@ fn timers(host: &HostState, query: &Query) -> Listing<PendingTimer> {
         name: Some(timer.name).filter(|name| !name.is_empty()),
         due_ms: timer.due.0,
         caller: timer.caller,
-        command: Shown::of_bytes(&timer.command),
+        command: Shown::of_command(&timer.command),
     })
 }
 
@@ -250,7 +250,7 @@ fn waiting(host: &HostState, query: &Query) -> Listing<WaitingCommand> {
         slot: waiting.slot,
         deadline_ms: waiting.deadline.map(|deadline| deadline.0),
         caller: waiting.caller,
-        command: Shown::of_bytes(waiting.command),
+        command: Shown::of_command(waiting.command),
     })
 }
 

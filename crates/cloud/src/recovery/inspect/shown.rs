@@ -4,6 +4,7 @@
 use serde::de::IgnoredAny;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
+use smr_app::declared::MARK;
 use smr_app::state::{Key, is_differing};
 use smr_plan::Application;
 
@@ -25,8 +26,14 @@ pub enum Shown {
 }
 
 impl Shown {
+    /// A declared command loses its mark, and its named arguments follow the verb in one line.
+    pub(super) fn of_command(command: &[u8]) -> Shown {
+        let declared = command.strip_prefix(MARK).and_then(|rest| str::from_utf8(rest).ok());
+        declared.map_or_else(|| Shown::of_bytes(command), |text| Shown::Text(text.replacen('\n', " ", 1)))
+    }
+
     /// Text, if the bytes are UTF-8.
-    pub(super) fn of_bytes(bytes: &[u8]) -> Shown {
+    fn of_bytes(bytes: &[u8]) -> Shown {
         str::from_utf8(bytes).map_or_else(|_| Shown::hex(bytes, None), |text| Shown::Text(text.to_owned()))
     }
 
@@ -193,6 +200,12 @@ mod tests {
         for count in [0_u64, 4, 1 << 52] {
             assert_eq!(Encoding::Hosted.value(b"", &encode(&count)), Shown::Json(count.to_string()));
         }
+    }
+
+    #[test]
+    fn a_command_with_named_arguments_is_text() {
+        let shown = Shown::of_command(&[MARK, b"book\n{\"seats\":2}"].concat());
+        assert_eq!(shown, Shown::Text(r#"book {"seats":2}"#.to_owned()));
     }
 
     #[test]
