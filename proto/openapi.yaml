@@ -17,7 +17,7 @@ paths:
       parameters:
         - name: Idempotency-Key
           in: header
-          description: Calls with the same key share one execution, while this gateway process keeps the key.
+          description: Calls with the same key share one execution, also at other gateways with the same client key.
           schema: { type: string, minLength: 1, maxLength: 255 }
       requestBody:
         required: true
