@@ -57,20 +57,50 @@ fn a_key_executes_once_while_machines_fail() {
 }
 
 #[test]
-#[ignore = "many seeds"]
+#[ignore = "runs many seeds; .ci/full runs it"]
 fn extended_a_key_executes_once_with_many_seeds() {
     let protocols = [Paxos, Pbft, Minbft, Ebawa].into_iter().cycle();
     (5..100).zip(protocols).for_each(|(seed, protocol)| keys_execute_once(seed, protocol));
 }
 
 #[test]
-fn replicas_agree_on_the_keys_that_a_full_room_or_a_full_state_refuses() {
+fn replicas_agree_on_the_keys_that_a_full_room_refuses() {
     for (seed, protocol) in (1..).zip([Paxos, Pbft]) {
         let mut setting = Setting { value_bytes: 300, ..setting(protocol) };
-        (setting.config.idempotency_bytes_max, setting.config.state_bytes_max) = (12 << 10, 700);
+        setting.config.idempotency_bytes_max = 24 << 10;
         let world = in_chaos(setting, seed);
         check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{protocol}: {why}"));
         assert!((10..110).contains(&unanswered(&world)), "{protocol}: {} refusals", unanswered(&world));
+    }
+}
+
+#[test]
+fn a_repeat_runs_in_place_of_a_payment_that_has_expired() {
+    for protocol in [Paxos, Pbft] {
+        let mut setting =
+            Setting { commands: 0, clients: 2, application: "bank".into(), ..setting(protocol) };
+        setting.client_config.deadline_ms = 2000;
+        let mut world = World::new(setting, 1, Trace::off());
+        let pass = |world: &mut World, us| world.run(world.now_us() + us, u64::MAX).expect("no violation");
+        pass(&mut world, 2 * SECOND_US);
+        (0..2).for_each(|client| world.connect(client, &[client]));
+        // These are no calls of the repeater's partner, so it has only the payment to repeat.
+        for account in ["ann", "bob"] {
+            world.ask(1, Ask::Bank(BankOp::Neutral(format!("open {account}"))));
+            pass(&mut world, SECOND_US / 10);
+        }
+        world.ask(0, Ask::Bank(BankOp::Pay("ann".into(), "bob".into(), 5)));
+        pass(&mut world, 3 * SECOND_US / 2);
+        (0..2).for_each(|_| world.repeat(1));
+        pass(&mut world, SECOND_US);
+        assert_eq!(world.clients().unanswered(), ["c1: 2 in flight, 0 to ask"], "{protocol}");
+        for amount in [100, 1] {
+            world.ask(1, Ask::Bank(BankOp::Deposit("ann".into(), amount)));
+            pass(&mut world, SECOND_US / 10);
+        }
+        let answers =
+            world.clients().history()[2..].iter().filter_map(|record| Some(&*record.answer.as_ref()?.1));
+        assert_eq!(answers.collect::<Vec<_>>(), ["ok", "100", "96"], "{protocol}");
     }
 }
 

@@ -68,14 +68,8 @@ fn a_repeat_joins_a_waiting_command_whose_session_is_closed() {
 
 #[test]
 fn a_refusal_for_lack_of_room_brings_the_checkpoint_that_frees_it() {
-    let (mut bench, [session, _]) = Bench::with_sessions(Config::default());
-    let (service, administrator) = (
-        bench.replica.system().endpoints.as_ref().expect("there is a key").service,
-        crate::common::key(crate::common::ADMINISTRATOR),
-    );
-    let settings = [("idempotency_bytes_max".to_owned(), 1024), ("idempotency_ms".to_owned(), 1000)].into();
-    let agreed = smr_replica::AgreedSettings { order: 1, settings };
-    bench.handle(Event::Order(smr_replica::NewSettings::sign(&administrator, service, agreed).into()));
+    let config = Config { idempotency_bytes_max: 1024, idempotency_ms: 1000, ..Config::default() };
+    let (mut bench, [session, _]) = Bench::with_sessions(config);
     let (ran, full) = (Outcome::Answer(b"x".to_vec()), Outcome::Fault(KEYS_FULL.into()));
     (1..).zip(["a", "b", "c"]).for_each(|(number, key)| bench.once(session, number, key));
     assert_eq!(bench.outcomes(), [ran.clone(), ran.clone(), full.clone()]);

@@ -28,7 +28,7 @@ async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "kills gateways during 10,000 calls"]
+#[ignore = "kills gateways during 10,000 calls; .ci/full runs it"]
 async fn extended_calls_that_are_repeated_at_another_gateway_execute_once_while_gateways_are_killed() {
     const CALLS: u64 = 10_000;
     const CALLS_PER_KILL: u64 = 500;
