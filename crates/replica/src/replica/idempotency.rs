@@ -94,10 +94,10 @@ impl Replica {
         all.append(&mut lookups);
         let mut room = ReplyRoom::new(self.config.slot_reply_bytes_max.into());
         for lookup in all {
-            let Some((outcome, of)) = self.look_up(&lookup, now) else { continue };
+            let Some((outcome, original)) = self.look_up(&lookup, now) else { continue };
             let ((client, about), index) = (lookup.keyed.id(), members.len());
             let crowded_out = room.take_in(index, bytes_of(&outcome));
-            copies.extend(of.map(|of| (index, of)));
+            copies.extend(original.map(|original| (index, original)));
             members.push(Member { client, about, state: MemberState::Ended(outcome), ran: None });
             for index in crowded_out {
                 members[index].state = MemberState::Ended(Outcome::Refused(Refusal::Stale));
