@@ -8,6 +8,7 @@ pub mod key_shares;
 pub(crate) mod leave;
 mod own_address;
 pub mod rekey;
+pub mod releases;
 pub(crate) mod remove;
 pub mod scheduler;
 

@@ -2,33 +2,57 @@
 //! it like any program: as a file that its digest names.
 //!
 //! ```text
-//!   smrcloud | tar of the files | manifest (JSON) | bytes of the tar | bytes of the manifest | MAGIC
+//!   smrcloud | tar of the packages | tar of the files | manifest (JSON) | bytes of the last two | MAGIC
 //! ```
 //!
 //! The loader of the system ignores all that follows `smrcloud`, whose `main` finds it by the last bytes.
-//! Equal files give equal packs, whatever their times and owners are.
+//! Equal files give equal archives, whatever their times and owners are.
+//!
+//! The *files* are those of the application itself, and are unpacked at each start. The *packages* are its
+//! dependencies. They are large and change seldom, so a machine unpacks them once.
 
 mod archive;
+mod cache;
 mod command;
+mod draft;
 mod image;
+mod interpreter;
+mod jar;
+mod java;
+mod manifest;
+mod node;
+mod python;
 mod scratch;
+mod sources;
+mod unpacked;
 
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_node::files::FileError;
-use smr_plan::{Commands, Transport};
 
-use archive::{Archive, BYTES_MAX, ENTRIES_MAX};
+use archive::{BYTES_MAX, ENTRIES_MAX};
+pub(crate) use draft::{Draft, Packer};
 pub use image::Image;
+pub use manifest::{CommandLine, Manifest};
 pub use scratch::Scratch;
+pub use unpacked::Unpacked;
+
+/// The directory with the programs of a service or an agent.
+pub(crate) const PROGRAMS_DIR: &str = "programs";
+
+/// Beside [`PROGRAMS_DIR`]: the unpacked packages of these programs.
+pub(crate) const PACKAGES_DIR: &str = "packages";
+
+/// The flag of a pack's verb `name` that is followed by the directory for unpacked packages.
+pub const PACKAGES_FLAG: &str = "--packages";
+
+/// Begins the line in which that verb reports packages that do not fit its machine.
+pub const WARNING: &str = "warning: ";
 
 const MAGIC: [u8; 8] = *b"smrpack1";
 
@@ -39,7 +63,8 @@ const TRAILER_BYTES: u64 = 24;
 pub struct Pack {
     pub manifest: Manifest,
     file: File,
-    archive: Range<u64>,
+    packages: Range<u64>,
+    files: Range<u64>,
 }
 
 impl Pack {
@@ -51,94 +76,48 @@ impl Pack {
         let Some(end) = file.metadata()?.len().checked_sub(TRAILER_BYTES) else { return Ok(None) };
         let mut trailer = [[0; 8]; 3];
         file.read_exact_at(trailer.as_flattened_mut(), end)?;
-        let [archive_bytes, manifest_bytes, MAGIC] = trailer else { return Ok(None) };
-        let before =
-            |end: u64, bytes| end.checked_sub(u64::from_le_bytes(bytes)).ok_or(io::ErrorKind::InvalidData);
-        let middle = before(end, manifest_bytes)?;
-        let archive = before(middle, archive_bytes)?..middle;
+        let [files_bytes, manifest_bytes, MAGIC] = trailer else { return Ok(None) };
+        let before = |end: u64, bytes| end.checked_sub(bytes).ok_or(io::ErrorKind::InvalidData);
+        let middle = before(end, u64::from_le_bytes(manifest_bytes))?;
+        let files = before(middle, u64::from_le_bytes(files_bytes))?..middle;
         file.seek(SeekFrom::Start(middle))?;
-        let manifest = serde_json::from_reader(BufReader::new(&file).take(end - middle))?;
-        Ok(Some(Pack { manifest, file, archive }))
+        let manifest: Manifest = serde_json::from_reader(BufReader::new(&file).take(end - middle))?;
+        let packages = before(files.start, manifest.packages().map_or(0, |tar| tar.bytes))?..files.start;
+        Ok(Some(Pack { manifest, file, packages, files }))
     }
 
-    /// Replaces the directory `dir` by the files of the application.
-    ///
-    /// # Errors
-    /// An IO error.
-    pub fn unpack(&self, dir: PathBuf) -> Result<Scratch, FileError> {
-        let dir = Scratch::create(dir)?;
-        let unpack = || {
-            (&self.file).seek(SeekFrom::Start(self.archive.start))?;
-            let bytes = self.archive.end - self.archive.start;
-            let mut archive = tar::Archive::new(BufReader::new(&self.file).take(bytes));
-            // Caches of compiled code would take a new version for the old one if both had the same time.
-            archive.set_preserve_mtime(false);
-            archive.unpack(dir.path())
-        };
-        unpack().map_err(|error| FileError::io(dir.path(), error))?;
-        Ok(dir)
+    pub(crate) fn open(path: &Path) -> io::Result<Pack> {
+        Pack::read(File::open(path)?)?.ok_or_else(|| io::Error::other("it has no application in it"))
+    }
+
+    /// Identifies the application, whichever `smrcloud` and interpreter run it.
+    pub(crate) fn contents(&self) -> io::Result<Digest> {
+        Ok(self.manifest.contents(Digest::of_stream(self.part(&self.files)?)?))
+    }
+
+    /// Writes the same application with `binary` as its `smrcloud`.
+    pub(crate) fn repack(&self, binary: &Path, to: &Path) -> io::Result<()> {
+        let rest = self.packages.start..self.file.metadata()?.len();
+        io::copy(&mut self.part(&rest)?, &mut draft::begin(binary, to)?).map(drop)
+    }
+
+    /// Whether `binary` is the `smrcloud` in this pack.
+    fn begins_with(&self, binary: &Path) -> io::Result<bool> {
+        let binary = File::open(binary)?;
+        Ok(binary.metadata()?.len() == self.packages.start
+            && Digest::of_stream(binary)? == Digest::of_stream(self.part(&(0..self.packages.start))?)?)
+    }
+
+    fn part(&self, range: &Range<u64>) -> io::Result<io::Take<&File>> {
+        (&self.file).seek(SeekFrom::Start(range.start))?;
+        Ok((&self.file).take(range.end - range.start))
     }
 }
 
-/// How the application of a pack starts.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Manifest {
-    Command {
-        program: PathBuf,
-        /// Where `PATH` led for `program` at the release. A supervisor may have another `PATH`.
-        found_at: Option<PathBuf>,
-        arguments: Vec<String>,
-        transport: Transport,
-    },
-    /// The name of an image may pass to another one, and its id differs between engines.
-    Image { contents: Digest },
-}
-
-/// Writes the packs of one description.
-pub(crate) struct Packer<'a> {
-    /// The executable `smrcloud`.
-    pub(crate) binary: &'a Path,
-    /// The directory of the description.
-    pub(crate) base: &'a Path,
-    /// The directory of all services. It has secret keys, and is never packed.
-    pub(crate) home: &'a Path,
-}
-
-impl Packer<'_> {
-    /// `search` is the value of `PATH`, or `None` if only images have to have the interpreter.
-    pub(crate) fn command(
-        &self,
-        commands: &Commands,
-        build: usize,
-        search: Option<&OsStr>,
-        to: &Path,
-    ) -> Result<(), PackError> {
-        let (manifest, files) = command::resolve(commands, build, self.base, search)?;
-        self.write(&manifest, &files, to)
-    }
-
-    pub(crate) async fn image(&self, name: &str, to: &Path) -> Result<(), PackError> {
-        self.write(&Manifest::Image { contents: image::contents(name).await? }, &BTreeSet::new(), to)
-    }
-
-    fn write(&self, manifest: &Manifest, files: &BTreeSet<PathBuf>, to: &Path) -> Result<(), PackError> {
-        let archive = Archive::collect(self, files)?;
-        let mut binary = File::open(self.binary).map_err(|error| FileError::io(self.binary, error))?;
-        let mut write = || {
-            let mut pack = OpenOptions::new().write(true).create_new(true).mode(0o700).open(to)?;
-            let start = io::copy(&mut binary, &mut pack)?;
-            let mut pack = BufWriter::new(pack);
-            archive.write(&mut pack)?;
-            let middle = pack.stream_position()?;
-            serde_json::to_writer(&mut pack, manifest)?;
-            let end = pack.stream_position()?;
-            let trailer = [(middle - start).to_le_bytes(), (end - middle).to_le_bytes(), MAGIC];
-            pack.write_all(trailer.as_flattened())?;
-            pack.flush()
-        };
-        Ok(write().map_err(|error| FileError::io(to, error))?)
-    }
+/// Where the pack in this file unpacks its packages. `None` unless it is a program of a service or an agent.
+#[must_use]
+pub fn packages_of(pack: &Path) -> Option<PathBuf> {
+    Some(pack.parent().filter(|dir| dir.ends_with(PROGRAMS_DIR))?.with_file_name(PACKAGES_DIR))
 }
 
 #[derive(Debug, thiserror::Error)]

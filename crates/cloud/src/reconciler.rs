@@ -10,6 +10,7 @@
 
 pub(crate) mod abandoned;
 pub(crate) mod administrator;
+pub(crate) mod asking;
 mod candidate;
 mod configuration;
 pub(crate) mod delivery;
@@ -18,6 +19,7 @@ pub(crate) mod described;
 pub(crate) mod finish;
 mod ports;
 mod rehearsal;
+pub(crate) mod source;
 pub(crate) mod start;
 
 use std::collections::BTreeSet;

@@ -17,6 +17,7 @@ pub(crate) mod programs;
 pub(crate) mod record;
 pub(crate) mod record_store;
 pub(crate) mod refusal;
+pub(crate) mod releases;
 pub(crate) mod revision;
 pub mod service;
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libtest_mimic::Trial;
+use smr_cloud::releases::{Rollback, list};
 use smr_cloud::rescue::{Choices, examine};
 use smr_cloud::{Progress, RecordStore, ReplicaHealth, deploy, health};
 use smr_node::program::digest;
@@ -15,7 +16,7 @@ use tokio::process::Command;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::common::clinic::Site;
+use crate::common::clinic::{Site, blueprint};
 use crate::common::{DEADLINE, call, trials};
 
 const PROGRAM: &str = "program = \"built\"";
@@ -23,6 +24,7 @@ const PROGRAM: &str = "program = \"built\"";
 pub(crate) fn trials() -> Vec<Trial> {
     trials![
         bookings_outlive_a_change_of_program,
+        a_rollback_brings_back_all_builds_of_a_release,
         a_version_that_cannot_read_the_state_leaves_the_one_before_at_work,
         migrations_run_once_and_are_reversed_for_an_earlier_version,
         no_old_process_runs_beside_the_new_program,
@@ -51,6 +53,27 @@ impl Site {
         };
         timeout(DEADLINE, async { while !are_level().await {} }).await.unwrap();
     }
+}
+
+async fn a_rollback_brings_back_all_builds_of_a_release() {
+    let mut site = Site::new("crash", "programs = [\"a\", \"b\"]");
+    site.build("a", "a1");
+    site.build("b", "b1");
+    site.up().await;
+    site.blueprint = blueprint("crash", PROGRAM);
+    site.build("built", "2");
+    assert_eq!(call(&site.up().await, "2 a").await, "booked");
+    std::fs::remove_file(site.dir.path().join("a")).unwrap();
+    let service = site.home.service(&site.blueprint.name);
+    let record = || service.record().unwrap().unwrap();
+    let rollback = Rollback::to(&service, &record(), None, site.options.clone()).unwrap();
+    (site.blueprint, site.options) = (rollback.blueprint, rollback.options);
+    assert_eq!(call(&site.up().await, "1 b").await, "booked");
+    let listed = list(&service, &record()).unwrap();
+    let facts = listed.iter().map(|it| (it.number, it.rollback_to, it.programs.len()));
+    assert_eq!(Vec::from_iter(facts), [(3, Some(1), 2), (2, None, 1), (1, None, 2)]);
+    assert_eq!(record().blueprint.programs, ["a", "b"]);
+    site.down().await;
 }
 
 async fn bookings_outlive_a_change_of_program() {

@@ -63,7 +63,7 @@ use reader::{Found, Reader, Section};
 pub(crate) use backups::KEEP_MAX;
 pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
-pub use command::{Commands, Transport};
+pub use command::{Commands, Env, Transport};
 pub use dev::Dev;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;

@@ -34,10 +34,12 @@ mod probe;
 mod promise_words;
 mod refresh;
 mod rejuvenate;
+mod releases;
 mod replace;
 mod rescue;
 mod rescue_words;
 mod restore;
+mod rollback;
 mod scheduled_backup;
 mod scratch_service;
 mod self_test;
@@ -164,6 +166,13 @@ verbs! {
         /// A script may repeat this. In a change, clients keep the service key, and notice nothing. A new
         /// service gets a supervisor in the background. Only `up` starts a stopped service.
         Apply: apply;
+        /// List the last releases of a service.
+        Releases: releases;
+        /// Return to an earlier release, and keep the state.
+        ///
+        /// The service answers meanwhile. A migration without a reverse step forbids it. A second rollback
+        /// goes further back. A stopped service is started in the background.
+        Rollback: rollback;
         /// Replace a replica, for example a lost one, by a new one.
         Replace: replace;
         /// Replace all replicas in turn by new ones with new keys.

@@ -8,18 +8,18 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::sync::Arc;
 
-use smr_cloud::pack::{Manifest, Pack, Scratch};
+use smr_cloud::pack::{Manifest, PACKAGES_FLAG, Pack, Unpacked, WARNING, packages_of};
 use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, entry, program, rehearsal, replay};
-use smr_remote::{Launch, Remote, Transport};
+use smr_remote::{Builds, Launch, Remote, Transport};
 
 use crate::output;
 
-/// The verb by which a host starts each process of the application.
+/// The verb by which a host starts each process of the application. A warning for the log may follow it.
 const LAUNCH: &str = "launch";
 
 /// The folder with the files of the application, in the directory that a verb is given.
@@ -31,7 +31,7 @@ const REHEARSAL_DIR: &str = "rehearsal";
 /// Runs the verb in the arguments. `None` if this executable is no pack.
 pub(crate) fn main() -> Option<ExitCode> {
     let ran = match Pack::read(File::open(program::this()).ok()?) {
-        Ok(pack) => Packed { pack: pack?, started: OnceCell::new() }.run(),
+        Ok(pack) => Packed { pack: pack?, cache: cache(), started: OnceCell::new() }.run(),
         Err(error) => Err(format!("cannot read the application in this executable: {error}")),
     };
     Some(ran.unwrap_or_else(|why| {
@@ -40,10 +40,19 @@ pub(crate) fn main() -> Option<ExitCode> {
     }))
 }
 
+/// Where the packages are unpacked: where the arguments say, or else beside the programs of the service.
+fn cache() -> Option<PathBuf> {
+    let named = std::env::args_os().skip_while(|word| word != PACKAGES_FLAG).nth(1);
+    named
+        .map(PathBuf::from)
+        .or_else(|| packages_of(&std::fs::read_link(program::this()).unwrap_or(program::this())))
+}
+
 struct Packed {
     pack: Pack,
+    cache: Option<PathBuf>,
     /// The process ends before its files are removed.
-    started: OnceCell<(Arc<Remote>, Scratch)>,
+    started: OnceCell<(Arc<Remote>, Unpacked)>,
 }
 
 impl Packed {
@@ -61,11 +70,15 @@ impl Packed {
             (Some("name"), Some(dir)) => {
                 let name: String = start(&dir).map_err(|error| error.to_string())?.names().collect();
                 let is_atomic = self.started.get().is_some_and(|(remote, _)| remote.is_atomic());
+                self.started.get().iter().flat_map(|(_, files)| &files.warning).for_each(|why| warn(why));
                 let is_asked = arguments.any(|flag| flag == atomicity::FLAG);
                 let declared = if is_atomic && is_asked { Declared::Atomic } else { Declared::NotAtomic };
                 Ok(output::print(&declared.answer(&name)).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
             }
-            (Some(LAUNCH), None) => self.launch(),
+            (Some(LAUNCH), warning) => {
+                warning.iter().for_each(|why| warn(&why.to_string_lossy()));
+                self.launch()
+            }
             (Some(container::GUARD), Some(image)) => {
                 container::guard(&image.to_string_lossy()).map_err(|error| error.to_string())?;
                 Ok(ExitCode::SUCCESS)
@@ -78,7 +91,7 @@ impl Packed {
         let code = entry::replica_with(arguments, |dir| self.start(dir.join(FILES_DIR)));
         // The lock of the replica is free now, so the files may already be those of its next process.
         if let Some((_, files)) = self.started.into_inner() {
-            files.keep();
+            files.dir.keep();
         }
         code
     }
@@ -90,19 +103,15 @@ impl Packed {
 
     /// Unpacks the application into `dir`, and starts it there.
     fn start(&self, dir: PathBuf) -> Result<Applications, NodeError> {
-        let files = self.pack.unpack(dir)?;
-        let transport = match self.pack.manifest {
-            Manifest::Command { transport: smr_plan::Transport::Tcp, .. } => Transport::Tcp,
-            Manifest::Command { .. } | Manifest::Image { .. } => Transport::Unix,
+        let files = self.pack.unpack(dir, self.cache.as_deref())?;
+        let transport = match self.pack.manifest.transport() {
+            smr_plan::Transport::Tcp => Transport::Tcp,
+            smr_plan::Transport::Unix => Transport::Unix,
         };
         let mut command = program::command_line(&program::this());
-        command.push(LAUNCH.into());
-        let remote = Remote::start(Launch {
-            command,
-            dir: files.path().to_owned(),
-            transport,
-            builds: smr_remote::Builds::One,
-        });
+        command.extend([LAUNCH].into_iter().chain(files.warning.as_deref()).map(OsString::from));
+        let builds = if self.pack.manifest.has_siblings() { Builds::Several } else { Builds::One };
+        let remote = Remote::start(Launch { command, dir: files.dir.path().to_owned(), transport, builds });
         let remote = Arc::new(remote.map_err(|error| NodeError::Application(error.to_string()))?);
         let (kept, _) = self.started.get_or_init(|| (remote.clone(), files));
         Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))
@@ -111,14 +120,8 @@ impl Packed {
     /// Turns this process into the application. Returns only with an error.
     fn launch(&self) -> Result<ExitCode, String> {
         let mut command = match &self.pack.manifest {
-            Manifest::Command { program, found_at, arguments, .. } => {
-                // Another machine may have the interpreter elsewhere. An image may have a second one there.
-                let is_there = |path: &&PathBuf| path.exists() && !program::is_loaded();
-                let program = found_at.as_ref().filter(is_there).unwrap_or(program);
-                let mut command = Command::new(program);
-                // Python would keep what is printed from the log until a buffer is full.
-                command.args(arguments).env("PYTHONUNBUFFERED", "1");
-                command
+            Manifest::Command(line) => {
+                line.command(&std::env::current_dir().map_err(|error| error.to_string())?)
             }
             Manifest::Image { contents } => {
                 container::prepare(*contents).map_err(|error| error.to_string())?
@@ -127,4 +130,8 @@ impl Packed {
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))
     }
+}
+
+fn warn(why: &str) {
+    output::to_stderr(&format!("{WARNING}{why}"));
 }

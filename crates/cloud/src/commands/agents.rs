@@ -10,7 +10,7 @@ use smr_wire::ReplicaId;
 
 use crate::planner::news::Progress;
 use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot};
-use crate::reconciler::described::check_image;
+use crate::reconciler::asking::check_image;
 use crate::state::error::DeployError;
 use crate::state::programs::Programs;
 use crate::state::record::Record;

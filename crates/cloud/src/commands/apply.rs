@@ -27,7 +27,7 @@ use crate::planner::wish::{Wish, replaceable};
 use crate::planner::{Goal, Planner, crossing};
 use crate::provider::Provider;
 use crate::reconciler::administrator::Administrator;
-use crate::reconciler::described::is_another;
+use crate::reconciler::source::is_another;
 use crate::reconciler::{Executor, Reconciler};
 use crate::state::blueprint::differences;
 use crate::state::change::Rejuvenation;
@@ -145,9 +145,7 @@ pub async fn dry_run(
     let before = running_record(service)?;
     let (mut plan, mut record) = (change_plan(&before, asked)?, before.clone());
     let asked = settled(asked, &before)?;
-    // A dry run takes no lock, so it packs in a directory of its own.
-    let packing = service.packing().with_extension(std::process::id().to_string());
-    plan.others.extend(is_another(service, &packing, &asked, options).await.then_some("the program"));
+    plan.others.extend(is_another(service, &asked, options).await.then_some("the program"));
     plan.others.extend(options.has_other_variables(&before).then_some("the variables"));
     local::change(&mut record, &asked.with_group_of(&before.blueprint));
     if due(Some(&before), &asked)?.is_some() {

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::leave::stop_local;
-use super::{agents, running_record};
+use super::{agents, releases, running_record};
 use crate::inventory::collection::{ASK_TIMEOUT, check_current, look, places, running, watch_of};
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::Watch;
@@ -33,7 +33,8 @@ use crate::provider::machine::Position;
 use crate::provider::{Handle, Lifetime, Provider, Remains, stop_all};
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::delivery::unrecorded;
-use crate::reconciler::described::{Answer, Described, is_another};
+use crate::reconciler::described::{Answer, Described};
+use crate::reconciler::source::is_another;
 use crate::reconciler::{Executor, Reconciler};
 use crate::state::blueprint::{counts_on_tpms, differences, is_on_disk, needed};
 use crate::state::builds::Runs;
@@ -58,6 +59,11 @@ pub struct Deployed {
     pub dir: PathBuf,
     pub descriptor_file: PathBuf,
     pub descriptor: Descriptor,
+    /// The number of the release that runs.
+    pub release: Option<u32>,
+    /// A sentence for each part of the application's code that is installed, and no part of the release.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub installed: Vec<String>,
     /// Replicas that a partial restart left out. Commands that only they knew are lost.
     pub left_out: BTreeSet<ReplicaId>,
     /// Why the service still runs its previous program, if the description names another one.
@@ -84,12 +90,14 @@ pub struct Deployed {
 impl Deployed {
     /// A service that runs as its record says.
     pub(super) fn of(service: &ServiceDir, began: Instant) -> Result<Deployed, DeployError> {
-        let descriptor = running_record(service)?.descriptor;
+        let Record { descriptor, blueprint, .. } = running_record(service)?;
         Ok(Deployed {
             name: service.name().clone(),
             dir: service.path(),
             descriptor_file: service.descriptor(),
             descriptor: descriptor.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?,
+            release: Programs::of(service).releases(&blueprint)?.kept.last().map(|last| last.number),
+            installed: Vec::new(),
             left_out: BTreeSet::new(),
             unchanged: None,
             not_configured: Vec::new(),
@@ -102,10 +110,11 @@ impl Deployed {
         })
     }
 
-    /// A sentence for each consequence of a change of members that the user has to act on.
+    /// A sentence for each consequence of the deployment that the user has to act on.
     pub fn warnings(&self) -> Vec<String> {
         let disks = self.disks_given_up.iter().map(Disk::given_up);
-        disks.chain(self.old_endpoints.iter().map(ToString::to_string)).collect()
+        let endpoints = self.old_endpoints.iter().map(ToString::to_string);
+        self.installed.iter().cloned().chain(disks).chain(endpoints).collect()
     }
 
     /// A sentence for each part of the description that is not in force.
@@ -149,6 +158,7 @@ pub async fn deploy(
     {
         service.keep(&noted)?;
     }
+    let before = releases::note(&service, provider, options.rollback_to).await;
     let mut executor = Administrator::new(&service, options, provider);
     let is_releasing = executor.is_releasing.clone();
     let is_renewing = Cell::new(false);
@@ -163,7 +173,10 @@ pub async fn deploy(
                     agents::prepare_renewal(&service, record, blueprint, provider, &mut on_progress).await?;
                 resume(&service, record, blueprint, options, &mut on_progress).await.renewing(outdated)
             }
-            None => create(&service, blueprint, options, provider, &mut on_progress).await?,
+            None => {
+                create(&service, blueprint, options, provider, &mut executor.installed, &mut on_progress)
+                    .await?
+            }
         };
         let mut planner = Planner::new(Goal::Up(Box::new(startup)));
         Reconciler::new(&mut planner, &service, &mut executor, &mut on_progress).run().await?;
@@ -179,15 +192,19 @@ pub async fn deploy(
         deployed = deploying => deployed,
         () = interrupted => Err(DeployError::Interrupted),
     };
-    let Administrator { began, started, .. } = executor;
+    let Administrator { began, started, installed, .. } = executor;
     let error = match deployed {
         Ok(Shortfalls { left_out, unchanged, not_configured, pending }) => {
             // A full disk does not prevent a service from coming up.
             if options.lifetime == Lifetime::Detached {
                 let _ = list_targets(&service, provider).await;
             }
+            if let Some((before, after)) = before.zip(releases::note(&service, provider, None).await) {
+                releases::news(&before, &after).into_iter().for_each(on_progress);
+            }
             let started = started.len();
             return Ok(Deployed {
+                installed,
                 left_out,
                 unchanged,
                 not_configured,
@@ -239,12 +256,13 @@ async fn lock_in_turn(service: &ServiceDir, options: &DeployOptions) -> Result<L
     }
 }
 
-/// Stores the record, the administrator's key and the program of a new service.
+/// Stores the record, the administrator's key and the program of a new service. Adds warnings to `installed`.
 async fn create(
     service: &ServiceDir,
     asked: &Blueprint,
     options: &DeployOptions,
     provider: &dyn Provider,
+    installed: &mut Vec<String>,
     on_progress: &mut dyn FnMut(Progress),
 ) -> Result<Startup, DeployError> {
     protocol_of(&asked.protocol)?;
@@ -254,7 +272,8 @@ async fn create(
     let (application, blueprint) = match &options.application {
         Some(known) => (known.clone(), asked.clone()),
         None => {
-            let Answer { name, atomicity } = described.ask().await?;
+            let Answer { name, atomicity, warnings } = described.ask().await?;
+            *installed = warnings;
             (name, if options.initial.is_none() { asked.for_new_service(atomicity) } else { asked.clone() })
         }
     };
@@ -286,7 +305,7 @@ async fn resume(
     let mut startup = Startup::resuming(asked, options);
     if is_on_disk(&record.blueprint) {
         on_progress(Progress::Found { dir: service.path() });
-    } else if is_another(service, &service.packing(), asked, options).await {
+    } else if is_another(service, asked, options).await {
         let why = "its state is in memory only, and would be lost with the replicas that run";
         startup.shortfalls.unchanged = Some(why.to_owned());
     }
@@ -327,9 +346,7 @@ async fn resumable(
         && (has_news
             || alive > 0 && !agents::outdated(&record, asked, provider).await.is_empty()
             || is_on_disk
-                && (alive < of
-                    || is_another(service, &service.packing(), asked, options).await
-                    || has_orders().await?))
+                && (alive < of || is_another(service, asked, options).await || has_orders().await?))
     {
         return Ok(Some(record));
     }

@@ -1,21 +1,24 @@
-//! The files of an application as a tar archive that depends only on their names, contents, and whether they
-//! are executable.
+//! Files as a tar archive that depends only on their names, contents, and whether they are executable.
 //!
 //! A symbolic link to something in the archive stays a link: Node.js finds modules from the real path of a
 //! file. Any other link is replaced by its target. So each target is followed once, and cycles end.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
+use ring::digest::{Context, SHA256};
+use smr_crypto::Digest;
 use smr_node::files::FileError;
 use tar::{Builder, EntryType, Header};
 
-use super::{PackError, Packer};
+use super::PackError;
+use super::manifest::Tar;
 
-/// A replica unpacks all files at each start.
+/// For the files of an application, and again for its packages. Each release copies both.
 pub(super) const BYTES_MAX: u64 = 1 << 30;
 
 pub(super) const ENTRIES_MAX: usize = 200_000;
@@ -23,92 +26,156 @@ pub(super) const ENTRIES_MAX: usize = 200_000;
 /// Folders that change while the application stays the same.
 const LEFT_OUT: [&str; 2] = ["__pycache__", ".git"];
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Archive {
     entries: BTreeMap<PathBuf, Entry>,
     /// The name in the archive for each real path.
-    names: BTreeMap<PathBuf, PathBuf>,
+    names: BTreeMap<OsString, PathBuf>,
     /// The real path for each name that is still to be added. Links wait here until their folder is complete.
     pending: BTreeMap<PathBuf, PathBuf>,
-    home: PathBuf,
+    left_out: BTreeSet<OsString>,
     bytes: u64,
 }
 
+#[derive(Clone)]
 enum Entry {
     Folder,
-    File(PathBuf),
+    /// With the facts that change at each write.
+    File(PathBuf, [u64; 4]),
+    Text(String),
     Link(PathBuf),
 }
 
 impl Archive {
-    /// Finds all that is in these files and folders. The empty path is the directory of the description.
-    pub(super) fn collect(packer: &Packer<'_>, files: &BTreeSet<PathBuf>) -> Result<Archive, PackError> {
-        // `plan` packs before the home exists.
-        let home = if packer.home.exists() { real(packer.home)? } else { packer.home.to_owned() };
-        let mut archive = Archive { home, ..Archive::default() };
-        for name in files {
-            let path = real(&packer.base.join(name))?;
-            if !name.ancestors().skip(1).any(|folder| files.contains(folder)) {
-                archive.add(name, &path)?;
-            }
-        }
-        while let Some((name, path)) = archive.pending.pop_first() {
-            archive.add(&name, &path)?;
-        }
-        archive.entries.remove(Path::new(""));
-        Ok(archive)
-    }
-
-    pub(super) fn write(&self, to: impl Write) -> io::Result<()> {
-        let mut tar = Builder::new(to);
-        for (name, entry) in &self.entries {
-            let written = match entry {
-                Entry::Folder => tar.append_data(&mut header(EntryType::Directory), name, io::empty()),
-                Entry::Link(target) => tar.append_link(&mut header(EntryType::Symlink), name, target),
-                Entry::File(path) => File::open(path).and_then(|file| append_file(&mut tar, name, file)),
-            };
-            written.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", name.display())))?;
-        }
-        tar.finish()
+    /// Skips this path, whose parent is a real path, and links to it.
+    pub(super) fn leave_out(&mut self, path: PathBuf) {
+        self.left_out.insert(path.into());
     }
 
     /// Adds what is at `path`, whose parent is a real path. Sockets, devices and broken links are left out.
-    fn add(&mut self, name: &Path, path: &Path) -> Result<(), PackError> {
+    pub(super) fn add(&mut self, name: &Path, path: &Path) -> Result<(), PackError> {
+        if self.left_out.contains(path.as_os_str()) {
+            return Ok(());
+        }
         let found = fs::symlink_metadata(path).map_err(|error| FileError::io(path, error))?;
-        if let Some(known) = self.names.get(path) {
+        if let Some(known) = self.name_of(path) {
             self.entries.insert(name.to_owned(), Entry::Link(way_up(name).join(known)));
         } else if found.is_symlink() {
             self.pending.extend(path.canonicalize().map(|target| (name.to_owned(), target)));
         } else if found.is_file() {
+            let [seconds, nanoseconds] = [found.ctime(), found.ctime_nsec()].map(i64::cast_unsigned);
+            let facts = [found.ino(), found.len(), seconds, nanoseconds];
             self.bytes += found.len();
-            self.names.insert(path.to_owned(), name.to_owned());
-            self.entries.insert(name.to_owned(), Entry::File(path.to_owned()));
-        } else if found.is_dir() && path != self.home {
-            self.add_folder(name, path)?;
+            self.names.insert(path.into(), name.to_owned());
+            self.entries.insert(name.to_owned(), Entry::File(path.to_owned(), facts));
+        } else if found.is_dir() {
+            self.names.insert(path.into(), name.to_owned());
+            self.entries.insert(name.to_owned(), Entry::Folder);
+            for child in children(path)?.iter().filter(|child| !LEFT_OUT.iter().any(|left| *child == left)) {
+                self.add(&name.join(child), &path.join(child))?;
+            }
         }
         let fits = self.bytes <= BYTES_MAX && self.entries.len() <= ENTRIES_MAX;
         if fits { Ok(()) } else { Err(PackError::TooLarge(name.to_owned())) }
     }
 
-    fn add_folder(&mut self, name: &Path, path: &Path) -> Result<(), PackError> {
-        self.names.insert(path.to_owned(), name.to_owned());
-        self.entries.insert(name.to_owned(), Entry::Folder);
-        let children = fs::read_dir(path).and_then(|all| all.map(|child| Ok(child?.file_name())).collect());
-        let children: BTreeSet<_> = children.map_err(|error| FileError::io(path, error))?;
-        let mut children = children.iter().filter(|child| !LEFT_OUT.iter().any(|left| *child == left));
-        children.try_for_each(|child| self.add(&name.join(child), &path.join(child)))
+    /// Adds a file with this text, in place of the one at `path`.
+    pub(super) fn replace(&mut self, name: PathBuf, path: PathBuf, text: String) {
+        self.leave_out(path);
+        self.entries.insert(name, Entry::Text(text));
+    }
+
+    /// Adds the targets of links. The empty name stands for the top of the archive, which needs no entry.
+    pub(super) fn finish(&mut self) -> Result<(), PackError> {
+        while let Some((name, path)) = self.pending.pop_first() {
+            self.add(&name, &path)?;
+        }
+        self.entries.remove(Path::new(""));
+        Ok(())
+    }
+
+    pub(super) fn name_of(&self, real: &Path) -> Option<&Path> {
+        self.names.get(real.as_os_str()).map(PathBuf::as_path)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) fn has_extension(&self, extension: &str) -> bool {
+        self.entries.keys().any(|name| name.extension().is_some_and(|its| its == extension))
+    }
+
+    /// Stays the same only while the archive does. It reads no file, so it also changes if a file is written
+    /// again with the same contents.
+    pub(super) fn stamp(&self) -> Digest {
+        let mut all = Vec::new();
+        for (name, entry) in &self.entries {
+            let (kind, bytes) = match entry {
+                Entry::Folder => (0, &[][..]),
+                Entry::File(_, facts) => (1, &facts.map(u64::to_le_bytes).concat()[..]),
+                Entry::Text(text) => (2, text.as_bytes()),
+                Entry::Link(target) => (3, target.as_os_str().as_encoded_bytes()),
+            };
+            for part in [name.as_os_str().as_encoded_bytes(), &[0, kind], &bytes.len().to_le_bytes(), bytes] {
+                all.extend_from_slice(part);
+            }
+        }
+        Digest::plain(&[&all])
+    }
+
+    pub(super) fn write(&self, to: impl Write) -> io::Result<Tar> {
+        let mut tar = Builder::new(Hashing { to, hash: Context::new(&SHA256), bytes: 0 });
+        for (name, entry) in &self.entries {
+            let written = match entry {
+                Entry::Folder => tar.append_data(&mut header(EntryType::Directory), name, io::empty()),
+                Entry::Link(target) => tar.append_link(&mut header(EntryType::Symlink), name, target),
+                Entry::File(path, _) => File::open(path).and_then(|file| append_file(&mut tar, name, file)),
+                Entry::Text(text) => {
+                    tar.append_data(&mut regular(0, text.len() as u64), name, text.as_bytes())
+                }
+            };
+            written.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", name.display())))?;
+        }
+        let Hashing { hash, bytes, .. } = tar.into_inner()?;
+        Ok(Tar { digest: Digest(hash.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")), bytes })
     }
 }
 
-fn real(path: &Path) -> Result<PathBuf, PackError> {
+struct Hashing<W> {
+    to: W,
+    hash: Context,
+    bytes: u64,
+}
+
+impl<W: Write> Write for Hashing<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.to.write_all(bytes)?;
+        self.hash.update(bytes);
+        self.bytes += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
+pub(super) fn real(path: &Path) -> Result<PathBuf, PackError> {
     path.canonicalize().map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => PackError::Missing(path.to_owned()),
         _ => FileError::io(path, error).into(),
     })
 }
 
+/// The names in a folder, sorted.
+pub(super) fn children(path: &Path) -> Result<BTreeSet<OsString>, FileError> {
+    let children = fs::read_dir(path).and_then(|all| all.map(|child| Ok(child?.file_name())).collect());
+    children.map_err(|error| FileError::io(path, error))
+}
+
 /// The path from the folder of the entry `name` to the top of the archive.
-fn way_up(name: &Path) -> PathBuf {
+pub(super) fn way_up(name: &Path) -> PathBuf {
     let steps = name.components().skip(1).map(|_| Component::ParentDir);
     [Component::CurDir].into_iter().chain(steps).collect()
 }
@@ -121,12 +188,17 @@ fn header(kind: EntryType) -> Header {
     header
 }
 
+fn regular(mode: u32, bytes: u64) -> Header {
+    let mut header = header(EntryType::Regular);
+    header.set_mode(0o600 | (mode & 0o100));
+    header.set_size(bytes);
+    header
+}
+
 fn append_file(tar: &mut Builder<impl Write>, name: &Path, file: File) -> io::Result<()> {
-    let (found, mut header) = (file.metadata()?, header(EntryType::Regular));
-    header.set_mode(0o600 | (found.mode() & 0o100));
-    header.set_size(found.len());
+    let found = file.metadata()?;
     let mut contents = file.take(found.len());
-    tar.append_data(&mut header, name, &mut contents)?;
+    tar.append_data(&mut regular(found.mode(), found.len()), name, &mut contents)?;
     if contents.limit() > 0 || contents.get_ref().metadata()?.len() != found.len() {
         return Err(io::Error::other("it changed while it was copied"));
     }

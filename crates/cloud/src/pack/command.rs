@@ -2,38 +2,121 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{Access, access};
 use smr_plan::Commands;
 
-use super::{Manifest, PackError};
+use super::archive::{Archive, BYTES_MAX, ENTRIES_MAX, real};
+use super::sources::Sources;
+use super::{CommandLine, Draft, PackError, Packer, java, node, python};
 
-/// The manifest of a build, and its files below `base`.
 pub(super) fn resolve(
+    packer: &Packer<'_>,
+    commands: &Commands,
+    build: usize,
+    search: Option<&OsStr>,
+) -> Result<Draft, PackError> {
+    let base = real(&Path::new(".").join(packer.base))?;
+    // `plan` packs before the home exists.
+    let home = if packer.home.exists() { real(packer.home)? } else { packer.home.to_owned() };
+    let mut packages = Archive::default();
+    packages.leave_out(home.clone());
+    let line = line(commands, build, &base, search)?;
+    let files = commands.files.iter().map(|file| below(file)).collect::<Result<BTreeSet<_>, _>>()?;
+    let named = Sources { base, line, files, left_out: vec![home], packages, warnings: Vec::new() };
+    let mut sources = named.clone();
+    match add_packages(&mut sources, packer) {
+        Err(PackError::TooLarge(_)) => {
+            sources = named;
+            let what = format!("the packages, which have more than {BYTES_MAX} bytes or {ENTRIES_MAX} files");
+            sources.stays_installed(&what, "Remove those that the application does not need");
+        }
+        added => added?,
+    }
+    add_words(&mut sources)?;
+    sources.into_draft()
+}
+
+fn line(
     commands: &Commands,
     build: usize,
     base: &Path,
     search: Option<&OsStr>,
-) -> Result<(Manifest, BTreeSet<PathBuf>), PackError> {
+) -> Result<CommandLine, PackError> {
     let (first, arguments) = commands.builds[build].split_first().expect("a command names a program");
-    let is_file = |word: &&String| !word.is_empty() && !word.starts_with('/') && base.join(word).exists();
-    let mut files: Vec<&String> = arguments.iter().filter(is_file).chain(&commands.files).collect();
     let (mut program, mut found_at) = (PathBuf::from(first), None);
+    let path = base.join(first);
     if !first.contains('/') {
         let found = |search| find(first, search).ok_or_else(|| PackError::NotInstalled(first.clone()));
         found_at = search.map(found).transpose()?;
-    } else if program.is_relative() {
-        let path = base.join(first);
-        if path.is_symlink() {
-            program = installed(&path).ok_or(PackError::Missing(path))?;
-        } else {
-            files.push(first);
+    } else if program.is_relative() && (path.is_symlink() || python::environment_of(&path).is_some()) {
+        program = installed(&path).ok_or(PackError::Missing(path))?;
+    }
+    let (arguments, transport, env) = (arguments.to_vec(), commands.transport, commands.env.clone());
+    Ok(CommandLine {
+        program,
+        found_at,
+        arguments,
+        transport,
+        env,
+        has_siblings: commands.builds.len() > 1,
+        packages: None,
+        stamp: None,
+        runtime: None,
+    })
+}
+
+/// Adds what the interpreter would load.
+fn add_packages(sources: &mut Sources, packer: &Packer<'_>) -> Result<(), PackError> {
+    let line = &sources.line;
+    let (path, name) =
+        (line.found_at.clone().unwrap_or(line.program.clone()), line.name().display().to_string());
+    let is_copied = name.contains('/');
+    let mut search_path = None;
+    if let Some(environment) = path.is_absolute().then(|| python::environment_of(&path)).flatten() {
+        python::add(sources, &environment, &path)?;
+        search_path = Some("PYTHONPATH");
+    } else if node::is_node(&sources.base, &path) {
+        node::add(sources, &path)?;
+        search_path = Some("NODE_PATH");
+    } else if path.ends_with("java") {
+        java::add(sources, (packer.variable)("CLASSPATH"))?;
+    } else if is_copied && is_script(&sources.base.join(path.as_path())) {
+        let advice = "Name the interpreter first, as in command = [\"python3\", \"app.py\"]";
+        sources.stays_installed(&format!("the packages that the script {name} loads"), advice);
+    } else if python::is_interpreter(&path) {
+        let advice = "Install the packages into a virtual environment, and activate it before `up`";
+        sources.stays_installed(&format!("the packages of `{name}`"), advice);
+    } else if !is_copied {
+        let advice = "Packages are copied for a command that begins with `python3`, `node` or `java`";
+        sources.stays_installed(&format!("`{name}` and what it loads"), advice);
+    }
+    if let Some(name) = search_path {
+        let value = sources.line.env.0.get(name).cloned().or_else(|| (packer.variable)(name));
+        if value.is_some_and(|value| value.split(':').any(|entry| entry.starts_with('/'))) {
+            sources.stays_installed(&format!("the folders in {name}"), "Install them as packages");
         }
     }
-    let files = files.into_iter().map(|file| below(file)).collect::<Result<_, _>>()?;
-    let (arguments, transport) = (arguments.to_vec(), commands.transport);
-    Ok((Manifest::Command { program, found_at, arguments, transport }, files))
+    sources.packages.finish()
+}
+
+/// Adds the files that the words of the command name, unless they are among the packages.
+fn add_words(sources: &mut Sources) -> Result<(), PackError> {
+    let (base, line) = (&sources.base, &sources.line);
+    let is_file = |word: &&str| !word.is_empty() && !word.starts_with('/') && base.join(word).exists();
+    let program = line.program.to_str().filter(|word| word.contains('/') && !word.starts_with('/'));
+    for word in line.arguments.iter().map(String::as_str).filter(is_file).chain(program) {
+        sources.files.insert(below(word)?);
+    }
+    node::leave_out_modules(sources)
+}
+
+fn is_script(path: &Path) -> bool {
+    let mut start = [0; 2];
+    File::open(path).and_then(|file| file.read_exact_at(&mut start, 0)).is_ok() && start == *b"#!"
 }
 
 fn find(program: &str, search: &OsStr) -> Option<PathBuf> {

@@ -1,7 +1,10 @@
+mod languages;
+
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::time::SystemTime;
 
+use smr_plan::Commands;
 use tempfile::TempDir;
 
 use super::*;
@@ -23,26 +26,32 @@ impl Project {
         self.0.path().canonicalize().unwrap().join("base").join(name)
     }
 
-    fn pack(&self, line: &str, files: &[&str]) -> Result<Vec<u8>, PackError> {
-        let builds = vec![line.split(' ').map(str::to_owned).collect()];
-        let files = files.iter().map(ToString::to_string).collect();
-        let [binary, base, home, to] = ["../smrcloud", "", "home", "../pack"].map(|name| self.path(name));
-        let _ = fs::remove_file(&to);
-        let commands = Commands { builds, files, transport: Transport::Unix };
-        Packer { binary: &binary, base: &base, home: &home }.command(
-            &commands,
-            0,
-            std::env::var_os("PATH").as_deref(),
-            &to,
-        )?;
-        Ok(fs::read(to).unwrap())
+    fn write(&self, name: &str, text: &str) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), text).unwrap();
     }
 
-    fn unpacked(&self, line: &str, files: &[&str]) -> (Manifest, Scratch) {
+    fn draft(&self, line: &str, files: &[&str]) -> Result<Draft, PackError> {
+        let builds = vec![line.split(' ').map(str::to_owned).collect()];
+        let files = files.iter().map(ToString::to_string).collect();
+        let commands = Commands { builds, files, ..Commands::default() };
+        let (base, home) = (self.path(""), self.path("home"));
+        // The interpreters of these tests need not be installed.
+        let search =
+            std::env::var_os("PATH").filter(|_| !line.starts_with("node") && !line.starts_with("java"));
+        Packer { base: &base, home: &home, variable: &|_| None }.command(&commands, 0, search.as_deref())
+    }
+
+    fn pack(&self, line: &str, files: &[&str]) -> Result<Vec<u8>, PackError> {
+        let _ = fs::remove_file(self.path("../pack"));
+        self.draft(line, files)?.write(&self.path("../smrcloud"), &[], &self.path("../pack"))?;
+        Ok(fs::read(self.path("../pack")).unwrap())
+    }
+
+    fn unpacked(&self, line: &str, files: &[&str]) -> (CommandLine, Scratch) {
         self.pack(line, files).unwrap();
-        let pack = Pack::read(File::open(self.path("../pack")).unwrap()).unwrap().unwrap();
-        let copy = pack.unpack(self.path("../copy")).unwrap();
-        (pack.manifest, copy)
+        let pack = Pack::open(&self.path("../pack")).unwrap();
+        (pack.manifest.line().unwrap().clone(), pack.unpack(self.path("../copy"), None).unwrap().dir)
     }
 }
 
@@ -92,10 +101,10 @@ fn an_interpreter_is_named_by_its_path_and_not_copied() {
     let project = Project::with(&[".venv/real"]);
     symlink("real", project.path(".venv/python")).unwrap();
     let (linked, copy) = project.unpacked(".venv/python", &[]);
-    assert!(matches!(linked, Manifest::Command { program, .. } if program == project.path(".venv/python")));
+    assert!(matches!(linked, CommandLine { program, .. } if program == project.path(".venv/python")));
     assert_eq!(fs::read_dir(copy.path()).unwrap().count(), 0);
     let (searched, _) = project.unpacked("sh", &[]);
-    assert!(matches!(searched, Manifest::Command { found_at: Some(path), .. } if path.ends_with("bin/sh")));
+    assert!(matches!(searched, CommandLine { found_at: Some(path), .. } if path.ends_with("bin/sh")));
 }
 
 #[test]
@@ -118,4 +127,41 @@ fn a_plain_file_is_no_pack_and_a_damaged_one_is_an_error() {
     };
     assert!(matches!((read(b""), read(&[7; 100])), (Ok(None), Ok(None))));
     assert!(read(&project.pack("sh", &[]).unwrap()[100..]).is_err());
+}
+
+#[test]
+fn another_smrcloud_changes_the_pack_and_not_its_contents() {
+    let project = Project::with(&["a.js", "node_modules/b/index.js", "../newer"]);
+    project.pack("node a.js", &[]).unwrap();
+    let [old, new, binary, newer] =
+        ["../pack", "../new", "../smrcloud", "../newer"].map(|it| project.path(it));
+    Pack::open(&old).unwrap().repack(&newer, &new).unwrap();
+    assert_eq!(Pack::open(&old).unwrap().contents().unwrap(), Pack::open(&new).unwrap().contents().unwrap());
+    let is_in = |pack, binary| project.draft("node a.js", &[]).unwrap().is_in(pack, binary);
+    assert!(is_in(&old, &binary) && is_in(&new, &newer) && !is_in(&old, &newer));
+    project.write("a.js", "edited");
+    let [copied, read] =
+        [("../copied", std::slice::from_ref(&old)), ("../read", &[])].map(|(name, earlier)| {
+            project.draft("node a.js", &[]).unwrap().write(&binary, earlier, &project.path(name)).unwrap();
+            fs::read(project.path(name)).unwrap()
+        });
+    assert!(copied == read && !is_in(&old, &binary));
+    project.write("a.js", "a.js");
+    project.write("node_modules/b/index.js", "node_modules/b/index.js");
+    assert!(is_in(&old, &binary), "the same package was installed again");
+    project.write("node_modules/b/index.js", "upgraded");
+    assert!(!is_in(&old, &binary));
+}
+
+#[test]
+fn a_pack_of_release_0_2_0_has_the_contents_of_the_same_files_today() {
+    let project = Project::with(&["run"]);
+    let today = project.pack("./run", &[]).unwrap();
+    let pack = Pack::open(&project.path("../pack")).unwrap();
+    let manifest = r#"{"command":{"program":"./run","found_at":null,"arguments":[],"transport":"unix"}}"#;
+    let sizes = [pack.files.end - pack.files.start, manifest.len() as u64].map(u64::to_le_bytes);
+    let front = &today[..usize::try_from(pack.files.end).unwrap()];
+    fs::write(project.path("../old"), [front, manifest.as_bytes(), sizes.as_flattened(), &MAGIC].concat())
+        .unwrap();
+    assert_eq!(Pack::open(&project.path("../old")).unwrap().contents().unwrap(), pack.contents().unwrap());
 }

@@ -77,6 +77,10 @@ pub enum Progress {
     Replacing,
     /// The new program failed, so the previous one continues.
     GoingBack,
+    /// The service runs a new release, which may have brought back an earlier one.
+    Released { number: u32, rollback_to: Option<u32> },
+    /// The same application runs with another `smrcloud` or interpreter.
+    SameRelease { number: u32 },
     /// A replica is silent, because its replay differs from what it executed before.
     ReplayDiffers { difference: Difference },
     /// The process of a replica runs.

@@ -53,6 +53,8 @@ pub(crate) struct Administrator<'a> {
     /// Time limit for each report of a replica.
     pub(crate) ask_timeout: Duration,
     pub(crate) started: Vec<Handle>,
+    /// A warning for each part of the described application that stays installed.
+    pub(crate) installed: Vec<String>,
     /// The ports that new replicas of this machine got.
     pub(super) ports: BTreeMap<ReplicaId, u16>,
     /// Set once running replicas were stopped for a release. An interruption would leave them stopped.
@@ -183,6 +185,7 @@ impl<'a> Administrator<'a> {
             began,
             ask_timeout: ASK_TIMEOUT,
             started,
+            installed: Vec::new(),
             ports: BTreeMap::new(),
             is_releasing,
         }

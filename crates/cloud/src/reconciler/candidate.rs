@@ -3,16 +3,17 @@
 use smr_plan::Blueprint;
 
 use super::administrator::Administrator;
-use super::described::Described;
+use super::described::{Answer, Described};
 use crate::state::builds::Builds;
 use crate::state::error::DeployError;
 use crate::state::programs::Programs;
 
 impl Administrator<'_> {
     /// Stores copies of the described builds, which must contain the application of the service.
-    pub(super) async fn copy_program(&self, asked: &Blueprint) -> Result<Builds, DeployError> {
+    pub(crate) async fn copy_program(&mut self, asked: &Blueprint) -> Result<Builds, DeployError> {
         let described = Described::of(self.service, asked, self.options).await?;
-        let name = described.ask().await?.name;
+        let Answer { name, warnings, .. } = described.ask().await?;
+        self.installed = warnings;
         match self.service.genesis().filter(|genesis| genesis.application != name) {
             Some(genesis) => {
                 let differences = vec![format!("application is {}, not {name}", genesis.application)];

@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(10);
 impl Administrator<'_> {
     /// Each new build tries the state of the first replica that has one on disk, a current one if possible. A
     /// build that has passed with an earlier state gives [`Rehearsal::NoState`].
-    pub(super) async fn rehearse(
+    pub(crate) async fn rehearse(
         &self,
         record: &Record,
         builds: &Builds,

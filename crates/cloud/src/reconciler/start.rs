@@ -12,7 +12,7 @@ use smr_replica::programs::Right;
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
-use super::described::{check_image, check_machine};
+use super::asking::{check_image, check_machine};
 use super::ports::{listen, metrics};
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;

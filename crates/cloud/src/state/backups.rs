@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use smr_node::files::{self, FileError, Secrecy};
-use smr_plan::units::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
+use smr_plan::units::{HOUR_MS, MINUTE_MS, SECOND_MS};
 use smr_plan::{BackupSchedule, BackupTarget, ServiceName};
 use smr_wire::{Slot, Timestamp};
 
@@ -147,21 +147,13 @@ impl Attempt {
 
 /// A time in the basic format of ISO 8601.
 fn utc(time: Timestamp) -> String {
-    let leap = |year: u64| u64::from(year.is_multiple_of(if year.is_multiple_of(100) { 400 } else { 4 }));
-    let (mut year, mut month, mut days) = (1970, 1, time.0 / DAY_MS);
-    while days >= 365 + leap(year) {
-        (days, year) = (days - 365 - leap(year), year + 1);
-    }
-    let lengths = [31, 28 + leap(year), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    while days >= lengths[month - 1] {
-        (days, month) = (days - lengths[month - 1], month + 1);
-    }
-    let (hour, minute, second) = (time.0 / HOUR_MS % 24, time.0 / MINUTE_MS % 60, time.0 / SECOND_MS % 60);
-    format!("{year}{month:02}{:02}T{hour:02}{minute:02}{second:02}Z", days + 1)
+    crate::words::utc(time).replace(['-', ':'], "").replace(' ', "T") + "Z"
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use smr_plan::units::DAY_MS;
+
     use super::*;
 
     pub(crate) const NOON: Timestamp = Timestamp(100 * DAY_MS + 12 * HOUR_MS);

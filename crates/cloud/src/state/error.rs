@@ -18,6 +18,7 @@ use smr_wire::ReplicaId;
 use crate::pack::PackError;
 use crate::provider::ProviderError;
 use crate::state::refusal::Refusal;
+use crate::state::releases::NoRollback;
 use crate::state::service::ServiceError;
 
 /// Help if a program cannot finish.
@@ -175,6 +176,8 @@ pub enum DeployError {
     LacksAuto,
     #[error(transparent)]
     Pack(#[from] PackError),
+    #[error(transparent)]
+    NoRollback(#[from] NoRollback),
     #[error("{application}: {why}\n{advice}")]
     NotStarted { application: String, why: String, advice: &'static str },
     /// One of several programs that are not builds of one.

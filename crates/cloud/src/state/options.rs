@@ -22,6 +22,8 @@ pub struct DeployOptions {
     /// The name of the application in `packs`, if they have run the service before. They are not started on
     /// this machine then, which may lack their interpreter.
     pub application: Option<String>,
+    /// The release whose copies the `packs` are. Their application is released again, with `binary`.
+    pub rollback_to: Option<u32>,
     pub host: IpAddr,
     pub lifetime: Lifetime,
     /// Whether an existing service keeps the program that it runs. The blueprint may be an old one then.
@@ -80,6 +82,7 @@ impl DeployOptions {
             base,
             packs: Vec::new(),
             application: None,
+            rollback_to: None,
             host: Ipv4Addr::LOCALHOST.into(),
             lifetime: Lifetime::Detached,
             keeps_program: false,

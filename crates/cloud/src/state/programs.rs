@@ -6,27 +6,37 @@
 //! beside it, or the disk of the copy may be mounted without permission to execute.
 //!
 //! ```text
-//!   HOME/services/NAME/programs/DIGEST     a copy, named by the digest that `sha256sum` prints
-//!                               runs.json  the copy from which replicas are started
+//!   HOME/services/NAME/programs/DIGEST         a copy, named by the digest that `sha256sum` prints
+//!                               runs.json      the copy from which replicas are started
+//!                               releases.json  the last releases, whose copies stay for a rollback
 //! ```
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
-use smr_node::files::{FileError, Secrecy, check_writers, private_dir, read, write_atomically};
+use smr_node::files::{FileError, Secrecy, check_writers, private_dir, read, read_json, write_atomically};
 use smr_node::program::{digest, note, note_file};
+use smr_plan::{Application, Blueprint};
+use smr_wire::Timestamp;
 
+use crate::pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack};
 use crate::state::builds::{Builds, Program, Runs};
 use crate::state::error::DeployError;
+use crate::state::releases::{Code, Releases};
 use crate::state::service::ServiceDir;
 
 /// The directory of the copies, in that of the service.
-pub(crate) const DIR: &str = "programs";
+pub(crate) const DIR: &str = PROGRAMS_DIR;
 
 const RUNS_FILE: &str = "runs.json";
+
+const RELEASES_FILE: &str = "releases.json";
+
+/// Enough for all kept releases, each with the longest description.
+const RELEASES_BYTES_MAX: usize = 1 << 22;
 
 /// Enough for three versions with the most builds, each with the longest path.
 const RUNS_BYTES_MAX: usize = 1 << 18;
@@ -103,7 +113,70 @@ impl Programs {
         Ok(copy(copied))
     }
 
-    /// Starts replicas from these copies from now on, and deletes all others.
+    /// Moves a temporary file here, which is synced and has this digest.
+    pub(crate) fn take(&self, file: &Path, digest: Digest) -> Result<Program, FileError> {
+        private_dir(&self.0)?;
+        let path = self.path(digest);
+        if path.exists() || fs::rename(file, &path).is_err() {
+            return self.add(file);
+        }
+        let _ = note(&path, digest);
+        Ok(Program { digest, original: None })
+    }
+
+    /// The directory in which these programs unpack their packages.
+    pub(crate) fn packages(&self) -> PathBuf {
+        self.0.with_file_name(PACKAGES_DIR)
+    }
+
+    /// The last releases, up to the selected program. The `blueprint` of the record describes that one.
+    pub(crate) fn releases(&self, blueprint: &Blueprint) -> Result<Releases, FileError> {
+        let (mut releases, Some(runs)) = (self.stored_releases(), self.runs()?) else {
+            return Ok(Releases::default());
+        };
+        if releases.kept.last().is_none_or(|last| last.code.builds != runs.program) {
+            let path = self.0.join(RUNS_FILE);
+            let selected = fs::metadata(&path).map_err(|error| FileError::io(&path, error))?.mtime();
+            let time = Timestamp(u64::try_from(selected).unwrap_or(0).saturating_mul(1000));
+            releases.follow(self.code(runs.program, blueprint), time);
+        }
+        Ok(releases)
+    }
+
+    /// Stores the list, and deletes the copies of releases that have left it.
+    pub(crate) fn keep_releases(&self, releases: &Releases) -> Result<(), FileError> {
+        if *releases == self.stored_releases() {
+            return Ok(());
+        }
+        let json = serde_json::to_vec(releases).expect("plain data");
+        write_atomically(&self.0.join(RELEASES_FILE), &json, Secrecy::Secret)?;
+        self.runs()?.iter().try_for_each(|runs| self.remove_others(runs))
+    }
+
+    /// A damaged list begins again, because the service runs without it.
+    fn stored_releases(&self) -> Releases {
+        read_json(&self.0.join(RELEASES_FILE), RELEASES_BYTES_MAX).ok().flatten().unwrap_or_default()
+    }
+
+    fn code(&self, builds: Builds, blueprint: &Blueprint) -> Code {
+        let application = blueprint.application.clone();
+        let contents = |build: &Program| match &application {
+            Application::Builtin(name) => Digest::of("SMRCLOUD-BUILTIN-V1", &[name.as_bytes()]),
+            Application::Program(_) => build.digest,
+            _ => {
+                Pack::open(&self.path(build.digest)).and_then(|pack| pack.contents()).unwrap_or(build.digest)
+            }
+        };
+        let contents = match builds.all().map(contents).collect::<Vec<_>>()[..] {
+            [one] => one,
+            ref all => Digest::of("SMRCLOUD-BUILDS-V1", &Vec::from_iter(all.iter().map(|it| &it.0[..]))),
+        };
+        let copies = builds.all().filter_map(|build| fs::metadata(self.path(build.digest)).ok());
+        let bytes = copies.map(|copy| copy.len()).sum();
+        Code { contents, builds, bytes, application, programs: blueprint.programs.clone(), follows: None }
+    }
+
+    /// Starts replicas from these copies from now on, and deletes those that no release needs.
     pub(crate) fn run(&self, runs: &Runs) -> Result<(), FileError> {
         self.select(runs)?;
         self.remove_others(runs)
@@ -117,13 +190,15 @@ impl Programs {
     }
 
     pub(crate) fn remove_others(&self, runs: &Runs) -> Result<(), FileError> {
-        let stay = runs.versions().flat_map(Builds::all);
+        let kept = self.stored_releases().kept;
+        let stay =
+            runs.versions().chain(kept.iter().map(|release| &release.code.builds)).flat_map(Builds::all);
         let stay = stay.map(|program| self.path(program.digest));
         let stays: Vec<PathBuf> = stay.flat_map(|path| [note_file(&path), path]).collect();
         let remove = || {
             for entry in fs::read_dir(&self.0)? {
                 let path = entry?.path();
-                if !stays.contains(&path) && !path.ends_with(RUNS_FILE) {
+                if !stays.contains(&path) && !path.ends_with(RUNS_FILE) && !path.ends_with(RELEASES_FILE) {
                     fs::remove_file(path)?;
                 }
             }
@@ -147,8 +222,6 @@ fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::MetadataExt;
-
     use smr_wire::Slot;
 
     use super::*;

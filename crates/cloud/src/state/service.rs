@@ -36,6 +36,7 @@ use smr_transport::tls::ChannelKey;
 use smr_wire::ServiceId;
 use zeroize::Zeroizing;
 
+use crate::pack::PACKAGES_DIR;
 use crate::provider::Handle;
 use crate::provider::{AdministratorKeys, ProviderError};
 use crate::state::programs;
@@ -345,6 +346,7 @@ impl ServiceDir {
         fs::rename(self.path(), &path).map_err(|error| FileError::io(&path, error))?;
         // They only take up space there.
         remove_tree(&path.join(programs::DIR))?;
+        remove_tree(&path.join(PACKAGES_DIR))?;
         Ok(path)
     }
 }

@@ -1,5 +1,7 @@
 //! The keys of `[application]` for an application in a process of its own.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::path::{Component, Path};
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,24 @@ pub struct Commands {
     /// the description.
     pub files: Vec<String>,
     pub transport: Transport,
+    #[serde(default, skip_serializing_if = "Env::is_empty")]
+    pub env: Env,
+}
+
+/// Variables for the processes of an application. `Debug` shows only their names, as values may be secret.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Env(pub BTreeMap<String, String>);
+
+impl Env {
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Debug for Env {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
 }
 
 /// How the process reaches its replica.
@@ -32,7 +52,7 @@ pub enum Transport {
 }
 
 /// Keys that have a meaning only beside `command` or `commands`.
-pub(super) const OPTIONS: [&str; 2] = ["files", "transport"];
+pub(super) const OPTIONS: [&str; 3] = ["files", "transport", "env"];
 
 const IMAGE_BYTES_MAX: usize = 512;
 
@@ -40,14 +60,14 @@ pub(super) fn command(reader: &mut Reader<'_>) -> Option<Commands> {
     let span = reader.stated(Section::Application, "command")?;
     let value = reader.texts(Section::Application, "command");
     let build = value.and_then(|value| words(reader, &Found { value, span }));
-    let (files, transport) = options(reader);
-    Some(Commands { builds: vec![build?], files, transport })
+    let options = options(reader);
+    Some(Commands { builds: vec![build?], ..options })
 }
 
 pub(super) fn commands(reader: &mut Reader<'_>) -> Option<Commands> {
     let builds = builds(reader);
-    let (files, transport) = options(reader);
-    Some(Commands { builds: builds?, files, transport })
+    let options = options(reader);
+    Some(Commands { builds: builds?, ..options })
 }
 
 /// The name of a container image. It cannot be mistaken for an option of `docker`.
@@ -63,8 +83,30 @@ pub(super) fn image(reader: &mut Reader<'_>, section: Section) -> Option<String>
 }
 
 /// The values of [`OPTIONS`].
-pub(super) fn options(reader: &mut Reader<'_>) -> (Vec<String>, Transport) {
-    (paths(reader, Section::Application, "files").unwrap_or_default(), transport(reader).unwrap_or_default())
+pub(super) fn options(reader: &mut Reader<'_>) -> Commands {
+    let (files, transport) = (
+        paths(reader, Section::Application, "files").unwrap_or_default(),
+        transport(reader).unwrap_or_default(),
+    );
+    Commands { builds: Vec::new(), files, transport, env: env(reader) }
+}
+
+fn env(reader: &mut Reader<'_>) -> Env {
+    let mut env = Env::default();
+    for (Found { value: name, span }, value) in reader.named_texts(Section::Application, "env") {
+        let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        if !is_name {
+            let message = format!("{} cannot be the name of a variable", quoted(name));
+            reader.problem(span, message, "a name has letters, digits and `_`, and no digit first");
+        } else if name.starts_with("SMRCLOUD_") {
+            reader.problem(span, "variables that begin with SMRCLOUD_ are reserved", "choose another name");
+        } else if value.contains('\0') {
+            reader.problem(span, format!("the value of {name} has a zero byte"), "encode it as text");
+        }
+        env.0.insert(name.to_owned(), value.to_owned());
+    }
+    env
 }
 
 fn builds(reader: &mut Reader<'_>) -> Option<Vec<Vec<String>>> {
@@ -135,8 +177,11 @@ mod tests {
             builds: vec![vec!["node".into(), "a.js".into()], vec!["./a".into()]],
             files: vec!["lib".into()],
             transport: Transport::Tcp,
+            env: Env([("KEY".into(), "secret".into())].into()),
         };
-        let lines = "commands = [['node', 'a.js'], ['./a']]\nfiles = ['lib']\ntransport = 'tcp'";
+        assert!(!format!("{commands:?}").contains("secret"));
+        let lines =
+            "commands = [['node', 'a.js'], ['./a']]\nfiles = ['lib']\ntransport = 'tcp'\nenv.KEY = 'secret'";
         assert_eq!(read(lines), Ok(Application::Command(commands)));
         assert_eq!(read("command = ['./a']").unwrap(), read("commands = [['./a']]").unwrap());
         assert_eq!(read("image = 'team/a:1'"), Ok(Application::Image("team/a:1".into())));
@@ -154,6 +199,13 @@ mod tests {
             ("command = ['a']\nfiles = ['lib/../..']", "is no path below"),
             ("command = ['a']\nfiles = ['/lib']", "is no path below"),
             ("command = ['a']\ntransport = 'udp'", "\"tcp\""),
+            ("command = ['a']\nenv = ['A=b']", "`env` must be a table of texts"),
+            ("command = ['a']\nenv = { A = 1 }", "`env` must be a table of texts"),
+            ("command = ['a']\nenv = { 'A=' = 'b' }", "cannot be the name of a variable"),
+            ("command = ['a']\nenv = { '' = 'b' }", "cannot be the name of a variable"),
+            ("command = ['a']\nenv = { SMRCLOUD_HOST = 'b' }", "reserved"),
+            ("command = ['a']\nenv = { A = \"\\u0000\" }", "zero byte"),
+            ("image = 'a'\nenv = {}", "`env` has no meaning beside `image`"),
             ("command = ['a']\nimage = 'a'", "both `command` and `image`"),
             ("image = '--help'", "cannot be the name of an image"),
             ("image = 'a'\ntransport = 'tcp'", "`transport` has no meaning beside `image`"),

@@ -81,9 +81,17 @@ impl Section {
                 "backups",
                 "dev",
             ],
-            Section::Application => {
-                &["builtin", "program", "programs", "command", "commands", "files", "transport", "image"]
-            }
+            Section::Application => &[
+                "builtin",
+                "program",
+                "programs",
+                "command",
+                "commands",
+                "files",
+                "transport",
+                "env",
+                "image",
+            ],
             Section::Wish => &[
                 "survives",
                 "availability",
@@ -294,6 +302,31 @@ impl<'a> Reader<'a> {
             Some((DeValue::String(text), span)) => vec![Found { value: text, span }],
             Some(_) => self.texts(section, key).unwrap_or_default(),
         }
+    }
+
+    /// The names and texts in the table under `key`, which may be left out. Reports values of other types.
+    pub(super) fn named_texts(
+        &mut self,
+        section: Section,
+        key: &'static str,
+    ) -> Vec<(Found<&'a str>, &'a str)> {
+        let wanted = "a table of texts in double quotes";
+        let mut texts = Vec::new();
+        match self.stated(section, key).and_then(|_| self.value(section, key)) {
+            Some((DeValue::Table(table), _)) => {
+                for (name, value) in table {
+                    match value.get_ref() {
+                        DeValue::String(text) => {
+                            texts.push((Found { value: &**name.get_ref(), span: name.span() }, &**text));
+                        }
+                        other => self.wrong_type(section, key, wanted, other, value.span()),
+                    }
+                }
+            }
+            Some((other, span)) => self.wrong_type(section, key, wanted, other, span),
+            None => {}
+        }
+        texts
     }
 
     /// The result of `read` for the text or number under `key`, which may be left out. Reports its error.
@@ -531,7 +564,8 @@ fn example(section: Section, key: &str) -> &'static str {
         "command" if section == Section::Backups => "command = [\"./upload.sh\"]",
         "command" => "command = [\"python3\", \"clinic.py\"]",
         "commands" => "commands = [[\"python3\", \"clinic.py\"], [\"./clinic\"]]",
-        "files" => "files = [\"lib\", \"node_modules\"]",
+        "files" => "files = [\"lib\", \"prices.json\"]",
+        "env" => "env = { TZ = \"UTC\" }",
         "transport" => "transport = \"tcp\"",
         "image" => "image = \"clinic:1.4\"",
         "survives" => "survives = [\"machine\"]",

@@ -123,6 +123,14 @@ pub(super) fn of_progress(progress: &Progress) -> String {
             "continuing with the new program, which executes unfinished commands again".to_owned()
         }
         Progress::GoingBack => "the new program cannot continue; returning to the old one".to_owned(),
+        Progress::Released { number, rollback_to: None } => format!("release {number} runs"),
+        Progress::Released { number, rollback_to: Some(earlier) } => format!(
+            "release {number} runs, with the application of release {earlier}. `up` or `apply` with a description \
+             releases its files again"
+        ),
+        Progress::SameRelease { number } => format!(
+            "release {number} stays: the application is the same, and only smrcloud or the interpreter has changed"
+        ),
         Progress::ReplayDiffers { difference } => format!("a replay differs: {difference}"),
         Progress::Started { replica, of } => format!("replica {replica} of {of} started"),
         Progress::Listening { replica, address } => {

@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::Command;
 
 use super::sdk::{PYTHON, clinic_with};
 use super::service::{Service, text};
@@ -143,4 +145,38 @@ async fn a_replica_reports_that_its_application_is_gone_and_returns_with_it() {
     .await;
     symlink(&stub, service.path("bin/stub")).expect("a link");
     service.agrees().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python; .ci/run runs it"]
+async fn a_dependency_is_released_and_rolled_back_and_its_folder_may_vanish() {
+    let application = "command = ['.venv/bin/python', 'clinic.py']\nenv = { MARK = '!' }";
+    let service = Service::described(PAXOS, application);
+    let python = |program: PathBuf, arguments: &[&str]| {
+        let output = Command::new(program).args(arguments).current_dir(service.path("")).output();
+        text(&output.expect("Python runs")).trim().to_owned()
+    };
+    python(PYTHON.built("venv/bin/python"), &["-m", "venv", "--without-pip", ".venv"]);
+    let purelib = ["-c", "import sysconfig; print(sysconfig.get_path('purelib'))"];
+    let [site, sdk] =
+        [service.path(".venv"), PYTHON.built("venv")].map(|it| python(it.join("bin/python"), &purelib));
+    service.write(&format!("{site}/sdk.pth"), &format!("import site; site.addsitedir({sdk:?})"));
+    let script = clinic_with("\"taken\"", "words.TAKEN + os.environ['MARK']");
+    service.write("clinic.py", &format!("import os, words\n{script}"));
+    for word in ["taken", "occupied"] {
+        service.write(&format!("{site}/words.py"), &format!("TAKEN = '{word}'"));
+        let said = service.succeeds("up kv.toml --detach");
+        assert!(!said.contains("warning"), "{said}");
+        service.call("create mon Lee").await;
+        service.call("book mon Ann").await;
+    }
+    assert_eq!(service.call("book mon Bob").await, "occupied!");
+
+    fs::remove_dir_all(service.path(".venv")).expect("it is there");
+    assert!(service.succeeds("rollback kv --dry-run").contains("can return from release 2 to release 1"));
+    assert!(service.succeeds("rollback kv").contains("release 3 runs"));
+    service.succeeds("down kv");
+    service.succeeds("up kv --detach");
+    assert_eq!(service.call("book mon Bob").await, "taken!");
+    assert!(service.succeeds("releases kv").contains("runs, rollback to 1"));
 }

@@ -1,0 +1,141 @@
+//! Lists the releases of a service, and prepares a rollback. That is an ordinary release of the application
+//! in an earlier copy, so [`apply`](super::apply::apply) performs it.
+
+use serde::Serialize;
+use smr_crypto::Digest;
+use smr_plan::{Application, Blueprint};
+use smr_wire::Timestamp;
+
+use super::locked;
+use crate::inventory::collection::{ASK_TIMEOUT, look};
+use crate::inventory::diagnosis::statuses;
+use crate::planner::news::Progress;
+use crate::provider::Provider;
+use crate::provider::rehearsal::Rehearsal;
+use crate::reconciler::administrator::Administrator;
+use crate::state::error::DeployError;
+use crate::state::options::DeployOptions;
+use crate::state::programs::Programs;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+pub use crate::state::releases::NoRollback;
+use crate::state::releases::Release;
+use crate::state::service::ServiceDir;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Listed {
+    pub number: u32,
+    #[serde(rename = "time_ms")]
+    pub time: Timestamp,
+    /// Of the application's contents.
+    pub digest: Digest,
+    /// The SHA-256 of each executable, as the log and `status` name it.
+    pub programs: Vec<Digest>,
+    pub runs: bool,
+    /// The release that this one has brought back.
+    pub rollback_to: Option<u32>,
+}
+
+/// The releases that this machine keeps, the current one first.
+///
+/// # Errors
+/// The files of the service cannot be read.
+pub fn list(service: &ServiceDir, record: &Record) -> Result<Vec<Listed>, DeployError> {
+    let kept = Programs::of(service).releases(&record.blueprint)?.kept;
+    let listed = |(age, Release { number, time, rollback_to, code })| {
+        let programs = code.builds.all().map(|build| build.digest).collect();
+        Listed { number, time, digest: code.contents, programs, runs: age == 0, rollback_to }
+    };
+    Ok(kept.into_iter().rev().enumerate().map(listed).collect())
+}
+
+/// What a deployment needs in order to return to an earlier release.
+pub struct Rollback {
+    pub from: u32,
+    pub to: u32,
+    /// Whether that application is selected already.
+    pub is_current: bool,
+    pub blueprint: Blueprint,
+    pub options: DeployOptions,
+}
+
+impl Rollback {
+    /// The rollback to the release `number`, or else to the previous one. An interrupted one is completed.
+    ///
+    /// # Errors
+    /// [`DeployError::NoRollback`], or the files of the service cannot be read.
+    pub fn to(
+        service: &ServiceDir,
+        record: &Record,
+        number: Option<u32>,
+        options: DeployOptions,
+    ) -> Result<Rollback, DeployError> {
+        let programs = Programs::of(service);
+        let releases = programs.releases(&record.blueprint)?;
+        let current = releases.kept.last().ok_or(NoRollback::NoEarlier)?;
+        let is_unfinished = programs.runs()?.is_some_and(|runs| runs.before.is_some());
+        let unfinished = current.rollback_to.filter(|_| is_unfinished);
+        let target = match releases.target(number.or(unfinished)) {
+            // Its own entry has pushed the target out of the list.
+            Err(_) if number.is_none() && unfinished.is_some() => current,
+            target => target?,
+        };
+        let mut blueprint = record.wanted_blueprint().clone();
+        blueprint.application.clone_from(&target.code.application);
+        blueprint.programs.clone_from(&target.code.programs);
+        let packs = target.code.builds.all().map(|build| programs.path(build.digest)).collect();
+        let options = DeployOptions { packs, rollback_to: Some(target.number), may_run: true, ..options };
+        let is_current = target.code.contents == current.code.contents;
+        Ok(Rollback { from: current.number, to: target.number, is_current, blueprint, options })
+    }
+
+    /// Lets the earlier application try a copy of the state, as its release would. Returns whether there was
+    /// a current one. The service continues as it is.
+    ///
+    /// # Errors
+    /// Why the rollback would be refused.
+    pub async fn rehearse(&self, service: &ServiceDir, provider: &dyn Provider) -> Result<bool, DeployError> {
+        let _lock = locked(service).await?;
+        let (programs, name) = (Programs::of(service), service.name().clone());
+        let (record, runs) =
+            service.record()?.zip(programs.runs()?).ok_or(DeployError::NoProgram { name })?;
+        let mut executor = Administrator::new(service, &self.options, provider);
+        let builds = executor.copy_program(&self.blueprint).await?;
+        let tried =
+            executor.rehearse(&record, &builds, &runs.program, self.blueprint.builds().as_ref()).await;
+        programs.remove_others(&runs)?;
+        Ok(tried? != Rehearsal::NoState)
+    }
+}
+
+/// Stores the selected program as a release, and the target of a rollback that follows. A full disk does not
+/// prevent a service from coming up, so a failure only leaves the list behind.
+pub(super) async fn note(
+    service: &ServiceDir,
+    provider: &dyn Provider,
+    returning_to: Option<u32>,
+) -> Option<Release> {
+    let (programs, record) = (Programs::of(service), service.record().ok()??);
+    let mut releases = programs.releases(&record.blueprint).ok()?;
+    releases.returning_to = returning_to;
+    let code = &mut releases.kept.last_mut()?.code;
+    if code.follows.is_none() && matches!(code.application, Application::Program(_)) {
+        let (replicas, builds) = (look(service, &record, provider, ASK_TIMEOUT).await, code.builds.digests());
+        // A replica of release 0.1.0 does not name its program.
+        let its = statuses(replicas.as_deref().unwrap_or_default())
+            .filter(|status| status.program.is_none_or(|program| builds.contains(&program)));
+        code.follows = its.map(|status| status.follows).min();
+    }
+    let _ = programs.keep_releases(&releases);
+    releases.kept.pop()
+}
+
+/// What a deployment has changed about the release.
+pub(super) fn news(before: &Release, after: &Release) -> Option<Progress> {
+    let Release { number, rollback_to, .. } = *after;
+    if before.number == number {
+        (!before.code.builds.is_same(&after.code.builds)).then_some(Progress::SameRelease { number })
+    } else {
+        Some(Progress::Released { number, rollback_to })
+    }
+}

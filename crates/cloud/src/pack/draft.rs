@@ -1,0 +1,117 @@
+//! A pack that is not written yet. A comparison with an existing pack needs no more than that.
+
+use std::ffi::OsStr;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufWriter, Seek, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use smr_crypto::Digest;
+use smr_node::files::FileError;
+use smr_plan::Commands;
+
+use super::archive::Archive;
+use super::manifest::Tar;
+use super::{MAGIC, Manifest, Pack, PackError, command, image};
+
+/// Finds what belongs into the packs of one description.
+pub(crate) struct Packer<'a> {
+    /// The directory of the description.
+    pub(crate) base: &'a Path,
+    /// The directory of all services. It has secret keys, and is never packed.
+    pub(crate) home: &'a Path,
+    /// The value of a variable in the shell of the user.
+    pub(crate) variable: &'a (dyn Fn(&str) -> Option<String> + Sync),
+}
+
+impl Packer<'_> {
+    /// `search` is the value of `PATH`, or `None` if only images have to have the interpreter.
+    pub(crate) fn command(
+        &self,
+        commands: &Commands,
+        build: usize,
+        search: Option<&OsStr>,
+    ) -> Result<Draft, PackError> {
+        command::resolve(self, commands, build, search)
+    }
+}
+
+pub(crate) struct Draft {
+    /// It lacks the digest of the packages.
+    pub(super) manifest: Manifest,
+    pub(super) files: Archive,
+    pub(super) packages: Archive,
+    /// A sentence for each part of the code that stays installed.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Draft {
+    pub(crate) async fn of_image(name: &str) -> Result<Draft, PackError> {
+        let manifest = Manifest::Image { contents: image::contents(name).await? };
+        Ok(Draft { manifest, files: Archive::default(), packages: Archive::default(), warnings: Vec::new() })
+    }
+
+    /// Whether the file `pack` runs this application with this `binary`. The cheapest comparison is first.
+    pub(crate) fn is_in(&self, pack: &Path, binary: &Path) -> bool {
+        let compare = || {
+            let pack = Pack::open(pack)?;
+            let known = pack.manifest.packages();
+            Ok::<_, io::Error>(
+                self.manifest.with_packages(known).anywhere() == pack.manifest.anywhere()
+                    && self.files.write(io::sink())?.digest == Digest::of_stream(pack.part(&pack.files)?)?
+                    && (self.has_stamp_of(&pack) || self.write_packages(io::sink())? == known)
+                    && pack.begins_with(binary)?,
+            )
+        };
+        compare().unwrap_or(false)
+    }
+
+    /// `binary` is the executable `smrcloud`. One of the `earlier` packs may have the same packages.
+    pub(crate) fn write(&self, binary: &Path, earlier: &[PathBuf], to: &Path) -> Result<(), PackError> {
+        let same =
+            earlier.iter().filter_map(|pack| Pack::open(pack).ok()).find(|pack| self.has_stamp_of(pack));
+        let write = || {
+            let mut pack = BufWriter::with_capacity(1 << 20, begin(binary, to)?);
+            let packages = match &same {
+                Some(same) => {
+                    io::copy(&mut same.part(&same.packages)?, pack.get_mut())?;
+                    same.manifest.packages()
+                }
+                None => self.write_packages(&mut pack)?,
+            };
+            let files = self.files.write(&mut pack)?;
+            let middle = pack.stream_position()?;
+            serde_json::to_writer(&mut pack, &self.manifest.with_packages(packages))?;
+            let manifest_bytes = pack.stream_position()? - middle;
+            pack.write_all([files.bytes.to_le_bytes(), manifest_bytes.to_le_bytes(), MAGIC].as_flattened())?;
+            pack.flush()
+        };
+        Ok(write().map_err(|error| FileError::io(to, error))?)
+    }
+
+    fn write_packages(&self, to: impl Write) -> io::Result<Option<Tar>> {
+        (!self.packages.is_empty()).then(|| self.packages.write(to)).transpose()
+    }
+
+    fn has_stamp_of(&self, pack: &Pack) -> bool {
+        let stamp = |manifest: &Manifest| manifest.line()?.stamp;
+        stamp(&self.manifest) == stamp(&pack.manifest)
+    }
+}
+
+impl Pack {
+    /// Whether it has native packages, and others than the pack `before`.
+    pub(crate) fn has_new_native_code(&self, before: Option<&Pack>) -> bool {
+        self.manifest.line().is_some_and(|line| line.native().is_some())
+            && before.is_none_or(|before| before.manifest.packages() != self.manifest.packages())
+    }
+}
+
+/// Creates a pack, with `binary` at its beginning.
+pub(super) fn begin(binary: &Path, to: &Path) -> io::Result<File> {
+    let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", binary.display()));
+    let mut binary = File::open(binary).map_err(named)?;
+    let mut pack = OpenOptions::new().write(true).create_new(true).mode(0o700).open(to)?;
+    io::copy(&mut binary, &mut pack)?;
+    Ok(pack)
+}

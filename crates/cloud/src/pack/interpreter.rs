@@ -1,0 +1,86 @@
+//! Asks an interpreter which native code it can load.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use serde::{Deserialize, Serialize};
+
+/// Prints the fields of [`Python`], one a line.
+const PYTHON: &str = "\
+import _imp, os, sys
+print(_imp.extension_suffixes()[0].split('.')[1])
+try: print(os.confstr('CS_GNU_LIBC_VERSION'))
+except (OSError, ValueError): print()
+print(os.path.basename(os.path.dirname(os.__file__)))
+print(os.path.realpath(getattr(sys, '_base_executable', sys.executable)))
+for path in sys.path:
+    if path.endswith('-packages'): print(path)";
+
+const NODE: &str = "process.report.excludeNetwork = true; \
+    `node-abi-${process.versions.modules}\\n${process.report.getReport().header.glibcVersionRuntime}`";
+
+/// What an interpreter offers to native code, or what such code needs.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Abi {
+    /// Such as `cpython-313-x86_64-linux-gnu`.
+    pub(super) tag: String,
+    /// The N of glibc 2.N, or 0 without glibc.
+    pub(super) glibc: u32,
+}
+
+impl Abi {
+    pub(super) fn of_node(node: &Path) -> Option<Abi> {
+        Abi::read(&mut printed(node, ["-p", NODE])?.lines())
+    }
+
+    pub(super) fn loads(&self, needed: &Abi) -> bool {
+        self.tag == needed.tag && self.glibc >= needed.glibc
+    }
+
+    fn read<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Option<Abi> {
+        let (tag, libc) = (lines.next()?.to_owned(), lines.next()?);
+        Some(Abi { tag, glibc: libc.split('.').nth(1).and_then(|minor| minor.parse().ok()).unwrap_or(0) })
+    }
+}
+
+impl fmt::Display for Abi {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.glibc {
+            0 => f.write_str(&self.tag),
+            minor => write!(f, "{} with glibc 2.{minor}", self.tag),
+        }
+    }
+}
+
+pub(super) struct Python {
+    pub(super) abi: Abi,
+    /// The folder in `lib` of a virtual environment, such as `python3.13`.
+    pub(super) library: String,
+    /// Its executable outside of any virtual environment.
+    pub(super) base: PathBuf,
+    /// The folders of its installed packages.
+    pub(super) sites: Vec<String>,
+}
+
+/// Whether Python looks for its installed packages. Their `.pth` files may take longer than all the rest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sites {
+    Wanted,
+    Skipped,
+}
+
+impl Python {
+    /// `None` if `program` does not run.
+    pub(super) fn ask(program: &Path, sites: Sites) -> Option<Python> {
+        let printed = printed(program, [if sites == Sites::Wanted { "-c" } else { "-ISc" }, PYTHON])?;
+        let mut lines = printed.lines();
+        let (abi, library, base) = (Abi::read(&mut lines)?, lines.next()?.to_owned(), lines.next()?.into());
+        Some(Python { abi, library, base, sites: lines.map(str::to_owned).collect() })
+    }
+}
+
+fn printed(program: &Path, arguments: [&str; 2]) -> Option<String> {
+    let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().ok()?;
+    String::from_utf8(output.stdout).ok().filter(|_| output.status.success())
+}

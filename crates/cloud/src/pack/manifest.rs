@@ -1,0 +1,139 @@
+//! How the application of a pack starts, and what identifies it.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use smr_crypto::Digest;
+use smr_plan::{Env, Transport};
+
+use super::interpreter::Abi;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Manifest {
+    Command(Box<CommandLine>),
+    /// The name of an image may pass to another one, and its id differs between engines.
+    Image {
+        contents: Digest,
+    },
+}
+
+/// Packs of release 0.2.0 have only the first four fields.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CommandLine {
+    pub(super) program: PathBuf,
+    /// Where `PATH` led for `program` at the release. A supervisor may have another `PATH`.
+    pub(super) found_at: Option<PathBuf>,
+    pub(super) arguments: Vec<String>,
+    pub(super) transport: Transport,
+    #[serde(default)]
+    pub(super) env: Env,
+    #[serde(default)]
+    pub(super) has_siblings: bool,
+    pub(super) packages: Option<Tar>,
+    /// While the installed packages have this stamp, the next pack copies their archive from this one.
+    pub(super) stamp: Option<Digest>,
+    pub(super) runtime: Option<Runtime>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Tar {
+    pub(super) digest: Digest,
+    pub(super) bytes: u64,
+}
+
+/// How an interpreter finds the packages. Those of Java are named by the arguments.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Runtime {
+    Python(Venv),
+    Node(Modules),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Venv {
+    /// The interpreter from which the virtual environment was made.
+    pub(super) base: PathBuf,
+    /// Among the packages, if the program is a script of the environment.
+    pub(super) script: Option<PathBuf>,
+    pub(super) has_system_packages: bool,
+    /// What the native code among the packages needs.
+    pub(super) native: Option<Abi>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Modules {
+    /// Folders that have the same path among the packages and in the copy of the files.
+    pub(super) folders: Vec<PathBuf>,
+    /// Whether the description names one of them, so that each machine uses them.
+    pub(super) is_listed: bool,
+    pub(super) native: Option<Abi>,
+}
+
+impl Manifest {
+    #[must_use]
+    pub fn transport(&self) -> Transport {
+        self.line().map_or(Transport::Unix, |line| line.transport)
+    }
+
+    /// Whether other replicas run another build.
+    #[must_use]
+    pub fn has_siblings(&self) -> bool {
+        self.line().is_some_and(|line| line.has_siblings)
+    }
+
+    pub(super) fn line(&self) -> Option<&CommandLine> {
+        if let Manifest::Command(line) = self { Some(line) } else { None }
+    }
+
+    pub(super) fn packages(&self) -> Option<Tar> {
+        self.line()?.packages
+    }
+
+    pub(super) fn with_packages(&self, packages: Option<Tar>) -> Manifest {
+        self.changed(|line| line.packages = packages)
+    }
+
+    /// Without the stamp and the path of a virtual environment, which change when its folder moves. Only a
+    /// machine that cannot use the packages looks at that path.
+    pub(super) fn anywhere(&self) -> Manifest {
+        self.changed(|line| {
+            line.stamp = None;
+            if matches!(line.runtime, Some(Runtime::Python(_))) {
+                (line.program, line.found_at) = (line.name().to_owned(), None);
+            }
+        })
+    }
+
+    /// Identifies an application, given the digest of its files. Facts about a machine are no part of it.
+    pub(super) fn contents(&self, files: Digest) -> Digest {
+        let start = match self {
+            Manifest::Command(line) => {
+                serde_json::to_vec(&(line.name(), &line.arguments, line.transport, &line.env, line.packages))
+            }
+            Manifest::Image { contents } => serde_json::to_vec(contents),
+        };
+        Digest::of("SMRCLOUD-APPLICATION-V1", &[&files.0, &start.expect("it was read or written as JSON")])
+    }
+
+    fn changed(&self, change: impl FnOnce(&mut CommandLine)) -> Manifest {
+        let mut changed = self.clone();
+        if let Manifest::Command(line) = &mut changed {
+            change(line);
+        }
+        changed
+    }
+}
+
+impl CommandLine {
+    /// The program, without the folder in which it is installed.
+    pub(super) fn name(&self) -> &Path {
+        self.program.file_name().filter(|_| self.program.is_absolute()).map_or(&self.program, Path::new)
+    }
+
+    pub(super) fn native(&self) -> Option<&Abi> {
+        let (Runtime::Python(Venv { native, .. }) | Runtime::Node(Modules { native, .. })) =
+            self.runtime.as_ref()?;
+        native.as_ref()
+    }
+}

@@ -1,0 +1,165 @@
+//! Where the executable of each described build comes from. A pack has the size of `smrcloud` and all
+//! packages, so it is written only if the service lacks it, and only once.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use smr_crypto::Digest;
+use smr_node::files::FileError;
+use smr_node::program::digest;
+use smr_plan::{Application, Blueprint, Place};
+
+use crate::pack::{Draft, Pack, PackError, Packer};
+use crate::state::blueprint::is_on_disk;
+use crate::state::options::DeployOptions;
+use crate::state::programs::Programs;
+use crate::state::service::ServiceDir;
+
+pub(super) enum Source {
+    File(PathBuf),
+    Draft(Box<Draft>),
+    /// A pack whose application gets the current `smrcloud`.
+    Earlier(PathBuf),
+}
+
+impl Source {
+    /// One for each build. They contain no files of `home`.
+    pub(super) async fn all(
+        home: &Path,
+        blueprint: &Blueprint,
+        options: &DeployOptions,
+    ) -> Result<Vec<Source>, PackError> {
+        if !options.packs.is_empty() {
+            let is_repacked = options.rollback_to.is_some() && blueprint.application.is_separate();
+            let source = if is_repacked { Source::Earlier } else { Source::File };
+            return Ok(options.packs.iter().cloned().map(source).collect());
+        }
+        let packer = Packer { base: &options.base, home, variable: &|name| std::env::var(name).ok() };
+        let mut sources = Vec::new();
+        for build in 0..blueprint.builds().len().max(1) {
+            sources.push(match blueprint.program_of(build) {
+                Application::Builtin(_) => Source::File(options.binary.clone()),
+                Application::Program(path) => Source::File(options.base.join(path)),
+                Application::Command(commands) => {
+                    // A move must not change the pack, so `PATH` is searched also for replicas in images.
+                    let search = std::env::var_os("PATH").unwrap_or_default();
+                    Source::Draft(Box::new(match packer.command(&commands, build, Some(&search)) {
+                        Err(PackError::NotInstalled(_)) if !images(blueprint, build).contains_key(&None) => {
+                            packer.command(&commands, build, None)?
+                        }
+                        draft => draft?,
+                    }))
+                }
+                Application::Image(name) => Source::Draft(Box::new(Draft::of_image(&name).await?)),
+            });
+        }
+        Ok(sources)
+    }
+
+    pub(super) fn warnings(&self) -> &[String] {
+        if let Source::Draft(draft) = self { &draft.warnings } else { &[] }
+    }
+
+    /// The executable: one of the `current` ones if that has the same pack, and else a new one at `to`.
+    pub(super) fn into_file(
+        self,
+        current: &[PathBuf],
+        binary: &Path,
+        to: PathBuf,
+    ) -> Result<PathBuf, PackError> {
+        match self {
+            Source::File(file) => Ok(file),
+            Source::Draft(draft) => match current.iter().find(|pack| draft.is_in(pack, binary)) {
+                Some(pack) => Ok(pack.clone()),
+                None => draft.write(binary, current, &to).map(|()| to),
+            },
+            Source::Earlier(pack) => match Pack::open(&pack).and_then(|pack| pack.repack(binary, &to)) {
+                Ok(()) => Ok(to),
+                Err(error) => Err(FileError::io(&pack, error).into()),
+            },
+        }
+    }
+}
+
+/// Hashes and syncs a new pack, while its application is started for the first time.
+pub(super) struct Syncing(Arc<OnceLock<Option<Digest>>>);
+
+impl Syncing {
+    pub(super) fn start(pack: PathBuf) -> Syncing {
+        let result = Arc::new(OnceLock::new());
+        let shared = result.clone();
+        tokio::task::spawn_blocking(move || {
+            let digest = digest(&pack).ok();
+            shared.get_or_init(|| digest.filter(|_| File::open(&pack).and_then(|it| it.sync_all()).is_ok()));
+        });
+        Syncing(result)
+    }
+
+    /// Waits until the pack is on disk. `None` after an IO error.
+    pub(super) fn digest(&self) -> Option<Digest> {
+        *self.0.wait()
+    }
+}
+
+/// Whether the description names other programs than those that the service runs.
+pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, options: &DeployOptions) -> bool {
+    if options.keeps_program {
+        return false;
+    }
+    // A rollback also completes an interrupted one.
+    if options.rollback_to.is_some() {
+        return is_on_disk(blueprint);
+    }
+    // The attempt to release it reports the error.
+    let Ok(sources) = Source::all(service.home(), blueprint, options).await else { return true };
+    let programs = Programs::of(service);
+    let Ok(Some(runs)) = programs.runs() else { return false };
+    let differs = |(source, current): (&Source, Digest)| match source {
+        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.binary),
+        Source::File(file) | Source::Earlier(file) => digest(file).is_ok_and(|it| it != current),
+    };
+    let current = runs.program.all().map(|build| build.digest);
+    sources.len() != current.clone().count() || sources.iter().zip(current).any(differs)
+}
+
+pub(super) type Images = BTreeMap<Option<String>, Vec<Place>>;
+
+/// The places of the replicas that run a build, by their images.
+pub(super) fn images(blueprint: &Blueprint, build: usize) -> Images {
+    let mut images = Images::new();
+    // A build that no replica runs is judged by the place of a further replica.
+    let replicas =
+        (build..usize::from(blueprint.replicas).max(build + 1)).step_by(blueprint.builds().len().max(1));
+    for place in replicas.map(|replica| blueprint.place_of(replica)) {
+        images.entry(place.and_then(|place| place.image.clone())).or_default().extend(place.cloned());
+    }
+    images
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_plan::Commands;
+
+    use super::*;
+    use crate::planner::drain::tests::at_places;
+    use crate::state::service::tests::blueprint;
+
+    #[tokio::test]
+    async fn a_pack_is_the_same_on_this_machine_and_in_images() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = DeployOptions::new("/dev/null".into(), dir.path().to_owned());
+        let packed = async |program: &str, places| {
+            let mut blueprint = at_places(blueprint("kv", 1), places);
+            blueprint.places.iter_mut().for_each(|place| place.image = Some("python".to_owned()));
+            let builds = vec![vec![program.to_owned()]];
+            blueprint.application = Application::Command(Commands { builds, ..Commands::default() });
+            let source = Source::all(dir.path(), &blueprint, &options).await.ok()?.remove(0);
+            let pack = source.into_file(&[], &options.binary, dir.path().join(format!("{program}-{places}")));
+            Some(digest(&pack.unwrap()).unwrap())
+        };
+        assert_eq!(packed("sh", "").await.unwrap(), packed("sh", "a").await.unwrap());
+        assert!(packed("not-installed", "").await.is_none() && packed("not-installed", "a").await.is_some());
+    }
+}

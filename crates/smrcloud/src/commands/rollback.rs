@@ -1,0 +1,83 @@
+//! `smrcloud rollback`: releases the application of an earlier release again.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use serde::Serialize;
+use smr_cloud::{DeployError, DeployOptions, ServiceDir, releases};
+
+use super::up;
+use crate::output::{Output, Trouble, fitted};
+use crate::services;
+
+#[derive(Args)]
+pub(crate) struct Rollback {
+    /// The service's name.
+    service: String,
+    /// The number of the release, as `releases` lists it. The default is the previous one.
+    #[arg(long, value_name = "N")]
+    to: Option<u32>,
+    /// Let that release try a copy of the state, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Return at once, though the current program cannot finish. The earlier one executes the commands since
+    /// the last checkpoint again, and may answer them differently from what clients received.
+    #[arg(long, conflicts_with = "dry_run")]
+    replace_program: bool,
+}
+
+impl Rollback {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        let (service, record) = services::service(&self.service)?;
+        let options = DeployOptions {
+            is_supervised: record.is_supervised,
+            replaces_program: self.replace_program,
+            ..services::options(".")?
+        };
+        let name = service.name();
+        let rollback = releases::Rollback::to(&service, &record, self.to, options).map_err(|error| match error {
+            DeployError::NoRollback(_) => Trouble::new(error).help(format!(
+                "`smrcloud releases {name}` lists those that it keeps; `smrcloud up` with a description releases \
+                 any version"
+            )),
+            error => Trouble::new(error),
+        })?;
+        let releases::Rollback { from, to, blueprint, options, .. } = &rollback;
+        if self.dry_run {
+            return dry_run(&rollback, &service, output);
+        }
+        output.progress(&match rollback.is_current {
+            true => format!("{name} has the application of release {to} already"),
+            false => format!("{name} returns from release {from} to release {to}"),
+        })?;
+        services::runtime()?.block_on(up::run(blueprint, options, false, output))
+    }
+}
+
+#[derive(Serialize)]
+struct DryRun {
+    from: u32,
+    to: u32,
+    /// Whether that release has tried a current state.
+    tried: bool,
+}
+
+fn dry_run(rollback: &releases::Rollback, service: &ServiceDir, output: Output) -> Result<ExitCode, Trouble> {
+    let (name, from, to, mut tried) = (service.name(), rollback.from, rollback.to, false);
+    if !rollback.is_current {
+        output.progress(&format!("trying release {to} with a copy of the state"))?;
+        tried = services::runtime()?
+            .block_on(rollback.rehearse(service, &services::places()?))
+            .map_err(|error| Trouble::new(format!("{name} cannot return to release {to}: {error}")))?;
+    }
+    output.result(&DryRun { from, to, tried }, |_| {
+        fitted(&match (rollback.is_current, tried) {
+            (true, _) => format!("{name} has the application of release {to} already"),
+            (false, true) => format!("{name} can return from release {from} to release {to}"),
+            (false, false) => {
+                format!("release {to} starts, but no replica in reach has a current state for it to try")
+            }
+        })
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
