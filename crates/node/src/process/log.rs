@@ -15,7 +15,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Mutex;
 
-use smr_transport::untrusted::one_line;
+use smr_transport::untrusted::for_terminal;
 use tracing::warn;
 use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::fmt::FormatFields;
@@ -102,8 +102,8 @@ fn fields() -> impl for<'writer> FormatFields<'writer> + Send + Sync + 'static {
     let fields = debug_fn(|line, field, value| {
         let text = shortened(&format!("{value:?}"));
         match field.name() {
-            // The message is a constant of this program, without untrusted text.
-            "message" => write!(line, "{}", one_line(&text)),
+            // The message is a constant of this program, or a line of a traceback with its indentation.
+            "message" => write!(line, "{}", for_terminal(&text.replace('\n', " "))),
             name if is_plain(&text) => write!(line, "{name}={text}"),
             name => write!(line, "{name}={text:?}"),
         }

@@ -110,3 +110,18 @@ async fn mistakes_of_a_program_cost_only_the_commands_that_make_them() {
 async fn a_group_that_only_crashes_settles_mistakes_as_well() {
     make_mistakes(PAXOS.on_disk(), 1).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
+    let deployed = deploy(PAXOS);
+    // The space makes `call` ask first whether the program declares its commands.
+    let booked = deployed.run(&["call", "kv", "book", "mon Ann"]);
+    assert_eq!(booked.stdout, b"ok\n");
+    let said = String::from_utf8(deployed.run(&["call", "kv", "panic"]).stderr).expect("text");
+    assert!(said.contains("it panicked") && said.contains("`smrcloud logs kv`"), "{said}");
+    until("the log has the panic", || {
+        let log = String::from_utf8(deployed.run(&["logs", "kv", "0"]).stdout).expect("text");
+        log.contains("a command failed verb=panic slot=") && log.contains("| no doctor is in")
+    })
+    .await;
+}

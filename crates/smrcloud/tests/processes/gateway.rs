@@ -81,6 +81,9 @@ async fn refused_requests_execute_nothing() {
     assert_eq!(gateway.grpc::<CallResponse>("Call", &[], huge).await.unwrap_err(), "11 too_large");
     assert_eq!(brief(gateway.call(&[], json!(["put k v", null, null, null, null])).await), "400 invalid");
     assert_eq!(brief(gateway.get("/v1/call").await), "404 not_found");
+    assert_eq!(brief(gateway.get("/v1/openapi.json").await), "404 not_found");
+    let named = gateway.http(Request::post("/v1/commands/size"), &[], String::new()).await;
+    assert_eq!(named, (404, json!({"code": "not_found", "error": "the application declares no commands"})));
     let empty = gateway.grpc::<CallResponse>("Call", &[], CallRequest::default()).await;
     assert_eq!(empty.unwrap_err(), "3 invalid");
     assert_eq!(gateway.ask(KEY, "get k").await, "(none)");
@@ -249,7 +252,7 @@ async fn a_gateway_that_is_stopped_answers_its_callers_and_ends() {
     assert!(process.0.wait().unwrap().success());
 }
 
-struct Process(Child);
+pub(super) struct Process(Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
@@ -258,7 +261,7 @@ impl Drop for Process {
     }
 }
 
-fn start(deployed: &Deployed) -> (Process, Gateway) {
+pub(super) fn start(deployed: &Deployed) -> (Process, Gateway) {
     let mut command = deployed.command(&["gateway", "kv", "--listen", "127.0.0.1:0", "--json"]);
     let mut process = Process(command.stdout(Stdio::piped()).spawn().expect("it starts"));
     let mut line = String::new();
@@ -269,7 +272,7 @@ fn start(deployed: &Deployed) -> (Process, Gateway) {
 
 /// Makes each request on a connection of its own.
 #[derive(Clone, Copy)]
-struct Gateway(std::net::SocketAddr);
+pub(super) struct Gateway(std::net::SocketAddr);
 
 impl Gateway {
     async fn ask(self, headers: Headers, command: &str) -> String {
@@ -280,7 +283,7 @@ impl Gateway {
         self.http(Request::post("/v1/call"), headers, body.to_string()).await
     }
 
-    async fn get(self, path: &str) -> (u16, Value) {
+    pub(super) async fn get(self, path: &str) -> (u16, Value) {
         self.http(Request::get(path), &[], String::new()).await
     }
 
@@ -308,7 +311,12 @@ impl Gateway {
         response
     }
 
-    async fn http(self, head: hyper::http::request::Builder, headers: Headers, body: String) -> (u16, Value) {
+    pub(super) async fn http(
+        self,
+        head: hyper::http::request::Builder,
+        headers: Headers,
+        body: String,
+    ) -> (u16, Value) {
         let (mut sender, connection) = http1::handshake(self.connect().await).await.expect("HTTP/1.1");
         tokio::spawn(connection);
         let head = head.header("host", "localhost").header("content-type", "application/json; charset=utf-8");
@@ -395,7 +403,7 @@ fn request<B>(head: hyper::http::request::Builder, headers: Headers, body: B) ->
 }
 
 /// The reply, or the status with the code.
-fn brief((status, body): (u16, Value)) -> String {
+pub(super) fn brief((status, body): (u16, Value)) -> String {
     let failure = || format!("{status} {}", body["code"].as_str().expect("a code"));
     body["reply"].as_str().map_or_else(failure, str::to_owned)
 }

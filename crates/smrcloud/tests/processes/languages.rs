@@ -5,6 +5,7 @@ mod releases;
 pub(super) mod sdk;
 mod service;
 mod trial;
+mod typed;
 
 use rustix::process::Signal;
 use smr_client::{Client, Failure};
