@@ -174,7 +174,7 @@ impl<'a> Check<'a> {
         let schema_of = |name: &str| schema.get("properties").and_then(|all| all.get(name)).or(others);
         let mut known: Vec<_> =
             fields.iter().filter_map(|(name, value)| Some((name, value, schema_of(name)?))).collect();
-        // A constant tells the branches of a union apart, so it comes first.
+        // A constant distinguishes the branches of a union, so it comes first.
         known.sort_by_key(|(_, _, schema)| schema.get("const").is_none());
         for (name, value, schema) in known {
             self.value(schema, value).map_err(|mismatch| mismatch.within(Step::field(name)))?;

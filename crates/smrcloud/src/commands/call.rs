@@ -41,10 +41,10 @@ pub(crate) struct Call {
     /// The service's name, or a file with its descriptor.
     service: String,
     /// The command. Several arguments are joined with spaces. For the built-in `kv` and `bank`, and for
-    /// programs that declare their commands, one of several arguments stays one word: `put "two words" v` stores
-    /// under the key `two words`. That needs a service that was deployed from here, or a file of `smrcloud
-    /// descriptor --full`; otherwise write '"two words"'. Put `--` before words that begin with a dash and
-    /// are no numbers. `help` lists the commands.
+    /// programs that declare their commands, one of several arguments stays one word: `put "two words" v`
+    /// stores under the key `two words`. That needs a service that was deployed from here, or a file of
+    /// `smrcloud descriptor --full`; otherwise write '"two words"'. Put `--` before words that begin with a
+    /// dash and are no numbers. `help` lists the commands.
     #[arg(required_unless_present = "stdin", allow_negative_numbers = true)]
     words: Vec<OsString>,
     /// Read the command from standard input, as any bytes. One newline at the end is removed. For the
