@@ -133,8 +133,8 @@ pub trait AnyHost: Send + Sync {
 
     /// Replaces the state by the one after `slot`, and reports [`HostEvent::Restored`]. Earlier operations
     /// without a report are dropped. The host waits for running commands, but ignores their outcomes. The
-    /// tables share the memory of the chunks. [Migrations](State::migrate) that the state lacks run before the
-    /// report.
+    /// tables share the memory of the chunks. [Migrations](State::migrate) that the state lacks run before
+    /// the report.
     fn restore(&self, slot: Slot, chunks: Vec<Chunk>);
 
     /// For tests: flips a bit in the application's memory ([`crate::state::State::flip_bit`]).

@@ -36,7 +36,7 @@ pub struct SlotRules {
     pub json_numbers: JsonNumbers,
     /// Whether this replica is known to have executed the slot before. It changes no result.
     pub is_replay: bool,
-    /// Whether the slot is the first of a release. Pending migrations take effect in it, also without commands.
+    /// Whether the slot is the first of a release. Migrations take effect in it, also without commands.
     pub begins_release: bool,
     /// After the slot, this migration and all later ones are reversed. Checkpoints have the reversed state
     /// until a slot has a command or begins a release.

@@ -285,7 +285,7 @@ pub(super) struct TableHead {
 /// The first chunks of a state.
 pub(super) struct Head {
     pub(super) tables: Vec<TableHead>,
-    /// The migrations that have run. It is written only if there are any, so earlier releases read other states.
+    /// The migrations that have run. A state without any has the bytes of earlier releases.
     pub(super) record: Vec<String>,
     /// Number of its chunks.
     chunks: usize,

@@ -63,8 +63,8 @@ impl State {
         record::first_to_reverse(&self.migrations, &record)
     }
 
-    /// A container of this program whose entries a reversal has moved to a name that it does not know. Then it
-    /// is no earlier version, but a later one that omits the rename.
+    /// A container of this program whose entries a reversal has moved to a name that it does not know. Then
+    /// it is no earlier version, but a later one that omits the rename.
     pub(crate) fn renamed_away(&self, current: &[Chunk], reversed: &[Chunk]) -> Option<String> {
         let filled = |chunks| {
             let heads = cut::read_head(chunks).into_iter().flat_map(|head| head.tables);
@@ -95,7 +95,7 @@ impl State {
         self.restore(&Section::flat(&sections))
     }
 
-    /// Empties the containers. A restore trusts the pages that they have, and a migration leaves unchecked ones.
+    /// Empties the containers. A restore trusts their pages, and a migration leaves unchecked ones.
     pub(crate) fn clear(&self) {
         self.tables.values().for_each(|table| table.replace(table.empty()));
     }

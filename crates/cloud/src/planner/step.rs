@@ -70,7 +70,7 @@ pub(crate) enum Step {
     },
     /// Has the replicas accept no more commands, and write a checkpoint that covers all accepted ones.
     Finish,
-    /// As [`Step::Finish`], but the checkpoint has the state before this migration. That may take `extra` time.
+    /// As [`Step::Finish`], but the checkpoint has the state before this migration. It gets `extra` time.
     Reverse {
         migration: String,
         extra: Duration,

@@ -124,7 +124,7 @@ impl Administrator<'_> {
     }
 }
 
-/// Sends the order for a checkpoint. Returns the replica's status, and the slot that the checkpoint must cover.
+/// Sends the order for a checkpoint. Returns the status, and the slot that the checkpoint must cover.
 async fn look(
     client: &mut Client,
     order: Option<Order>,

@@ -1,5 +1,5 @@
 //! Tries a program on a copy of a service's state, before the service changes to it; see
-//! [`smr_app::host::release`]. `up` calls the programs with the directory of a replica, which may run meanwhile:
+//! [`smr_app::host::release`]. `up` calls the programs with the directory of a replica, which may run:
 //!
 //! ```text
 //!   next rehearse DIR                      tries the newest state on disk, or exits with MUST_REVERSE; then
@@ -14,9 +14,9 @@ use std::num::NonZeroUsize;
 use std::panic;
 use std::path::Path;
 use std::process::{ExitCode, exit};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -39,8 +39,8 @@ pub const VERB: &str = "rehearse";
 /// Exit code if the replica has no state on disk that could be tried.
 pub const NO_STATE: u8 = 3;
 
-/// Exit code if the program is an earlier version. The last line on standard output names the oldest migration
-/// that the current program has to reverse.
+/// Exit code if the program is an earlier version. The last line on standard output names the oldest
+/// migration that the current program has to reverse.
 pub const MUST_REVERSE: u8 = 4;
 
 /// Has the current program reverse the migration in the next argument, and the later ones.
@@ -57,6 +57,9 @@ pub const MIGRATING: &str = "smrcloud: migrating";
 
 /// Whether the copy is restored, and commands run on it. A migration reports its own panic, with the key.
 static RUNS_COMMANDS: AtomicBool = AtomicBool::new(false);
+
+/// The first panic before that. A restore that panics reports no message.
+static PANIC: OnceLock<String> = OnceLock::new();
 
 pub(super) const FAILED: u8 = 1;
 
@@ -89,6 +92,7 @@ pub fn run_with(
     // A panic of a timed command has no other effect that the host reports.
     panic::set_hook(Box::new(|panic| {
         ended(FAILED, &panic.to_string());
+        PANIC.get_or_init(|| panic.to_string());
         if RUNS_COMMANDS.load(Ordering::Relaxed) {
             exit(FAILED.into());
         }
@@ -171,7 +175,10 @@ fn rehearse(
             copy.chunks = reversed;
         }
     }
-    release::rehearse(&mut Rehearsing(tried), &copy).map_err(Failure::Program)
+    release::rehearse(&mut Rehearsing(tried), &copy).map_err(|why| {
+        let panic = PANIC.get().filter(|_| host.migration_progress().failure.is_none());
+        Failure::Program(panic.cloned().unwrap_or(why))
+    })
 }
 
 /// A host with threads.

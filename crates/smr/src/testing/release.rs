@@ -37,13 +37,16 @@ impl<A: Application> Service<A> {
     ///
     /// fn cents() -> Price<u32> {
     ///     let mut state = State::new();
-    ///     state.migrate(Migration::convert("cents", "price", async |(), euros: u8| Some(u32::from(euros) * 100)));
+    ///     let convert = async |(), euros: u8| Some(u32::from(euros) * 100);
+    ///     state.migrate(Migration::convert("cents", "price", convert));
     ///     Price { price: state.cell("price", || 0), state }
     /// }
-    /// # impl<T: smr::borsh::BorshSerialize + smr::borsh::BorshDeserialize + Send + Sync + 'static> Application for Price<T>
-    /// # where T: ToString + std::str::FromStr {
+    /// # use smr::borsh::{BorshDeserialize, BorshSerialize};
+    /// # impl<T> Application for Price<T>
+    /// # where T: BorshSerialize + BorshDeserialize + Send + Sync + ToString + std::str::FromStr + 'static {
     /// #     async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
-    /// #         let price = String::from_utf8_lossy(command).strip_prefix("set ").and_then(|it| it.parse().ok());
+    /// #         let text = String::from_utf8_lossy(command);
+    /// #         let price: Option<T> = text.strip_prefix("set ").and_then(|it| it.parse().ok());
     /// #         if let Some(price) = price { self.price.set(price).await; }
     /// #         self.price.get().await.to_string().into_bytes()
     /// #     }

@@ -99,7 +99,7 @@ struct Node {
 
 impl Node {
     fn new(shop: Shop, seed: u64) -> Node {
-        let scheduler = smr_uds::Config { primaries: 4, ..preset::sequential() };
+        let scheduler = smr_uds::Config { primaries: 4, tasks_max: 4, ..preset::sequential() };
         let bench = Bench { executor: Seeded::new(seed), ..Bench::of(shop, HostConfig::new(scheduler)) };
         Node { bench, slot: 0, unread: Vec::new() }
     }
