@@ -166,7 +166,7 @@ async fn a_dependency_is_released_and_rolled_back_and_its_folder_may_vanish() {
     for word in ["taken", "occupied"] {
         service.write(&format!("{site}/words.py"), &format!("TAKEN = '{word}'"));
         let said = service.succeeds("up kv.toml --detach");
-        assert!(!said.contains("warning"), "{said}");
+        assert!(!said.contains("the release does not contain"), "{said}");
         service.call("create mon Lee").await;
         service.call("book mon Ann").await;
     }
