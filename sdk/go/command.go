@@ -14,8 +14,8 @@ import (
 // field is optional if it is a pointer, or has the option omitempty or omitzero. The host refuses a wrong
 // argument, and names the field. The errors of the handler are those of a [Handler].
 //
-// The usage is the verb. As words, the required fields then come first, each group in the order of the
-// struct. Spell the usage out to let a last slice take all remaining words: "tag SLOT WORD...".
+// The usage is the verb. As words, required fields then precede optional ones, in the order of the struct.
+// To let a last slice take all remaining words, give a word for each field, in order: "tag SLOT WORD...".
 //
 // The result is JSON, in which a nil slice or map is an empty one. But a string is the reply itself, and
 // struct{} gives [OK].

@@ -60,7 +60,11 @@ func expectJSON(t *testing.T, got, want string) {
 
 func TestAStructGivesUsageAndParameters(t *testing.T) {
 	app := New("test")
-	book, many := Handle(app, "book", echo[booking]).declared, Handle(app, "a B C... [D]", echo[booking]).declared
+	book := Handle(app, "book", echo[booking]).declared
+	many := Handle(app, "many [NOTE] [SEAT...]", echo[struct {
+		Note  *string
+		Seats []seat
+	}]).declared
 	expectJSON(t, book.Usage, "book SHOW_ID SEATS [NOTE]")
 	expectJSON(t, book.Parameters[0].Name+book.Parameters[0].Schema,
 		"showId{'description':'Which.','maximum':18446744073709551615,'minimum':0,'type':'integer'}")
@@ -91,9 +95,9 @@ func TestATypeThatCannotBeServedIsRefusedAtItsDeclaration(t *testing.T) {
 		"neither text nor":     func(app *Application) { Handle(app, "a", returning(map[bool]int{})) },
 		"use pointers":         func(app *Application) { Handle(app, "a", returning(map[string]values{})) },
 		"embeds the pointer":   func(app *Application) { Handle(app, "a", echo[struct{ *seat }]) },
-		"SHOW_ID SEATS [NOTE]": func(app *Application) { Handle(app, "a B", echo[booking]) },
+		"[NOTE] SHOW_ID SEATS": func(app *Application) { Handle(app, "a B", echo[booking]) },
 		"needs brackets":       func(app *Application) { Handle(app, "a B C D", echo[booking]) },
-		"not a slice":          func(app *Application) { Handle(app, "a B... C [D]", echo[booking]) },
+		"not a slice":          func(app *Application) { Handle(app, "a [B] C... D", echo[booking]) },
 		"no command":           func(app *Application) { app.Declared("a") },
 	} {
 		func() {

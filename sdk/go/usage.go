@@ -1,11 +1,9 @@
 package smrcloud
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
@@ -23,9 +21,13 @@ func declareTyped(schemas *jsonvalue.Schemas, usage string, args, result reflect
 	if err != nil {
 		return nil, err
 	}
-	words, err := usageWords(usage, fields)
-	if err != nil {
-		return nil, err
+	words := strings.Fields(usage)
+	if len(words) == 1 {
+		fields = requiredFirst(fields)
+		words = append(words, derivedWords(fields)...)
+	}
+	if len(words) != len(fields)+1 {
+		return nil, fmt.Errorf("it needs a verb, and no words or these: %q", strings.Join(derivedWords(fields), " "))
 	}
 	declared := &pb.Command{Usage: strings.Join(words, " ")}
 	for i, field := range fields {
@@ -43,18 +45,16 @@ func declareTyped(schemas *jsonvalue.Schemas, usage string, args, result reflect
 	return declared, nil
 }
 
-// usageWords returns the verb, and a word for each field.
-func usageWords(usage string, fields []jsonvalue.Field) ([]string, error) {
-	words := strings.Fields(usage)
-	switch len(words) {
-	case 0:
-		return nil, errors.New("it has no verb")
-	case 1:
-		return slices.Concat(words, derivedWords(fields)), nil
-	case len(fields) + 1:
-		return words, nil
+func requiredFirst(fields []jsonvalue.Field) []jsonvalue.Field {
+	var required, optional []jsonvalue.Field
+	for _, field := range fields {
+		if field.IsOptional {
+			optional = append(optional, field)
+		} else {
+			required = append(required, field)
+		}
 	}
-	return nil, fmt.Errorf("the arguments of its handler are %q", strings.Join(derivedWords(fields), " "))
+	return append(required, optional...)
 }
 
 func derivedWords(fields []jsonvalue.Field) []string {

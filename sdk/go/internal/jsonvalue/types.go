@@ -23,7 +23,7 @@ type Field struct {
 	depth int
 }
 
-// ArgumentFields returns the fields of a struct of arguments, the required ones first.
+// ArgumentFields returns the fields of a struct of arguments.
 func ArgumentFields(t reflect.Type) ([]Field, error) {
 	if t.Kind() != reflect.Struct || hasOwnForm(t) {
 		return nil, fmt.Errorf("the arguments have the type %v; use a struct without MarshalJSON or MarshalText", t)
@@ -32,8 +32,7 @@ func ArgumentFields(t reflect.Type) ([]Field, error) {
 	if err == nil && len(fields) == 0 && t.NumField() > 0 {
 		err = fmt.Errorf("%v has no exported fields", t)
 	}
-	required := slices.DeleteFunc(slices.Clone(fields), func(field Field) bool { return field.IsOptional })
-	return append(required, slices.DeleteFunc(fields, func(field Field) bool { return !field.IsOptional })...), err
+	return fields, err
 }
 
 // IsList reports whether a type is a slice that has the form of an array.

@@ -93,8 +93,9 @@ public final class Application {
    * Declares a command whose arguments are the components of a record, or {@code Void}. The host
    * refuses a wrong argument, and names it. The result is JSON, but a String is the reply itself.
    *
-   * <p>The usage is the verb. As words, required components then precede optional ones. Spell the
-   * usage out to let a last list take all remaining words: {@code "tag SLOT WORD..."}.
+   * <p>The usage is the verb. As words, required components then precede optional ones. To let a
+   * last list take all remaining words, give a word for each component, in order: {@code "tag SLOT
+   * WORD..."}.
    *
    * @throws IllegalArgumentException if a type has no schema
    */

@@ -26,6 +26,14 @@ public final class Context {
     chance = new Chance(run.start().getSeed());
   }
 
+  /**
+   * A command that {@link #setTimer} has delayed.
+   *
+   * @param due the agreed time at which the command starts
+   * @param words its verb and arguments
+   */
+  public record Timer(String name, Instant due, List<String> words) {}
+
   /** The agreed time, in whole milliseconds. */
   public Instant now() {
     return Instant.ofEpochMilli(run().start().getNowMs());

@@ -55,9 +55,7 @@ final class TypedCommand<A, R> implements Program.Code {
       return;
     }
     String json = Json.write(writer, result);
-    if (json.contains("null")) {
-      requireValues(Json.MAPPER.readTree(json), resultSchema, "result");
-    }
+    requireValues(Json.MAPPER.readTree(json), resultSchema, "result");
     last.setResultBytes(Wire.text(json));
   }
 
@@ -101,7 +99,7 @@ final class TypedCommand<A, R> implements Program.Code {
 
   /** Java allows null everywhere, but the schema has promised clients where it occurs. */
   private void requireValues(JsonNode value, JsonNode schema, String path) {
-    if (value.isNull()) {
+    if (value.isNull() || value.isMissingNode()) {
       if (schema.has("type") || schema.has("$ref") || schema.has("enum")) {
         throw new IllegalStateException(
             "`" + path + "` is null; give it a value, or declare it Optional or @Nullable");
@@ -112,12 +110,11 @@ final class TypedCommand<A, R> implements Program.Code {
     for (int index = 0; value.isArray() && index < value.size(); index++) {
       requireValues(value.get(index), shape.path("items"), path + "[" + index + "]");
     }
-    for (var member : value.properties()) {
+    boolean isRecord = shape.has("properties");
+    for (String name : (isRecord ? shape.get("properties") : value).propertyNames()) {
       JsonNode inner =
-          shape.has("properties")
-              ? shape.get("properties").path(member.getKey())
-              : shape.path("additionalProperties");
-      requireValues(member.getValue(), inner, path + "." + member.getKey());
+          isRecord ? shape.get("properties").get(name) : shape.path("additionalProperties");
+      requireValues(value.path(name), inner, path + "." + name);
     }
   }
 }

@@ -12,9 +12,12 @@ final class Usage {
 
   /** Sets usage and parameters. A usage that is only a verb gets a word for each field. */
   static void declare(Command.Builder command, String usage, List<Field> fields, Schemas schemas) {
-    List<Field> ordered = fields.stream().sorted(Comparator.comparing(Field::isOptional)).toList();
-    List<String> derived = ordered.stream().map(Usage::word).toList();
     List<String> given = List.of(usage.strip().split("\\s+"));
+    List<Field> ordered =
+        given.size() == 1
+            ? fields.stream().sorted(Comparator.comparing(Field::isOptional)).toList()
+            : fields;
+    List<String> derived = ordered.stream().map(Usage::word).toList();
     List<String> words = given.size() == 1 ? derived : given.subList(1, given.size());
     if (words.size() != ordered.size()) {
       throw new IllegalArgumentException(

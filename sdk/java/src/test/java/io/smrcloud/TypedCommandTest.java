@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonPropertyDescription;
 import com.fasterxml.jackson.annotation.JsonValue;
@@ -70,6 +71,11 @@ class TypedCommandTest {
       Map<Tier, byte[]> map,
       OptionalInt count) {}
 
+  record Many(Optional<String> note, List<Seat> seats) {}
+
+  @JsonInclude(JsonInclude.Include.NON_EMPTY)
+  record Sparse(List<String> words) {}
+
   record One<T>(T value) {}
 
   record Unordered(Set<Tier> tiers) {}
@@ -81,7 +87,7 @@ class TypedCommandTest {
   @Test
   void aRecordGivesUsageAndParameters() {
     app.command("book", Book.class, (ctx, book) -> {});
-    app.command("many SHOW SEAT... [NOTE]", Book.class, (ctx, book) -> {});
+    app.command("many [NOTE] [SEAT...]", Many.class, (ctx, many) -> {});
     Declaration declared = app.program("").declaration();
     var book = declared.getCommands(0);
     assertEquals("book SHOW_ID SEATS [NOTE]", book.getUsage());
@@ -117,10 +123,11 @@ class TypedCommandTest {
     assertRefused("use a record", "a", String.class, Void.class);
     assertRefused("`tiers`: the order", "a", Unordered.class, Void.class);
     assertRefused("@JsonFormat", "a", Formatted.class, Void.class);
+    assertRefused("@JsonInclude", "a", Void.class, Sparse.class);
     assertRefused("Thread has no schema", "a", Void.class, Thread.class);
-    assertRefused("are `SHOW_ID SEATS [NOTE]`", "a B", Book.class, Void.class);
+    assertRefused("are `[NOTE] SHOW_ID SEATS`", "a B", Book.class, Void.class);
     assertRefused("needs brackets", "a B C D", Book.class, Void.class);
-    assertRefused("not a list", "a B... C [D]", Book.class, Void.class);
+    assertRefused("not a list", "a [B] C... D", Book.class, Void.class);
   }
 
   @Test

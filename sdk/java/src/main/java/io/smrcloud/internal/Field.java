@@ -1,5 +1,7 @@
 package io.smrcloud.internal;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonInclude.Include;
 import com.fasterxml.jackson.annotation.JsonValue;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.RecordComponent;
@@ -36,6 +38,9 @@ public record Field(
           "JsonSerialize",
           "JsonTypeInfo",
           "JsonUnwrapped");
+  // All others could leave out a required field.
+  private static final Set<Include> KEEP_VALUES =
+      Set.of(Include.ALWAYS, Include.NON_NULL, Include.NON_ABSENT, Include.USE_DEFAULTS);
 
   /** The fields of a record, in the order of its components. */
   public static List<Field> of(JavaType record) {
@@ -106,11 +111,17 @@ public record Field(
   }
 
   private static void requireSupported(JavaType record, Stream<Annotation> annotations) {
-    Optional<String> found = annotations.map(Field::name).filter(UNSUPPORTED::contains).findFirst();
+    Optional<String> found = annotations.filter(Field::hidesForm).map(Field::name).findFirst();
     if (found.isPresent()) {
       throw new IllegalArgumentException(
           "%s has @%s, so its schema is unknown".formatted(record.toCanonical(), found.get()));
     }
+  }
+
+  private static boolean hidesForm(Annotation annotation) {
+    return annotation instanceof JsonInclude include
+        ? !KEEP_VALUES.contains(include.value())
+        : UNSUPPORTED.contains(name(annotation));
   }
 
   private static String name(Annotation annotation) {
