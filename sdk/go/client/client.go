@@ -146,8 +146,8 @@ func (c *Client) newPost(ctx context.Context, key string, call call) (*http.Requ
 	if key != "" {
 		post.Header.Set("Idempotency-Key", key)
 	}
-	// With GetBody and this header, net/http repeats a request after a lost connection. A restarted gateway
-	// has forgotten the key, and would run the command twice.
+	// With GetBody and this header, net/http repeats a request after a lost connection. The next gateway
+	// may have another client key, and would run the command twice.
 	post.GetBody = nil
 	return post, nil
 }

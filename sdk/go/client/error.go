@@ -5,7 +5,7 @@ import "fmt"
 // Error is a call without a reply. Test for its code with errors.Is(err, client.Unknown).
 type Error struct {
 	Code Code
-	// IdempotencyKey repeats the call safely after [Unknown], as long as the gateway has not restarted.
+	// IdempotencyKey repeats the call safely after [Unknown], at a gateway with the same client key.
 	IdempotencyKey string
 	Err            error
 }

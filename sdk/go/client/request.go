@@ -25,7 +25,7 @@ type Request struct {
 	Words []string
 	// Raw reaches the service unchanged.
 	Raw []byte
-	// IdempotencyKey names the command, which one gateway process runs at most once. The default is random.
+	// IdempotencyKey names the command, which runs at most once while the key is kept. The default is random.
 	IdempotencyKey string
 	// WithoutKey omits the default key. Reads need none, and a gateway has limited room for keys.
 	WithoutKey bool

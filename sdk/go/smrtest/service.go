@@ -78,9 +78,7 @@ func (s *Service) Invoke(verb string, arguments, result any) error {
 	if err != nil {
 		s.t.Fatalf("cannot call %q: %v", verb, err)
 	}
-	if verb == "" || strings.ContainsFunc(verb, unicode.IsSpace) {
-		s.t.Fatalf("the verb %q is not one word", verb)
-	}
+	s.requireWord("verb", verb)
 	reply := s.replyOf([]string{verb, string(object)}, s.exchange(fmt.Sprintf("!named %s %s", verb, object)))
 	if err := refusalIn(reply); err != nil || result == nil {
 		return err
@@ -95,12 +93,10 @@ func (s *Service) Invoke(verb string, arguments, result any) error {
 // It runs the trial, and the migrations or their reverses. After an error, version and state are unchanged.
 func (s *Service) Release(arguments ...string) error {
 	s.t.Helper()
-	line := "!release"
 	for _, argument := range arguments {
-		quoted, _ := jsonvalue.Marshal(argument)
-		line += " " + string(quoted)
+		s.requireWord("argument", argument)
 	}
-	return refusalIn(s.exchange(line).Reply)
+	return refusalIn(s.exchange("!release " + strings.Join(arguments, " ")).Reply)
 }
 
 // Send returns the outcome of a verb and its arguments.
@@ -157,6 +153,13 @@ func (s *Service) replyOf(words []string, outcome Outcome) string {
 		s.t.Fatalf("%q has no reply: %+v; use Send if that is expected", words, outcome)
 	}
 	return outcome.Reply
+}
+
+func (s *Service) requireWord(what, word string) {
+	s.t.Helper()
+	if word == "" || strings.ContainsFunc(word, unicode.IsSpace) {
+		s.t.Fatalf("the %s %q is not one word", what, word)
+	}
 }
 
 func refusalIn(reply string) error {

@@ -63,6 +63,11 @@ final class Schemas {
         || type.isArrayType() && !type.hasRawClass(byte[].class) && !type.hasRawClass(char[].class);
   }
 
+  /** Holds for {@code anyOf}, which is only used for null, and for the schema of any value. */
+  static boolean allowsNull(JsonNode schema) {
+    return !schema.has("type") && !schema.has("$ref") && !schema.has("enum");
+  }
+
   /** The definitions as JSON text. */
   Map<String, String> named() {
     Map<String, String> named = new TreeMap<>();

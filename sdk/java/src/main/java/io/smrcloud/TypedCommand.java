@@ -100,7 +100,7 @@ final class TypedCommand<A, R> implements Program.Code {
   /** Java allows null everywhere, but the schema has promised clients where it occurs. */
   private void requireValues(JsonNode value, JsonNode schema, String path) {
     if (value.isNull() || value.isMissingNode()) {
-      if (schema.has("type") || schema.has("$ref") || schema.has("enum")) {
+      if (!Schemas.allowsNull(schema)) {
         throw new IllegalStateException(
             "`" + path + "` is null; give it a value, or declare it Optional or @Nullable");
       }

@@ -18,7 +18,7 @@ public sealed class CallException extends Exception permits RefusedException {
     return code;
   }
 
-  /** With this key, the same gateway process runs a repeated command at most once. */
+  /** With this key, gateways with one client key run a repeated command at most once. */
   public String idempotencyKey() {
     return idempotencyKey;
   }

@@ -57,8 +57,8 @@ public final class Client {
 
   /**
    * Sends a request. Repeats it while the gateway is busy, not before its {@code Retry-After}, and
-   * until the deadline. Never repeats it after a lost connection: a restarted gateway has forgotten
-   * the idempotency key.
+   * until the deadline. Never repeats it after a lost connection: the next gateway may have another
+   * client key.
    *
    * @throws RefusedException if the reply begins with {@code error: }
    * @throws CallException if there is no reply

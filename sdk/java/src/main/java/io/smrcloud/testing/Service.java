@@ -95,7 +95,7 @@ public final class Service implements AutoCloseable {
    * @throws Refusal if the release fails; version and state are unchanged then
    */
   public void release(String... arguments) {
-    var words = Stream.of(arguments).map(JsonMapper.shared()::writeValueAsString);
+    var words = Stream.of(arguments).map(Service::word);
     accepted(exchange("!release " + words.collect(Collectors.joining(" "))).reply());
   }
 
@@ -147,11 +147,15 @@ public final class Service implements AutoCloseable {
   }
 
   private byte[] named(String verb, Object arguments) {
-    if (!verb.matches("\\S+")) {
-      throw new IllegalArgumentException("the verb `" + verb + "` is not one word");
-    }
-    String command = verb + " " + Json.arguments(arguments);
+    String command = word(verb) + " " + Json.arguments(arguments);
     return accepted(reply(command, exchange("!named " + command))).getBytes(UTF_8);
+  }
+
+  private static String word(String text) {
+    if (!text.matches("(?U)\\S+")) {
+      throw new IllegalArgumentException("`" + text + "` is not one word");
+    }
+    return text;
   }
 
   private static String reply(String command, Outcome outcome) {
