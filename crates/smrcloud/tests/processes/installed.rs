@@ -66,6 +66,7 @@ fn develop(project: &Project, source: &str, began: Instant) {
     assert_eq!(curl("take"), r#"{"count":0}"#);
     assert!(curl("take").contains("just 0 left"));
     assert!(dev.interrupt());
+    project.edit(source, "just ", "only ");
 }
 
 #[test]

@@ -61,8 +61,7 @@ const SEATS: u64 = 9999;
 fn extended_ten_releases_and_rollbacks_under_load_change_no_acknowledged_booking() {
     let project = boxoffice();
     project.run("pip install annotated-types==0.6.0; cp -R app version-1");
-    let mut up = project.start("smrcloud up boxoffice.toml --json");
-    up.until(r#""event":"ready""#);
+    let _service = Detached::up(&project);
     let gateway = project.start("smrcloud gateway boxoffice --json --listen 127.0.0.1:0");
     let address = &gateway.address();
     project
@@ -97,6 +96,7 @@ fn extended_ten_releases_and_rollbacks_under_load_change_no_acknowledged_booking
         for (index, (change, has_customers)) in changes.iter().enumerate() {
             continues();
             let before = status()["replicas"][0]["program"].clone();
+            println!("{change}");
             project.run(change);
             assert_ne!(status()["replicas"][0]["program"], before, "{change}");
             project.run(&format!("kill -9 {}", status()["replicas"][index % 3]["pid"]));
@@ -122,7 +122,22 @@ fn extended_ten_releases_and_rollbacks_under_load_change_no_acknowledged_booking
         assert_eq!(call(address, "hold", &json!({ "show": facts[0], "seats": facts[1] })), None);
     }
     println!("{} acknowledged bookings are unchanged", booked.len());
-    assert!(up.interrupt());
+}
+
+/// The service with a supervisor in the background. One in a terminal would end at the first release.
+struct Detached<'a>(&'a Project);
+
+impl Detached<'_> {
+    fn up(project: &Project) -> Detached<'_> {
+        project.run("smrcloud up boxoffice.toml --detach");
+        Detached(project)
+    }
+}
+
+impl Drop for Detached<'_> {
+    fn drop(&mut self) {
+        self.0.output("smrcloud down boxoffice --erase");
+    }
 }
 
 /// Ends the customers also after a panic.
