@@ -57,6 +57,13 @@ fn a_key_executes_once_while_machines_fail() {
 }
 
 #[test]
+#[ignore = "runs many seeds; .ci/full runs it"]
+fn extended_a_key_executes_once_with_many_seeds() {
+    let protocols = [Paxos, Pbft, Minbft, Ebawa].into_iter().cycle();
+    (5..100).zip(protocols).for_each(|(seed, protocol)| keys_execute_once(seed, protocol));
+}
+
+#[test]
 fn replicas_agree_on_the_keys_that_a_full_room_refuses() {
     for (seed, protocol) in (1..).zip([Paxos, Pbft]) {
         let mut setting = Setting { value_bytes: 300, ..setting(protocol) };

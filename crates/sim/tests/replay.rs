@@ -8,6 +8,7 @@ use smr_replica::config::IDLE_MS;
 use smr_replica::witness::{Accepted, DifferenceKind};
 use smr_replica::{Config, Phase, Version};
 use smr_sim::check::linear;
+use smr_sim::history::{Ask, Op};
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
@@ -248,6 +249,45 @@ fn a_verdict_voids_the_digest_of_a_result_that_it_corrects() {
         service.has_kept_its_history();
         assert_eq!(service.world.status(3).heals, 0, "{}", service.what);
     }
+}
+
+/// A service whose only `put` is in the returned slot. Only the slot of a restart certificate has ended its
+/// scheduler round. Replica 0 has just executed both, and their state is not stable yet.
+fn ended_by_a_restart_certificate(protocol: ProtocolName) -> (Service, Slot) {
+    let mut service = Service::new(Setting { commands: 0, ..setting(protocol, 1) }, 1);
+    // In an empty store, a `put` takes a second lock, and so needs a second round.
+    service.world.ask(0, Ask::Kv("a".into(), Op::Put("1".into())));
+    service.step_until(|world| world.observer().last_put() > Slot(0));
+    let slot = service.world.observer().last_put();
+    service.all.iter().for_each(|machine| service.world.restart_with_code(*machine, None));
+    service.step_until(|world| world.status(0).sealed == Some(slot));
+    assert!(service.world.status(0).executed < slot, "{}: the round waits", service.what);
+    service.step_until(|world| world.status(0).executed > slot);
+    (service, slot)
+}
+
+#[test]
+fn a_replay_that_waits_for_the_slot_of_a_restart_certificate_does_not_differ() {
+    for protocol in [ProtocolName::Minbft, ProtocolName::Ebawa] {
+        for restarted in [&[0][..], &[0, 1, 2]] {
+            let (mut service, slot) = ended_by_a_restart_certificate(protocol);
+            service.restart(restarted, None);
+            service.step_until(|world| {
+                assert_eq!(world.status(0).replay_differs, None, "{protocol}, {restarted:?}");
+                world.status(0).stable > slot
+            });
+            service.has_kept_its_history();
+        }
+    }
+}
+
+#[test]
+fn a_slot_that_waits_for_a_restart_certificate_is_compared_when_it_ends() {
+    let (mut service, slot) = ended_by_a_restart_certificate(ProtocolName::Minbft);
+    service.restart(&service.all.clone(), Some(&(slot..=slot)));
+    service.step_until(|world| world.status(0).replay_differs.is_some());
+    let difference = service.world.status(0).replay_differs.expect("it differs");
+    assert_eq!((difference.slot, difference.kind), (slot, DifferenceKind::Result));
 }
 
 #[test]

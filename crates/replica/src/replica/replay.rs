@@ -32,7 +32,7 @@ use crate::state::programs::Right;
 use crate::witness::{Accepted, Difference, DifferenceKind, Witness, abridged};
 
 /// Periods of `repeat_ms` after which a starving replay differs. The log has all slots that the earlier
-/// execution needed, so only code that takes other locks waits for more.
+/// execution needed, except that of a restart certificate. Only code that takes other locks needs more.
 const STARVING_PERIODS_MAX: u8 = 2;
 
 #[derive(Clone, Debug, Default)]
@@ -213,6 +213,10 @@ impl Replica {
 
     /// Falls silent. Only a further slot could end the replay, and this replica must not vote for one.
     fn on_replay_starved(&mut self) {
+        // A sealed replica has no vote, and compares these slots when the certificate has ended them again.
+        if self.awaits_restart_slot() {
+            return self.end_replay();
+        }
         let slots: Vec<Slot> = self.executing.keys().copied().collect();
         let differs = slots.into_iter().any(|slot| self.stalls_replay(slot, ""));
         // Without a vote, the replica follows the log while it differs.

@@ -125,6 +125,12 @@ impl Replica {
         self.begin_checkpoint(slot);
     }
 
+    /// Whether a restart certificate takes the next slot. The disk has only its digest, so a replay cannot
+    /// execute that slot until the administrator sends the certificate again.
+    pub(super) fn awaits_restart_slot(&self) -> bool {
+        self.engine.status().sealed.is_some_and(|seal| seal.order.is_some() && seal.slot == self.system.slot)
+    }
+
     /// Checks the records on disk for a seal. A replica that sealed its configuration must not vote in it.
     pub(super) fn found_end(&mut self, records: &[Record]) {
         self.local.votes &= !records.iter().any(|record| matches!(record, Record::Sealed(_)));
