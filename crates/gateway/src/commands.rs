@@ -3,6 +3,7 @@
 //! The gateway keeps no declarations, so a release cannot outdate them. The service checks each call, and the
 //! mark of [`smr_commands::form`] keeps it from any code that has not declared its verb.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,9 +13,9 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
+use serde::de::IgnoredAny;
 use smr_app::declared::UNDECLARED;
 use smr_commands::form::{self, NO_SUCH_VERB, WRONG_ARGUMENT, WRONG_ARGUMENTS};
-use smr_commands::json::Json;
 use smr_wire::client::ERROR_PREFIX;
 
 use crate::error::{Code, Error};
@@ -65,16 +66,18 @@ async fn ask(gateway: &Arc<Gateway>, call: Call) -> Result<Vec<u8>, Error> {
     accepted(gateway.call(Call { deadline, ..call }).await?.reply)
 }
 
-/// The arguments get their stored form, so that a repeat is the same command however its JSON is written.
+/// The body is only scanned: as a tree, or with its numbers written out, it could take 100 times its size.
 fn named(verb: &str, body: &[u8]) -> Result<Vec<u8>, Error> {
     // The service would read such a path as a verb with arguments.
     if verb.contains(char::is_whitespace) {
         return Err(Code::NotFound.because(NO_SUCH_VERB));
     }
-    match Json::parse(if body.is_empty() { b"{}" } else { body }) {
-        Ok(object @ Json::Object(_)) => Ok(form::named(verb, &object.to_string())),
+    let wrong = |why: &dyn Display| Code::Invalid.because(format!("{WRONG_ARGUMENTS}: {why}"));
+    let object = str::from_utf8(if body.is_empty() { b"{}" } else { body }).map_err(|error| wrong(&error))?;
+    match serde_json::from_str(object) {
+        Ok(IgnoredAny) if object.trim_start().starts_with('{') => Ok(form::named(verb, object)),
         Ok(_) => Err(Code::Invalid.because(WRONG_ARGUMENTS)),
-        Err(error) => Err(Code::Invalid.because(format!("{WRONG_ARGUMENTS}: {error}"))),
+        Err(error) => Err(wrong(&error)),
     }
 }
 
@@ -92,7 +95,7 @@ fn accepted(reply: Vec<u8>) -> Result<Vec<u8>, Error> {
     };
     let code = if reply == UNDECLARED || reason == NO_SUCH_VERB {
         Code::NotFound
-    } else if reason.starts_with(WRONG_ARGUMENT) {
+    } else if reason.starts_with(WRONG_ARGUMENT) || reason == WRONG_ARGUMENTS {
         Code::Invalid
     } else {
         Code::Refused
@@ -105,8 +108,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_arguments_give_equal_commands_and_a_path_adds_no_argument() {
-        assert_eq!(named("a", br#" {"y": 2.0, "x": 1e30} "#), named("a", br#"{"x":1E+30,"y":2}"#));
+    fn the_body_is_passed_as_it_is_and_a_path_adds_no_argument() {
+        let object = r#" {"y": 2.0, "x": 1e4095} "#;
+        assert_eq!(named("a", object.as_bytes()), Ok(form::named("a", object)));
         assert_eq!(named("a", b""), Ok(form::named("a", "{}")));
         for wrong in ["[]", "null", "{", " "] {
             assert_eq!(named("a", wrong.as_bytes()).unwrap_err().code, Code::Invalid, "{wrong}");
@@ -127,6 +131,7 @@ mod tests {
         let code = |reason: &str| accepted(format!("error: {reason}").into()).unwrap_err().code;
         let codes = [NO_SUCH_VERB, &form::wrong_argument("a", "no"), "sold out"].map(code);
         assert_eq!(codes, [Code::NotFound, Code::Invalid, Code::Refused]);
+        assert_eq!(code(WRONG_ARGUMENTS), Code::Invalid);
         assert_eq!(accepted(UNDECLARED.to_vec()).unwrap_err().code, Code::NotFound);
         assert!(accepted(br#""error: a text""#.to_vec()).is_ok());
     }
