@@ -47,9 +47,8 @@ pub trait Application: Send + Sync + 'static {
         async move { commands.execute(self, ctx, command).await }
     }
 
-    /// The declared commands, if the application has them; see `smr::Commands`. It then must not implement
-    /// [`Application::execute`], and needs neither [`Application::only_reads`] nor
-    /// [`Application::frees_space`].
+    /// The declared commands, if the application has them; see `smr::Commands`. The host then calls none of
+    /// [`Application::execute`], [`Application::only_reads`] and [`Application::frees_space`].
     fn commands(&self) -> Option<&dyn Declared<Self>> {
         None
     }

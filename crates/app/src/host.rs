@@ -795,7 +795,7 @@ impl<A: Application> Inner<A> {
             let context = Context::hosted(*caller, now, place.clone(), surroundings);
             match atomic {
                 Some(atomic) => atomic.execute(&*application, &context, &activity).await,
-                None => watched(&activity, application.execute(&context, command)).await,
+                None => watched(&activity, declared::execute(&*application, &context, command)).await,
             };
         })
         .await;
@@ -851,7 +851,12 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
     let mut is_refused = false;
     let run = async {
         is_refused = !allowed.includes(&*application, &context, command);
-        if is_refused { Vec::new() } else { application.execute(&context, command).await }
+        // As `declared::execute`, whose future would cost each command instructions.
+        match application.commands() {
+            _ if is_refused => Vec::new(),
+            Some(all) => all.execute(&application, &context, command).await,
+            None => application.execute(&context, command).await,
+        }
     };
     let reply = watched(&activity, run).await;
     if is_refused { Err(CommandFault::ReadsOnly) } else { Ok(reply) }

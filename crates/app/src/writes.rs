@@ -26,6 +26,8 @@ struct Inner {
     writes: Mutex<Vec<Write>>,
     /// Whether the command tried to read an entry on which replicas differ.
     met_differing: AtomicBool,
+    /// Whether its reply stands for an exception.
+    has_raised: AtomicBool,
     /// Why the command has failed. It is local, so replicas do not compare it.
     failure: OnceLock<String>,
 }
@@ -48,6 +50,10 @@ impl Writes {
 
     pub(crate) fn failure(&self) -> Option<&str> {
         self.0.failure.get().map(String::as_str)
+    }
+
+    pub(crate) fn has_raised(&self) -> bool {
+        self.0.has_raised.load(Ordering::Relaxed)
     }
 
     pub(crate) fn met_differing(&self) -> bool {
@@ -85,6 +91,15 @@ pub(crate) fn note_unreadable() {
     RUNNING.with_borrow(|writes| {
         if let Some(Writes(inner)) = writes {
             inner.met_differing.store(true, Ordering::Relaxed);
+        }
+    });
+}
+
+/// Notes that the reply of the running command stands for an exception.
+pub(crate) fn note_raised() {
+    RUNNING.with_borrow(|writes| {
+        if let Some(Writes(inner)) = writes {
+            inner.has_raised.store(true, Ordering::Relaxed);
         }
     });
 }

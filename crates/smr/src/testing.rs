@@ -346,7 +346,9 @@ pub enum Reply {
 impl Reply {
     fn of(outcome: Option<CommandOutcome>) -> Reply {
         match outcome {
-            Some(CommandOutcome::Answer(bytes)) => Reply::Answer(bytes),
+            Some(CommandOutcome::Answer(bytes)) => {
+                smr_app::declared::decode(bytes).map_or_else(Reply::Fault, Reply::Answer)
+            }
             Some(CommandOutcome::Fault(fault)) => Reply::Fault(fault.to_string()),
             None => Reply::Waits,
         }

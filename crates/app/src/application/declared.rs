@@ -6,6 +6,7 @@
 //!   never gets it, so a gateway can send it to any service.
 //! - A reply of [`raised`] stands for a fault. [`CommandFault`](crate::CommandFault) has no room for the type
 //!   of an exception. As a refusal it is undone, compared and stored; the replica turns it into the fault.
+//!   The host escapes any other reply with the same beginning, and [`decode`] restores it.
 
 use std::pin::Pin;
 
@@ -19,6 +20,9 @@ pub const UNDECLARED: &[u8] = b"error: the application declares no commands";
 
 /// The beginning of a reply of [`raised`].
 const RAISED: &[u8] = b"error: \xffsmrcloud\xff";
+
+/// Follows [`RAISED`] in an ordinary reply. No type of an exception contains it.
+const ESCAPE: u8 = b' ';
 
 /// The beginning of the text of a fault.
 const FAILED: &str = "the application failed at this command: ";
@@ -65,10 +69,43 @@ impl Origin {
     }
 }
 
-/// The reply of a command that has raised an exception of this type. `None` if it is no plain name.
+/// Notes that the running command has raised an exception of this type, and returns the reply with which it
+/// must end. `None` if the type is no plain name.
 #[must_use]
 pub fn raised(exception: &str) -> Option<Vec<u8>> {
-    is_plain(exception.as_bytes()).then(|| [RAISED, exception.as_bytes()].concat())
+    is_plain(exception.as_bytes()).then(|| {
+        crate::writes::note_raised();
+        [RAISED, exception.as_bytes()].concat()
+    })
+}
+
+/// Whether an ordinary `reply` needs [`escape`].
+#[inline]
+pub(crate) fn looks_raised(reply: &[u8]) -> bool {
+    reply.starts_with(RAISED)
+}
+
+#[cold]
+pub(crate) fn escape(reply: &mut Vec<u8>) {
+    reply.insert(RAISED.len(), ESCAPE);
+}
+
+/// The bytes of the application in a reply of the host, from version 10 on.
+///
+/// # Errors
+/// The text of the fault for which the reply stands.
+#[inline]
+pub fn decode(reply: Vec<u8>) -> Result<Vec<u8>, String> {
+    if looks_raised(&reply) { decode_marked(reply) } else { Ok(reply) }
+}
+
+#[cold]
+fn decode_marked(mut reply: Vec<u8>) -> Result<Vec<u8>, String> {
+    if reply.get(RAISED.len()) == Some(&ESCAPE) {
+        reply.remove(RAISED.len());
+        return Ok(reply);
+    }
+    fault_in(&reply).map_or(Ok(reply), Err)
 }
 
 /// The text of the fault for which `reply` stands.
@@ -97,6 +134,15 @@ fn is_plain(name: &[u8]) -> bool {
 /// Whether the host answers a client's `command` with [`UNDECLARED`].
 pub(crate) fn is_undeclared(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
     application.commands().is_none() && command.starts_with(MARK) && ctx.has_rules_of_0_3_0()
+}
+
+/// Declarations take precedence, as in [`only_reads`]. Otherwise a command could pass as one that only reads,
+/// and then reach code that writes.
+pub(crate) async fn execute(application: &impl Application, ctx: &Context, command: &[u8]) -> Vec<u8> {
+    match application.commands() {
+        Some(all) => all.execute(application, ctx, command).await,
+        None => application.execute(ctx, command).await,
+    }
 }
 
 pub(crate) fn only_reads(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {

@@ -66,7 +66,7 @@ impl Atomic {
             } else {
                 Access::Write
             };
-            let run = application.execute(context, command);
+            let run = declared::execute(application, context, command);
             Some((access, Transaction::attempt(access, context.now(), run).await))
         };
         Box::pin(async move {

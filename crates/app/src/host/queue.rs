@@ -34,7 +34,7 @@ use super::{
     CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, JsonNumbers, Rulings,
     SlotRules, SlotWork, Strategy, WhichCommand,
 };
-use crate::application::Place;
+use crate::application::{Place, declared};
 use crate::state::{Chunk, Stored};
 use crate::writes::last;
 use open::{OpenSlot, Part};
@@ -257,6 +257,12 @@ impl ExecutionQueue {
             if let Some(activity) = activity {
                 if let Some(fault) = activity.fault() {
                     outcome = CommandOutcome::Fault(fault);
+                } else if let CommandOutcome::Answer(reply) = &mut outcome
+                    && declared::looks_raised(reply)
+                    && !activity.writes().has_raised()
+                    && self.open[index].json_numbers == JsonNumbers::Exact
+                {
+                    declared::escape(reply);
                 }
                 activity.note_outcome(&outcome);
                 self.meter.iter().for_each(|meter| activity.report(&**meter, &outcome));

@@ -1,6 +1,7 @@
 //! The application and the builders that the tests of the host share.
 
 mod deadlines;
+mod declared;
 mod determinism;
 mod migrations;
 mod reads;

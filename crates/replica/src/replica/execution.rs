@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use smr_app::declared::fault_in;
+use smr_app::declared::decode;
 use smr_app::reply_room::ReplyRoom;
 use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork};
 use smr_consensus::batch::{EntryBody, SystemEntry};
@@ -409,10 +409,8 @@ impl Commands {
 
 fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
     match outcome {
-        CommandOutcome::Answer(bytes) => match fault_in(&bytes) {
-            Some(fault) if version >= Version::V0_3_0 => Outcome::Fault(fault),
-            _ => Outcome::Answer(bytes),
-        },
+        CommandOutcome::Answer(bytes) if version < Version::V0_3_0 => Outcome::Answer(bytes),
+        CommandOutcome::Answer(bytes) => decode(bytes).map_or_else(Outcome::Fault, Outcome::Answer),
         CommandOutcome::Fault(fault) => Outcome::Fault(fault.to_string()),
     }
 }

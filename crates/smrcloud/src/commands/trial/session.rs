@@ -1,7 +1,7 @@
 //! Carries out the actions of `smrcloud try`, and words their results.
 
 use serde::Serialize;
-use smr_app::declared::fault_in;
+use smr_app::declared::decode;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
 use smr_remote::Launch;
@@ -134,9 +134,9 @@ impl Reply {
     fn of(outcome: Option<CommandOutcome>) -> Reply {
         let none = Reply::default();
         match outcome {
-            Some(CommandOutcome::Answer(bytes)) => match fault_in(&bytes) {
-                None => Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none },
-                fault => Reply { fault, ..none },
+            Some(CommandOutcome::Answer(bytes)) => match decode(bytes) {
+                Ok(bytes) => Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none },
+                Err(fault) => Reply { fault: Some(fault), ..none },
             },
             // All clients of a trial may write.
             Some(CommandOutcome::Fault(CommandFault::ReadsOnly)) => {
