@@ -17,8 +17,8 @@ import (
 // The usage is the verb. As words, required fields then precede optional ones, in the order of the struct.
 // To let a last slice take all remaining words, give a word for each field, in order: "tag SLOT WORD...".
 //
-// The result is JSON, in which a nil slice or map is an empty one. But a string is the reply itself, and
-// struct{} gives [OK].
+// The result is JSON, in which a nil slice or map is an empty one. But a string is the reply itself, unless
+// it begins with "error: ", and struct{} gives [OK].
 //
 // The tag `description:"..."` documents a field. A type with the method JSONSchema() string states its own
 // schema, such as `{"enum": ["stalls", "circle"]}`. Handle panics if a type has no JSON form.
@@ -96,7 +96,10 @@ func (c *Command) editable() *pb.Command {
 func endWith[R any](result *R) (*pb.Step, error) {
 	switch result := any(result).(type) {
 	case *string:
-		return replyWith([]byte(*result)), nil
+		// As a reply, such a text would be a refusal.
+		if !strings.HasPrefix(*result, "error: ") {
+			return replyWith([]byte(*result)), nil
+		}
 	case *struct{}:
 		return replyWith([]byte(OK)), nil
 	}

@@ -166,7 +166,11 @@ func TestAnArgumentThatDoesNotDecodeIsRefusedByItsPath(t *testing.T) {
 
 func TestValuesBecomeWords(t *testing.T) {
 	var absent *int
-	got := Words("a", "<b c>", tier("stalls"), absent, 2.5, []seat(nil), booking{Note: new("<")}, absent)
+	values := []any{"<b c>", tier("stalls"), absent, 2.5, []seat(nil), booking{Note: new("<")}, absent}
+	got, jsonWords := encodeValues("a", values)
+	if want := []uint32{3, 4, 5, 6}; !slices.Equal(jsonWords, want) {
+		t.Errorf("the words %v are JSON, want %v", jsonWords, want)
+	}
 	want := []string{"a", "<b c>", "stalls", "null", "2.5", "[]", `{"note":"<","seats":[],"showId":0}`}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

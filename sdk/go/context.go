@@ -38,26 +38,37 @@ func (c *Context) Caller() [32]byte {
 	return [32]byte(c.start().Caller)
 }
 
-// Spawn starts another command of the same client, whose reply is dropped. [Words] gives the words for
-// arguments that are not text.
+// Spawn starts another command of the same client, whose reply is dropped.
 func (c *Context) Spawn(words ...string) {
-	c.spawn(words, nil)
+	c.spawn(&pb.Spawn{Words: encodeWords(words)})
 }
 
 // After is [Context.Spawn] after a delay of agreed time, in whole milliseconds.
 func (c *Context) After(delay time.Duration, words ...string) {
-	c.spawn(words, new(milliseconds("delay", delay)))
+	c.spawn(&pb.Spawn{Words: encodeWords(words), DelayMs: new(milliseconds("delay", delay))})
 }
 
-func (c *Context) spawn(words []string, delayMs *uint64) {
-	spawn := &pb.Spawn{Words: encodeWords(words), DelayMs: delayMs}
+// SpawnValues is [Context.Spawn] with arguments of any type that has a JSON form. Nil pointers at the end
+// stand for optional arguments that are not given.
+func (c *Context) SpawnValues(verb string, arguments ...any) {
+	words, jsonWords := encodeValues(verb, arguments)
+	c.spawn(&pb.Spawn{Words: words, JsonWords: jsonWords})
+}
+
+// AfterValues is [Context.After] with arguments as for [Context.SpawnValues].
+func (c *Context) AfterValues(delay time.Duration, verb string, arguments ...any) {
+	words, jsonWords := encodeValues(verb, arguments)
+	c.spawn(&pb.Spawn{Words: words, JsonWords: jsonWords, DelayMs: new(milliseconds("delay", delay))})
+}
+
+func (c *Context) spawn(spawn *pb.Spawn) {
 	c.run.Record(&pb.Operation{Operation: &pb.Operation_Spawn{Spawn: spawn}})
 }
 
-// Words returns a command for [Context.Spawn], [Context.After] and [Context.SetTimer]. An argument whose JSON
-// form is a string becomes that text, and any other its JSON. Nil pointers at the end are left out.
-func Words(verb string, arguments ...any) []string {
-	words, given := []string{verb}, 1
+// encodeValues writes an argument whose JSON form is a string as that text, and any other as its JSON.
+func encodeValues(verb string, arguments []any) (words []string, jsonWords []uint32) {
+	words = []string{verb}
+	given := 1
 	for i, argument := range arguments {
 		encoded, err := jsonvalue.Marshal(argument)
 		if err != nil {
@@ -69,10 +80,12 @@ func Words(verb string, arguments ...any) []string {
 		}
 		if encoded[0] == '"' {
 			_ = json.Unmarshal(encoded, &word)
+		} else {
+			jsonWords = append(jsonWords, uint32(len(words)))
 		}
 		words = append(words, word)
 	}
-	return words[:given]
+	return encodeWords(words[:given]), jsonWords[:len(jsonWords)-(len(words)-given)]
 }
 
 func encodeWords(words []string) []string {

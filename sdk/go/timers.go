@@ -15,11 +15,12 @@ type Timer struct {
 	Words []string
 }
 
-// SetTimer is [Context.After] under a name of 1 to 1,024 bytes, which all commands share. It replaces the
-// timer with that name, if there is one.
-func (c *Context) SetTimer(name string, delay time.Duration, words ...string) {
+// SetTimer is [Context.AfterValues] under a name of 1 to 1,024 bytes, which all commands share. It replaces
+// the timer with that name, if there is one.
+func (c *Context) SetTimer(name string, delay time.Duration, verb string, arguments ...any) {
 	requireText("name of a timer", name)
-	timer := &pb.SetTimer{Name: name, Words: encodeWords(words), DelayMs: milliseconds("delay", delay)}
+	words, jsonWords := encodeValues(verb, arguments)
+	timer := &pb.SetTimer{Name: name, Words: words, JsonWords: jsonWords, DelayMs: milliseconds("delay", delay)}
 	c.run.Record(&pb.Operation{Operation: &pb.Operation_SetTimer{SetTimer: timer}})
 }
 

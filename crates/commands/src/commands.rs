@@ -1,6 +1,6 @@
 //! Finds the handler of a command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::Context;
 use smr_app::declared::{MARK, Origin};
@@ -167,6 +167,17 @@ impl Commands {
     /// The reason for which it would be refused.
     pub fn check(&self, command: &[u8], origin: Origin) -> Result<(), String> {
         self.read(command, origin.into()).map(drop)
+    }
+
+    /// Keeps the texts of a further command from being read as JSON, such as `null` for a parameter that
+    /// takes text or null. All of its `words` are texts, except those with the indexes `json_words`.
+    pub fn quote_texts(&self, words: &mut [String], json_words: &[u32]) {
+        let Some((name, arguments)) = words.split_first_mut() else { return };
+        let Some(verb) = self.verbs.get(name).filter(|verb| verb.is_typed()) else { return };
+        let values: BTreeSet<usize> = json_words.iter().map(|index| *index as usize).collect();
+        let texts =
+            arguments.iter_mut().enumerate().filter(|(position, _)| !values.contains(&(position + 1)));
+        verb.quote_texts(texts, &self.schemas);
     }
 
     fn verb(&self, name: &[u8], rules: Rules) -> Option<&Verb> {

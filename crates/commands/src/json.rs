@@ -24,7 +24,7 @@ pub fn canonical(text: &[u8], numbers: JsonNumbers) -> Result<Vec<u8>, Error> {
     if numbers == JsonNumbers::Rounded {
         return rewrite(text, Rounded);
     }
-    let (indexed, exact) = Exact::extract(text)?;
+    let (indexed, exact) = Exact::extract(text, &mut NumberBytes::default())?;
     rewrite(&indexed, exact)
 }
 
@@ -36,15 +36,25 @@ fn rewrite(text: &[u8], numbers: impl Formatter) -> Result<Vec<u8>, Error> {
     Ok(stored)
 }
 
+/// The bytes of all numbers read so far, in their stored form. Exponents let a short text take any amount of
+/// memory.
+#[derive(Default)]
+pub(crate) struct NumberBytes(usize);
+
+impl NumberBytes {
+    pub(crate) fn exceed_limit(&self) -> bool {
+        self.0 > VALUE_BYTES_MAX
+    }
+}
+
 /// The numbers of a text, in their stored form. They bypass `serde_json`, which would round them. Its feature
 /// `arbitrary_precision` would apply to the whole program, and to [`Rounded`] too.
 struct Exact(Vec<String>);
 
 impl Exact {
     /// Returns `text` with the index of each number in its place, and the numbers.
-    fn extract(mut text: &[u8]) -> Result<(Vec<u8>, Exact), Error> {
+    fn extract(mut text: &[u8], bytes: &mut NumberBytes) -> Result<(Vec<u8>, Exact), Error> {
         let (mut indexed, mut numbers) = (Vec::with_capacity(text.len()), Vec::new());
-        let mut bytes = 0;
         while let Some(first) = text.first() {
             let is_number = matches!(first, b'-' | b'0'..=b'9');
             let token;
@@ -54,9 +64,8 @@ impl Exact {
                 continue;
             }
             let number = number::canonical(token).map_err(Error::custom)?;
-            // Exponents let a short text take any amount of memory.
-            bytes += number.len();
-            if bytes > VALUE_BYTES_MAX {
+            bytes.0 += number.len();
+            if bytes.exceed_limit() {
                 return Err(Error::custom(format!("its numbers take more than {VALUE_BYTES_MAX} bytes")));
             }
             write!(indexed, "{}", numbers.len()).map_err(Error::io)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::declaration::{Command, Parameter};
 use crate::form::wrong_argument;
-use crate::json::Json;
+use crate::json::{Json, NumberBytes};
 use crate::schema::{Check, Mismatch, Reason, Schemas, Step, Types};
 
 /// A declared command, checked.
@@ -109,19 +109,41 @@ impl Verb {
             return Ok(Arguments::Words(words));
         }
         let (mut check, mut words, mut fields) = (Check::new(schemas), words.into_iter(), BTreeMap::new());
+        let mut numbers = NumberBytes::default();
         for input in &self.inputs {
             let value = if input.argument.repeats {
                 let item = |(index, word)| {
-                    input.read(word, &mut check).map_err(|wrong| wrong.within(Step::Item(index)))
+                    input
+                        .read(word, &mut check, &mut numbers)
+                        .map_err(|wrong| wrong.within(Step::Item(index)))
                 };
                 words.by_ref().enumerate().map(item).collect::<Result<_, _>>().map(Json::Array)
             } else {
                 let Some(word) = words.next() else { continue };
-                input.read(word, &mut check)
+                input.read(word, &mut check, &mut numbers)
             };
             fields.insert(input.argument.name.clone(), value.map_err(|wrong| input.refusal(wrong))?);
         }
         Ok(Arguments::Typed(Json::Object(fields).to_string()))
+    }
+
+    /// Writes a text as a JSON string if it fits its parameter, but would be read as another value.
+    pub(crate) fn quote_texts<'a>(
+        &self,
+        texts: impl Iterator<Item = (usize, &'a mut String)>,
+        schemas: &Schemas,
+    ) {
+        let (mut check, mut numbers) = (Check::new(schemas), NumberBytes::default());
+        for (position, word) in texts {
+            let input = self.inputs.get(position).or(self.inputs.last());
+            let Some(input) = input.filter(|input| input.types != Types::TEXT) else { continue };
+            let text = Json::String(word.clone());
+            if Check::new(schemas).value(&input.schema, &text).is_ok()
+                && input.read(word.clone(), &mut check, &mut numbers).as_ref() != Ok(&text)
+            {
+                *word = text.to_string();
+            }
+        }
     }
 
     /// The arguments that these fields of an object mean.
@@ -173,8 +195,18 @@ impl Input {
     }
 
     /// The value of a word: JSON, unless the parameter takes only text, or only the text fits.
-    fn read<'a>(&'a self, word: String, check: &mut Check<'a>) -> Result<Json, Mismatch<'a>> {
-        let parsed = (self.types != Types::TEXT).then(|| Json::parse(word.as_bytes()).ok()).flatten();
+    fn read<'a>(
+        &'a self,
+        word: String,
+        check: &mut Check<'a>,
+        numbers: &mut NumberBytes,
+    ) -> Result<Json, Mismatch<'a>> {
+        let parsed = (self.types != Types::TEXT)
+            .then(|| Json::parse_counting(word.as_bytes(), numbers).ok())
+            .flatten();
+        if numbers.exceed_limit() {
+            return Err(Reason::TooComplex.into());
+        }
         let looks_like_json = word.starts_with(['{', '[']);
         let text = Json::String(word);
         let mut fitting = |value| check.value(&self.schema, &value).map(|()| value);

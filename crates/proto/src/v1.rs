@@ -470,6 +470,9 @@ pub struct Spawn {
     /// After this much agreed time. Without it, at once.
     #[prost(uint64, optional, tag = "2")]
     pub delay_ms: ::core::option::Option<u64>,
+    /// The indexes of the words that are written as JSON. Another word stays text if its parameter takes it.
+    #[prost(uint32, repeated, tag = "3")]
+    pub json_words: ::prost::alloc::vec::Vec<u32>,
 }
 /// As Spawn with a delay, under a name that all commands of the service share.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -481,6 +484,8 @@ pub struct SetTimer {
     pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "3")]
     pub delay_ms: u64,
+    #[prost(uint32, repeated, tag = "4")]
+    pub json_words: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListTimers {

@@ -116,8 +116,8 @@ impl<'a> Run<'a> {
         let mut result = v1::Result::default();
         match (operation, container) {
             (Operation::Spawn(spawn), _) => self.spawn(spawn).await?,
-            (Operation::SetTimer(SetTimer { name, words, delay_ms }), _) => {
-                self.ctx.set_timer(&name, delay_ms, self.command(&words)?).await?;
+            (Operation::SetTimer(SetTimer { name, words, delay_ms, json_words }), _) => {
+                self.ctx.set_timer(&name, delay_ms, self.command(words, &json_words)?).await?;
             }
             (Operation::CancelTimer(name), _) => {
                 result.count = Some(self.ctx.cancel_timer(&name).await?.into());
@@ -218,8 +218,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn spawn(&mut self, Spawn { words, delay_ms }: Spawn) -> Result<(), Broken> {
-        let command = self.command(&words)?;
+    async fn spawn(&mut self, Spawn { words, delay_ms, json_words }: Spawn) -> Result<(), Broken> {
+        let command = self.command(words, &json_words)?;
         Ok(match delay_ms {
             Some(delay_ms) => self.ctx.after(delay_ms, command).await,
             None => self.ctx.spawn(command).await,
@@ -227,7 +227,8 @@ impl<'a> Run<'a> {
     }
 
     /// A further command, if the application takes it.
-    fn command(&self, words: &[String]) -> Result<Bytes, Broken> {
+    fn command(&self, mut words: Vec<String>, json_words: &[u32]) -> Result<Bytes, Broken> {
+        self.declared.commands.quote_texts(&mut words, json_words);
         let mut command = Vec::new();
         for word in words {
             write_word(&mut command, word.as_bytes());

@@ -114,6 +114,21 @@ def test_the_signature_gives_usage_schemas_and_description(host: Host, app: Appl
     assert step.result == '[{"price":1.5,"row":2},{"price":1.5,"row":2}]'
 
 
+def test_only_a_handler_that_0_2_0_could_run_refuses_by_its_text(host: Host, app: Application) -> None:
+    @app.command("old")
+    @app.command
+    def text(ctx: Context) -> str:
+        return "error: no"
+
+    @app.command("either")
+    def either(ctx: Context) -> str | int:
+        return "error: no"
+
+    host.serve(app)
+    steps = [host.step(start(index + 1, index)) for index in range(3)]
+    assert [step.result or step.reply for step in steps] == ['"error: no"', b"error: no", '"error: no"']
+
+
 def test_a_constraint_that_the_host_does_not_check_names_its_field(host: Host, app: Application) -> None:
     @app.command
     def book(ctx: Context, *groups: list[int | Seat] | None) -> None:
@@ -210,7 +225,8 @@ def test_a_handler_that_cannot_be_served_is_refused(
 def test_values_become_words() -> None:
     values = ["a", b"b", 1, True, None, Color.RED, date(2030, 1, 2), Seat(2), timedelta(0), None]
     words = ["a", "b", "1", "true", "null", "red", "2030-01-02", '{"price":1.5,"row":2}', "PT0S"]
-    assert words_of(values) == words
+    assert words_of(values)[0] == words
+    assert words_of(["a", "5", 5, None, "null", None]) == (["a", "5", "5", "null", "null"], [2, 3])
 
 
 def test_a_scan_covers_what_range_and_prefix_share(host: Host, app: Application) -> None:

@@ -46,6 +46,8 @@ def perform(ctx: Context, steps: Iterator[str], seen: list[str]) -> None:
             case ["after", key, times]:
                 for _ in range(int(times)):
                     ctx.after(timedelta(seconds=1), "do", f"add {key} 1")
+            case ["pad", count]:
+                seen.append("x" * int(count))
             case ["catch"]:
                 try:
                     perform(ctx, steps, seen)

@@ -92,6 +92,17 @@ def timer(ctx: Context, name: str, ms: int, key: str, seat: Seat) -> None:
     ctx.set_timer(name, timedelta(milliseconds=ms), "place", key, seat)
 
 
+@app.command(private=True)
+def label(ctx: Context, key: str, text: str | None = None) -> None:
+    seats.put(ctx, key, Seat(0, "nothing" if text is None else text))
+
+
+@app.command
+def relay(ctx: Context, key: str, text: str | None = None) -> None:
+    ctx.spawn("label", key, text)
+    ctx.set_timer(key, timedelta(milliseconds=1), "label", f"{key}-timed", text)
+
+
 @app.command
 def cancel(ctx: Context, name: str) -> bool:
     return ctx.cancel_timer(name)

@@ -64,10 +64,12 @@ export function commandJob(
     perform: input
       ? (ctx, start) => handler(ctx, check(input, parse(start.typedArguments || "{}"), refuse))
       : (ctx, start) => withWords(ctx, start.arguments),
-    end: (value) =>
-      output && !(typeof value === "string" && value.startsWith("error: "))
-        ? { result: writeValue(check(output, value, mismatchOf("the result"))) }
-        : { reply: encodeReply(value) },
+    end(value) {
+      if (output) return { result: writeValue(check(output, value, mismatchOf("the result"))) };
+      // As a reply, this text would be a refusal. It is one for handlers without types, as in version 0.2.0.
+      const isQuoted = input && typeof value === "string" && value.startsWith("error: ");
+      return isQuoted ? { result: writeValue(value) } : { reply: encodeReply(value) };
+    },
   };
 }
 

@@ -47,7 +47,7 @@ export class Context {
    * or as JSON values. `undefined` at the end stands for an optional argument that is not given.
    */
   spawn(words: readonly unknown[]): void {
-    this.run.collect({ container: 0, spawn: { words: encodeWords(words) } });
+    this.run.collect({ container: 0, spawn: encodeWords(words) });
   }
 
   /** As `spawn`, after `delayMs` of agreed time. */
@@ -89,11 +89,12 @@ export interface Timer {
 }
 
 function delayed(delayMs: number, words: readonly unknown[]) {
-  return { delayMs: encodeDuration("the delay", delayMs), words: encodeWords(words) };
+  return { delayMs: encodeDuration("the delay", delayMs), ...encodeWords(words) };
 }
 
-function encodeWords(words: readonly unknown[]): string[] {
+function encodeWords(words: readonly unknown[]) {
   const all = [...words.values()];
   const given = all.slice(0, all.findLastIndex((word) => word !== undefined) + 1);
-  return given.map((word) => (typeof word === "string" ? checkText(word) : writeValue(word)));
+  const values = given.map((word) => (typeof word === "string" ? checkText(word) : writeValue(word)));
+  return { words: values, jsonWords: [...given.keys()].filter((index) => typeof given[index] !== "string") };
 }

@@ -56,6 +56,9 @@ async function performRest(ctx: Context, steps: string[], seen: (number | string
       case "after":
         for (let left = Number(number); left > 0; left--) ctx.after(1000, ["do", `add ${key} 1`]);
         break;
+      case "pad":
+        seen.push("x".repeat(Number(key)));
+        break;
       case "catch":
         await performRest(ctx, steps, seen).catch(() => seen.push("caught"));
         break;

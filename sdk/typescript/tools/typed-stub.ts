@@ -49,6 +49,15 @@ app.command("keep", { input: Placed }, (ctx, { key, seat }) => seats.put(ctx, ke
 app.command("place", { input: Placed, private: true }, (ctx, { key, seat }) => seats.put(ctx, key, seat));
 app.command("soon", { input: Placed }, (ctx, { key, seat }) => ctx.spawn(["place", key, seat]));
 
+const Label = z.object({ key: text, text: text.nullish() });
+app.command("label", { input: Label, private: true }, (ctx, { key, text }) =>
+  seats.put(ctx, key, { row: 0, label: text ?? "nothing" }),
+);
+app.command("relay", { input: Label }, (ctx, { key, text }) => {
+  ctx.spawn(["label", key, text]);
+  ctx.setTimer(key, 1, ["label", `${key}-timed`, text]);
+});
+
 app.command("seat KEY", { output: Seat, readsOnly: true }, async (ctx, key) => {
   const seat = await seats.get(ctx, key);
   if (!seat) throw new Refusal("no such seat");

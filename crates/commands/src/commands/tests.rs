@@ -130,3 +130,26 @@ fn a_fallback_gets_what_it_got_in_its_release_and_no_marked_command() {
         assert!(shown(&shop(Others::Refused, Builds::One), command, Rules::Words).starts_with("unknown"));
     }
 }
+
+#[test]
+fn the_numbers_of_all_words_share_one_limit() {
+    let buy = |count| format!("buy a 1{}", " 1e4095".repeat(count));
+    let shop = shop(Others::Refused, Builds::One);
+    assert!(shop.check(buy(255).as_bytes(), Origin::Client).is_ok());
+    let refusal = "argument `n[255]`: it is too large or too deeply nested to be checked";
+    assert_eq!(shown(&shop, buy(30_000), Rules::Client), refusal);
+}
+
+#[test]
+fn a_text_of_a_further_command_stays_text_where_text_fits() {
+    let shop = shop(Others::Refused, Builds::One);
+    let quoted = |size: &str, json_words: &[u32]| {
+        let mut words = ["buy", "1", size, "3", "4"].map(str::to_owned);
+        shop.quote_texts(&mut words, json_words);
+        words.join(" ")
+    };
+    assert_eq!(quoted("2", &[]), r#"buy 1 "2" 3 4"#);
+    assert_eq!(quoted(r#""a""#, &[3]), r#"buy 1 "\"a\"" 3 4"#);
+    assert_eq!(quoted("2", &[2]), "buy 1 2 3 4");
+    assert_eq!(quoted("null", &[]), "buy 1 null 3 4");
+}

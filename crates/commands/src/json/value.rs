@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 
 use serde_json::{Error, Value};
 
-use super::Exact;
+use super::{Exact, NumberBytes};
 
 /// Equal values are equal as Rust values. It is displayed in the stored form.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,7 +26,12 @@ impl Json {
     /// # Errors
     /// It is malformed, or its numbers are too long.
     pub fn parse(text: &[u8]) -> Result<Json, Error> {
-        let (indexed, numbers) = Exact::extract(text)?;
+        Json::parse_counting(text, &mut NumberBytes::default())
+    }
+
+    /// Reads one of several texts that share the limit of their numbers. A malformed text counts too.
+    pub(crate) fn parse_counting(text: &[u8], bytes: &mut NumberBytes) -> Result<Json, Error> {
+        let (indexed, numbers) = Exact::extract(text, bytes)?;
         Ok(Json::of(serde_json::from_slice(&indexed)?, &numbers))
     }
 

@@ -1959,6 +1959,7 @@ type Spawn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Words         []string               `protobuf:"bytes,1,rep,name=words,proto3" json:"words,omitempty"`
 	DelayMs       *uint64                `protobuf:"varint,2,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
+	JsonWords     []uint32               `protobuf:"varint,3,rep,packed,name=json_words,json=jsonWords,proto3" json:"json_words,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2007,11 +2008,19 @@ func (x *Spawn) GetDelayMs() uint64 {
 	return 0
 }
 
+func (x *Spawn) GetJsonWords() []uint32 {
+	if x != nil {
+		return x.JsonWords
+	}
+	return nil
+}
+
 type SetTimer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Words         []string               `protobuf:"bytes,2,rep,name=words,proto3" json:"words,omitempty"`
 	DelayMs       uint64                 `protobuf:"varint,3,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	JsonWords     []uint32               `protobuf:"varint,4,rep,packed,name=json_words,json=jsonWords,proto3" json:"json_words,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2065,6 +2074,13 @@ func (x *SetTimer) GetDelayMs() uint64 {
 		return x.DelayMs
 	}
 	return 0
+}
+
+func (x *SetTimer) GetJsonWords() []uint32 {
+	if x != nil {
+		return x.JsonWords
+	}
+	return nil
 }
 
 type ListTimers struct {
@@ -2393,15 +2409,19 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x06_limit\"3\n" +
 	"\x04Wait\x12\x1e\n" +
 	"\buntil_ms\x18\x01 \x01(\x04H\x00R\auntilMs\x88\x01\x01B\v\n" +
-	"\t_until_ms\"J\n" +
+	"\t_until_ms\"i\n" +
 	"\x05Spawn\x12\x14\n" +
 	"\x05words\x18\x01 \x03(\tR\x05words\x12\x1e\n" +
-	"\bdelay_ms\x18\x02 \x01(\x04H\x00R\adelayMs\x88\x01\x01B\v\n" +
-	"\t_delay_ms\"O\n" +
+	"\bdelay_ms\x18\x02 \x01(\x04H\x00R\adelayMs\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"json_words\x18\x03 \x03(\rR\tjsonWordsB\v\n" +
+	"\t_delay_ms\"n\n" +
 	"\bSetTimer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05words\x18\x02 \x03(\tR\x05words\x12\x19\n" +
-	"\bdelay_ms\x18\x03 \x01(\x04R\adelayMs\"I\n" +
+	"\bdelay_ms\x18\x03 \x01(\x04R\adelayMs\x12\x1d\n" +
+	"\n" +
+	"json_words\x18\x04 \x03(\rR\tjsonWords\"I\n" +
 	"\n" +
 	"ListTimers\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x19\n" +

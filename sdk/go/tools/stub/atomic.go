@@ -78,6 +78,8 @@ func (t *transaction) perform(verb string, args []string) error {
 		for range number(args[1]) {
 			t.ctx.After(time.Second, "do", "add "+args[0]+" 1")
 		}
+	case "pad":
+		t.seen = append(t.seen, strings.Repeat("x", int(number(args[0]))))
 	case "catch":
 		defer func() {
 			if recover() != nil {

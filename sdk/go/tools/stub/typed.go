@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -21,6 +22,10 @@ type (
 	placing struct {
 		key
 		Seat Seat `json:"seat"`
+	}
+	labelling struct {
+		key
+		Text *string `json:"text"`
 	}
 	mixture struct {
 		Text   string  `json:"text"`
@@ -104,7 +109,16 @@ func declareSeats(app *smrcloud.Application, seats *smrcloud.Table[Seat]) {
 	}).ReadOnly()
 	smrcloud.Handle(app, "place", keep).Private()
 	smrcloud.Handle(app, "soon", func(ctx *smrcloud.Context, args placing) (none, error) {
-		ctx.Spawn(smrcloud.Words("place", args.Key, args.Seat)...)
+		ctx.SpawnValues("place", args.Key, args.Seat)
+		return none{}, nil
+	})
+	smrcloud.Handle(app, "label", func(ctx *smrcloud.Context, args labelling) (none, error) {
+		seats.Put(ctx, args.Key, Seat{Label: *cmp.Or(args.Text, new("nothing"))})
+		return none{}, nil
+	}).Private()
+	smrcloud.Handle(app, "relay", func(ctx *smrcloud.Context, args labelling) (none, error) {
+		ctx.SpawnValues("label", args.Key, args.Text)
+		ctx.SetTimer(args.Key, time.Millisecond, "label", args.Key+"-timed", args.Text)
 		return none{}, nil
 	})
 }
@@ -116,7 +130,7 @@ func declareTimers(app *smrcloud.Application) {
 		placing
 	}) (none, error) {
 		delay := time.Duration(args.Ms) * time.Millisecond
-		ctx.SetTimer(args.Name, delay, smrcloud.Words("place", args.Key, args.Seat)...)
+		ctx.SetTimer(args.Name, delay, "place", args.Key, args.Seat)
 		return none{}, nil
 	})
 	smrcloud.Handle(app, "cancel", func(ctx *smrcloud.Context, args struct {

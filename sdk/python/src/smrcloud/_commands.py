@@ -50,7 +50,7 @@ class Command:
         used = [each for _, each in bound] + [each for each in self._parameters if not _is_optional(each)]
         has_types = not is_supplied and not all(accepts_text(types[each.name]) for each in used)
         self._check_resolved(named, is_strict=has_types or not self._has_usage)
-        if has_types or (not self._has_usage and any(each.kind is each.KEYWORD_ONLY for each in used)):
+        if has_types or not (self._has_usage or all(_is_plain(each, types[each.name]) for each in used)):
             if mismatch := self._mismatch(bound):
                 raise TypeError(f"{self._place}: {mismatch}")
             self.arguments = [self._argument(word, each, types[each.name]) for word, each in bound]
@@ -72,6 +72,11 @@ class Command:
             elif values.get(each.name):
                 keywords[each.name] = values[each.name][0]
         return self._handler(ctx, *positional, **keywords)
+
+    @property
+    def refuses_by_text(self) -> bool:
+        """Whether version 0.2.0 could run the handler, where a text with `error: ` is a refusal."""
+        return self._has_usage and (self.result is None or self._is_decorated)
 
     @property
     def _place(self) -> str:
@@ -173,6 +178,12 @@ def _verb(handler: Callable[..., object]) -> str:
 def _word(parameter: Parameter) -> str:
     word = parameter.name.upper() + ("..." if _repeats(parameter) else "")
     return f"[{word}]" if _is_optional(parameter) else word
+
+
+def _is_plain(parameter: Parameter, annotation: object) -> bool:
+    """Whether a word says all about it, so that it needs no schema and no pydantic."""
+    is_text = annotation is str or annotation is ABSENT
+    return is_text and parameter.default is ABSENT and parameter.kind is not parameter.KEYWORD_ONLY
 
 
 def _repeats(parameter: Parameter) -> bool:

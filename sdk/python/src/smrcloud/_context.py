@@ -87,15 +87,16 @@ class Context:
         The words are its verb and its arguments, as text or as values of their types. None at the end stands
         for an optional argument that is not given.
         """
-        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words_of(words))))
+        self._spawn(words, None)
 
     def after(self, delay: timedelta, *words: object) -> None:
         """As `spawn`, after this much agreed time."""
-        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words_of(words), delay_ms=milliseconds(delay))))
+        self._spawn(words, milliseconds(delay))
 
     def set_timer(self, name: str, delay: timedelta, *words: object) -> None:
         """As `after`, under a name that all commands share. Replaces a timer with that name."""
-        timer = pb.SetTimer(name=name, words=words_of(words), delay_ms=milliseconds(delay))
+        written, json_words = words_of(words)
+        timer = pb.SetTimer(name=name, words=written, json_words=json_words, delay_ms=milliseconds(delay))
         self._run.collect(pb.Operation(set_timer=timer))
 
     def cancel_timer(self, name: str) -> bool:
@@ -106,6 +107,10 @@ class Context:
         """The pending timers whose names begin with `prefix`, sorted by name."""
         result = self._run.ask(pb.Operation(list_timers=pb.ListTimers(prefix=prefix, limit=limit)))
         return [Timer(each.name, each.due_ms, tuple(each.words)) for each in result.timers]
+
+    def _spawn(self, values: tuple[object, ...], delay_ms: int | None) -> None:
+        words, json_words = words_of(values)
+        self._run.collect(pb.Operation(spawn=pb.Spawn(words=words, json_words=json_words, delay_ms=delay_ms)))
 
     def _random_u64(self) -> int:
         return int.from_bytes(self.random_bytes(8), "little")

@@ -1,6 +1,7 @@
 """Calls the application's functions, and turns their results and exceptions into messages."""
 
 import contextvars
+import json
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -84,8 +85,11 @@ class Handlers:
 
 
 def _outcome(command: Command, value: object) -> pb.Step:
-    if command.result is None or (isinstance(value, str) and value.startswith(REFUSAL_PREFIX)):
+    looks_refused = isinstance(value, str) and value.startswith(REFUSAL_PREFIX)
+    if looks_refused and command.refuses_by_text:
         return _reply(value)
+    if command.result is None:
+        return pb.Step(result=json.dumps(value)) if looks_refused else _reply(value)
     try:
         return pb.Step(result=command.result.write_result(value))
     except ValueError:

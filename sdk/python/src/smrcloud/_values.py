@@ -28,20 +28,21 @@ def read_value(text: str, annotation: object = None) -> Any:
     return json.loads(text, parse_float=lambda number: (float if float_holds(number) else Decimal)(number))
 
 
-def words_of(values: Sequence[object]) -> list[str]:
-    """None at the end stands for an optional argument that is not given."""
+def words_of(values: Sequence[object]) -> tuple[list[str], list[int]]:
+    """The words, and the indexes of those that are JSON. None at the end stands for a missing argument."""
     given = list(values)
     while given and given[-1] is None:
         given.pop()
-    return [_word(value) for value in given]
+    plain = [_text_or_plain(value) for value in given]
+    words = [value if isinstance(value, str) else write_exactly(value) for value in plain]
+    return words, [index for index, value in enumerate(plain) if not isinstance(value, str)]
 
 
-def _word(value: object) -> str:
+def _text_or_plain(value: object) -> Any:
     # The protocol's messages have always taken bytes in UTF-8 for text.
     if isinstance(value, bytes):
         return value.decode()
-    converted = value if isinstance(value, str) else _plain(value)
-    return converted if isinstance(converted, str) else write_exactly(converted)
+    return value if isinstance(value, str) else _plain(value)
 
 
 def _plain(value: object) -> Any:

@@ -294,22 +294,26 @@ class Wait(_message.Message):
     def __init__(self, until_ms: _Optional[int] = ...) -> None: ...
 
 class Spawn(_message.Message):
-    __slots__ = ("words", "delay_ms")
+    __slots__ = ("words", "delay_ms", "json_words")
     WORDS_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    JSON_WORDS_FIELD_NUMBER: _ClassVar[int]
     words: _containers.RepeatedScalarFieldContainer[str]
     delay_ms: int
-    def __init__(self, words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+    json_words: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ..., json_words: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class SetTimer(_message.Message):
-    __slots__ = ("name", "words", "delay_ms")
+    __slots__ = ("name", "words", "delay_ms", "json_words")
     NAME_FIELD_NUMBER: _ClassVar[int]
     WORDS_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    JSON_WORDS_FIELD_NUMBER: _ClassVar[int]
     name: str
     words: _containers.RepeatedScalarFieldContainer[str]
     delay_ms: int
-    def __init__(self, name: _Optional[str] = ..., words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+    json_words: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, name: _Optional[str] = ..., words: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ..., json_words: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ListTimers(_message.Message):
     __slots__ = ("prefix", "limit")

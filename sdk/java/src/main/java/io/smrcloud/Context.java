@@ -76,7 +76,7 @@ public final class Context {
 
   /** As {@link #after(Duration, String...)}, with values as in {@link #spawn(Object...)}. */
   public void after(Duration delay, Object... words) {
-    after(delay, texts(words));
+    start(values(words).setDelayMs(Wire.millis(delay)));
   }
 
   /** Starts a command of the same client at once. Its reply is dropped. */
@@ -89,26 +89,23 @@ public final class Context {
    * text, and any other its JSON. Nulls and empty Optionals at the end are left out.
    */
   public void spawn(Object... words) {
-    spawn(texts(words));
+    start(values(words));
   }
 
   /**
    * As {@link #after}, under a name of 1 to 1,024 bytes that all commands share. Replaces the timer
    * with that name, if there is one.
    */
-  public void setTimer(String name, Duration delay, String... words) {
+  public void setTimer(String name, Duration delay, Object... words) {
+    Spawn.Builder command = values(words);
     var timer = SetTimer.newBuilder().setName(Wire.wellFormed(name)).setDelayMs(Wire.millis(delay));
-    for (String word : words) {
-      timer.addWords(Wire.wellFormed(word));
-    }
+    timer.addAllWords(command.getWordsList()).addAllJsonWords(command.getJsonWordsList());
     run().collect(Operation.newBuilder().setSetTimer(timer));
   }
 
-  /**
-   * As {@link #setTimer(String, Duration, String...)}, with values as in {@link #spawn(Object...)}.
-   */
-  public void setTimer(String name, Duration delay, Object... words) {
-    setTimer(name, delay, texts(words));
+  /** As {@link #setTimer(String, Duration, Object...)}, with an array of texts. */
+  public void setTimer(String name, Duration delay, String... words) {
+    setTimer(name, delay, (Object[]) words);
   }
 
   /** Removes a timer, and returns whether there was one. */
@@ -146,15 +143,21 @@ public final class Context {
     return List.copyOf(timers);
   }
 
-  private static String[] texts(Object... values) {
-    String[] words = new String[values.length];
-    int given = 0;
-    for (int index = 0; index < values.length; index++) {
-      String json = Json.write(Json.MAPPER.writer(), values[index]);
-      words[index] = Json.word(Wire.wellFormed(json));
-      given = json.equals("null") ? given : index + 1;
+  private static Spawn.Builder values(Object... values) {
+    List<String> all =
+        Arrays.stream(values).map(value -> Json.write(Json.MAPPER.writer(), value)).toList();
+    int given = all.size();
+    while (given > 0 && all.get(given - 1).equals("null")) {
+      given--;
     }
-    return Arrays.copyOf(words, given);
+    var command = Spawn.newBuilder();
+    for (int index = 0; index < given; index++) {
+      command.addWords(Wire.wellFormed(Json.word(Wire.wellFormed(all.get(index)))));
+      if (!all.get(index).startsWith("\"")) {
+        command.addJsonWords(index);
+      }
+    }
+    return command;
   }
 
   private void start(Spawn.Builder spawn, String... words) {

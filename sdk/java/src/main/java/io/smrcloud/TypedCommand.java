@@ -51,7 +51,12 @@ final class TypedCommand<A, R> implements Program.Code {
   public void execute(Context ctx, Start start, Step.Builder last) throws Exception {
     R result = handler.handle(ctx, reader == null ? null : arguments(start));
     if (writer == null) {
-      last.setReply(Program.reply((String) result));
+      // As a reply, such a text would be a refusal.
+      if (result instanceof String text && text.startsWith("error: ")) {
+        last.setResultBytes(Wire.text(Json.write(Json.MAPPER.writer(), text)));
+      } else {
+        last.setReply(Program.reply((String) result));
+      }
       return;
     }
     String json = Json.write(writer, result);

@@ -71,6 +71,7 @@ final class AtomicStub {
       case "sum" -> seen.add(accounts.scan(ctx).values().stream().reduce(0L, Long::sum).toString());
       case "count" ->
           seen.add(Long.toString(visits.add(ctx, Long.parseLong(words[1])).orElseThrow()));
+      case "pad" -> seen.add("x".repeat(Integer.parseInt(words[1])));
       case "spawn" -> ctx.spawn("do", "add " + words[1] + " 1");
       case "after" -> {
         for (long left = Long.parseLong(words[2]); left > 0; left--) {

@@ -31,6 +31,8 @@ final class TypedStub {
 
   record Place(String key, Seat seat) {}
 
+  record Label(String key, Optional<String> text) {}
+
   record SetTimer(String name, long ms, String key, Seat seat) {}
 
   record Cancel(String name) {}
@@ -56,6 +58,8 @@ final class TypedStub {
     app.command("seat", Key.class, Seat.class, this::seat).readsOnly();
     app.command("place", Place.class, this::place).asPrivate();
     app.command("soon", Place.class, (ctx, given) -> ctx.spawn("place", given.key(), given.seat()));
+    app.command("label", Label.class, this::label).asPrivate();
+    app.command("relay", Label.class, TypedStub::relay);
     app.command("timer", SetTimer.class, TypedStub::timer);
     app.command(
         "cancel", Cancel.class, Boolean.class, (ctx, given) -> ctx.cancelTimer(given.name()));
@@ -98,6 +102,15 @@ final class TypedStub {
 
   private void place(Context ctx, Place given) {
     seats.put(ctx, given.key(), given.seat());
+  }
+
+  private void label(Context ctx, Label given) {
+    seats.put(ctx, given.key(), new Seat(0, given.text().orElse("nothing")));
+  }
+
+  private static void relay(Context ctx, Label given) {
+    ctx.spawn("label", given.key(), given.text());
+    ctx.setTimer(given.key(), Duration.ofMillis(1), "label", given.key() + "-timed", given.text());
   }
 
   private Seat seat(Context ctx, Key given) {
