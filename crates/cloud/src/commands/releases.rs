@@ -73,7 +73,8 @@ impl Rollback {
         let programs = Programs::of(service);
         let releases = programs.releases(&record.blueprint)?;
         let current = releases.kept.last().ok_or(NoRollback::NoEarlier)?;
-        let is_unfinished = programs.runs()?.is_some_and(|runs| runs.before.is_some());
+        let is_unfinished =
+            releases.is_returning() || programs.runs()?.is_some_and(|runs| runs.before.is_some());
         let unfinished = current.rollback_to.filter(|_| is_unfinished);
         let target = match releases.target(number.or(unfinished)) {
             // Its own entry has pushed the target out of the list.

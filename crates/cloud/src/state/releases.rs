@@ -22,7 +22,7 @@ const EARLIER_BYTES_MAX: u64 = 1 << 30;
 pub(crate) struct Releases {
     /// The last one runs.
     pub(crate) kept: Vec<Release>,
-    /// The release to which the last command was to return.
+    /// The release to which the last command was to return, until that command has finished.
     pub(crate) returning_to: Option<u32>,
 }
 
@@ -58,7 +58,7 @@ impl Releases {
             return;
         }
         let number = self.kept.last().map_or(1, |last| last.number.saturating_add(1));
-        let target = self.returning_to.take().and_then(|number| self.find(number));
+        let target = self.returning_to.and_then(|number| self.find(number));
         let rollback_to = target.filter(|it| it.code.contents == code.contents).map(|it| it.number);
         self.kept.push(Release { number, time, rollback_to, code });
         let earlier_bytes = |kept: &[Release]| kept.iter().rev().skip(1).map(|it| it.code.bytes).sum::<u64>();
@@ -67,6 +67,13 @@ impl Releases {
         {
             self.kept.remove(0);
         }
+    }
+
+    /// Whether a rollback has selected the current release, and was interrupted after that.
+    pub(crate) fn is_returning(&self) -> bool {
+        let Some((current, target)) = self.kept.last().zip(self.returning_to) else { return false };
+        // A repeated rollback names the current release if its target has left the list.
+        current.rollback_to.is_some_and(|origin| target == origin || target == current.number)
     }
 
     /// The release with this number, or else the previous one.
@@ -174,6 +181,17 @@ mod tests {
         releases.follow(code(4, 4), Timestamp(0));
         assert_eq!(releases.kept.last().unwrap().rollback_to, None, "the rollback had failed");
         assert_eq!(releases.target(None).unwrap().number, 5);
+    }
+
+    #[test]
+    fn a_rollback_is_unfinished_from_the_selection_of_its_program_to_the_end_of_its_command() {
+        let mut releases = Releases { returning_to: Some(2), ..of([code(1, 1), code(2, 2), code(3, 3)]) };
+        assert!(!releases.is_returning());
+        releases.follow(code(2, 2), Timestamp(0));
+        assert!(releases.is_returning());
+        for returning_to in [None, Some(1)] {
+            assert!(!Releases { returning_to, ..releases.clone() }.is_returning());
+        }
     }
 
     #[test]
