@@ -12,14 +12,19 @@
 //!
 //! A recipe with a *base* adds to an image that exists. The base keeps its C library, which may not fit the
 //! program. So the program is started by its own loader, which lies in /smrcloud with its libraries.
+//!
+//! An agent starts further programs. If it is linked statically, its image gets the C library of this machine
+//! for them.
 
 mod elf;
 mod libraries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use hyper::body::Bytes;
 use serde_json::json;
@@ -27,6 +32,7 @@ use smr_crypto::Digest;
 use tar::{Builder, EntryType, Header};
 
 use elf::Elf;
+use libraries::Libraries;
 
 /// Path of the program in its container.
 pub const PROGRAM: &str = "/program";
@@ -36,6 +42,9 @@ pub const LOADER: &str = "/smrcloud/loader";
 
 /// The folder of [`LOADER`] and of the libraries.
 const LIBRARIES: &str = "/smrcloud";
+
+/// The words before a dynamically linked program in an image with a base; see ld.so(8).
+const LOADING: [&str; 3] = [LOADER, "--library-path", LIBRARIES];
 
 /// Path of the volume. A new volume takes over its owner and mode.
 pub const DATA: &str = "/data";
@@ -55,6 +64,9 @@ const PROGRAM_LABEL: &str = "com.smrcloud.program";
 /// Time of all files, so that equal contents give equal images.
 const CREATED: &str = "1970-01-01T00:00:00Z";
 
+/// Linkers put the path of the loader within so many bytes from the start of a program.
+const HEADER_BYTES_MAX: u64 = 1 << 16;
+
 /// Archives consist of such blocks.
 const BLOCK_BYTES: usize = 512;
 
@@ -63,7 +75,7 @@ const BLOCK_BYTES: usize = 512;
 pub struct Recipe {
     program: PathBuf,
     digest: Digest,
-    machine: &'static str,
+    elf: Elf,
     files: BTreeMap<PathBuf, u64>,
     layer: Bytes,
     contents: Digest,
@@ -97,20 +109,33 @@ impl Recipe {
     /// # Errors
     /// No container can run the program, or its libraries are not on this machine.
     pub fn new(program: &Path) -> Result<Recipe, ImageError> {
-        Recipe::over(None, program)
+        Recipe::with(None, program, |_| None)
     }
 
-    /// As [`Recipe::new`], on top of the image with the name `base`.
+    /// As [`Recipe::new`], for an agent, and on top of the image with the name `base`.
     ///
     /// # Errors
     /// As for [`Recipe::new`].
     pub fn over(base: Option<&str>, program: &Path) -> Result<Recipe, ImageError> {
+        Recipe::with(base, program, libraries::usual)
+    }
+
+    /// `further` gives the loader and the libraries for the image of a statically linked program.
+    fn with(
+        base: Option<&str>,
+        program: &Path,
+        further: fn(&Elf) -> Option<(String, Libraries)>,
+    ) -> Result<Recipe, ImageError> {
         let code = read(program)?;
         let elf = Elf::read(&code).map_err(|why| ImageError::Program { program: program.to_owned(), why })?;
-        let libraries = match (&elf.loader, base) {
-            (None, _) => BTreeMap::new(),
-            (Some(loader), None) => libraries::of(program, loader)?,
-            (Some(loader), Some(_)) => libraries::apart(libraries::of(program, loader)?, loader),
+        let libraries = match &elf.loader {
+            Some(loader) => Some((loader.clone(), libraries::of(program, loader)?)),
+            None => further(&elf),
+        };
+        let libraries = match (libraries, base) {
+            (None, _) => Libraries::new(),
+            (Some((_, libraries)), None) => libraries,
+            (Some((loader, libraries)), Some(_)) => libraries::apart(libraries, &loader),
         };
         let digest = Digest::plain(&[&code]);
         let mut layer = Layer::default();
@@ -131,15 +156,22 @@ impl Recipe {
         let (files, layer) = layer.finish();
         let contents = Digest::plain(&[&layer]);
         let (program, base) = (program.to_owned(), base.map(str::to_owned));
-        Ok(Recipe { program, digest, machine: elf.machine, files, layer, contents, base })
+        Ok(Recipe { program, digest, elf, files, layer, contents, base })
     }
 
-    /// The words that start the file at `path` in a container. It must need no other libraries than the
-    /// program.
+    /// The words that start the file at `path` in a container. It must be linked like the program.
     #[must_use]
     pub fn command_line(&self, path: &str) -> Vec<String> {
-        let loader =
-            self.files.contains_key(Path::new(LOADER)).then_some([LOADER, "--library-path", LIBRARIES]);
+        self.words(path, self.elf.loader.is_some())
+    }
+
+    /// The words that start a further program with this `code`.
+    pub(crate) fn command_line_of(&self, path: &str, code: &[u8]) -> Vec<String> {
+        self.words(path, is_dynamic(code))
+    }
+
+    fn words(&self, path: &str, is_dynamic: bool) -> Vec<String> {
+        let loader = (is_dynamic && self.files.contains_key(Path::new(LOADER))).then_some(LOADING);
         loader.into_iter().flatten().chain([path]).map(str::to_owned).collect()
     }
 
@@ -177,7 +209,7 @@ impl Recipe {
     /// The kind of processor, as Docker names it.
     #[must_use]
     pub fn machine(&self) -> &'static str {
-        self.machine
+        self.elf.machine
     }
 
     /// Files of the image and their sizes in bytes.
@@ -226,7 +258,7 @@ impl Recipe {
         // A program may find its libraries relative to its own path, which is another one in the container.
         let search = format!("LD_LIBRARY_PATH={}", Vec::from_iter(folders.iter().copied()).join(":"));
         let config = json!({
-            "architecture": self.machine,
+            "architecture": self.elf.machine,
             "os": "linux",
             "created": CREATED,
             "config": {
@@ -248,6 +280,30 @@ impl fmt::Debug for Recipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Recipe").field("program", &self.program).field("name", &self.name()).finish()
     }
+}
+
+/// Whether this process runs in an image with a base, however it is linked.
+#[must_use]
+pub fn is_in_base_image() -> bool {
+    Path::new(LOADER).is_file()
+}
+
+/// The command that starts a program of the administrator's machine. In an image with a base, a dynamically
+/// linked one gets the C library of that machine.
+#[must_use]
+pub fn command(program: &Path) -> Command {
+    let mut header = Vec::new();
+    let read = |file: File| file.take(HEADER_BYTES_MAX).read_to_end(&mut header);
+    if !(is_in_base_image() && File::open(program).and_then(read).is_ok() && is_dynamic(&header)) {
+        return Command::new(program);
+    }
+    let mut command = Command::new(LOADING[0]);
+    command.args(&LOADING[1..]).arg(program);
+    command
+}
+
+fn is_dynamic(code: &[u8]) -> bool {
+    Elf::read(code).is_ok_and(|elf| elf.loader.is_some())
 }
 
 /// An archive with one executable file.

@@ -20,4 +20,6 @@ pub use container::{Container, Exit, ImageId, Network, REPLICA_LABEL, SERVICE_LA
 pub use context::{Context, VARIABLES};
 pub use engine::{Engine, LOGS_BYTES_MAX, Meter, Output, ProcessorTime};
 pub use error::EngineError;
-pub use image::{DATA, IMAGE_BYTES_MAX, ImageError, LOADER, PROGRAM, Recipe, USER};
+pub use image::{
+    DATA, IMAGE_BYTES_MAX, ImageError, LOADER, PROGRAM, Recipe, USER, command, is_in_base_image,
+};

@@ -7,8 +7,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use smr_docker::is_in_base_image;
 use smr_node::files::{FileError, Secrecy, private_dir, write_atomically};
-use smr_node::program::is_loaded;
 
 use super::archive::way_up;
 use super::cache::Cached;
@@ -83,15 +83,16 @@ impl CommandLine {
 
     /// Another machine may have the interpreter elsewhere. An image may have a second one there.
     fn installed(&self) -> &Path {
-        self.found_at.as_ref().filter(|path| path.exists() && !is_loaded()).unwrap_or(&self.program)
+        self.found_at.as_ref().filter(|path| path.exists() && !is_in_base_image()).unwrap_or(&self.program)
     }
 
     /// Makes a virtual environment of the packages, if this machine has an interpreter that fits them.
     fn create_venv(&self, venv: &Venv, dir: &Path) -> io::Result<Option<String>> {
         let (base, named) =
-            ((!is_loaded()).then_some(&*venv.base), venv.script.is_none().then(|| self.installed()));
+            ((!is_in_base_image()).then_some(&*venv.base), venv.script.is_none().then(|| self.installed()));
         // An image may have packages that the machine of `up` lacks.
-        let sites = if venv.has_system_packages || is_loaded() { Sites::Wanted } else { Sites::Skipped };
+        let sites =
+            if venv.has_system_packages || is_in_base_image() { Sites::Wanted } else { Sites::Skipped };
         let mut unfit = None;
         for python in base
             .into_iter()

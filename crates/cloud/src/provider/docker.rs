@@ -210,6 +210,24 @@ impl Containers {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn the_image_of_a_static_agent_has_a_c_library_for_other_programs() {
+        let mut header = std::fs::read("/bin/sh").unwrap();
+        header.truncate(64);
+        // A program without segments names no loader.
+        header[56..58].fill(0);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, header).unwrap();
+        let has = |recipe: &Recipe, name| recipe.files().keys().any(|path| path.ends_with(name));
+        let [alone, over] = [None, Some("python")].map(|base| Recipe::over(base, file.path()).unwrap());
+        assert!(has(&alone, "libc.so.6") && has(&alone, "libgcc_s.so.1"), "{:?}", alone.files());
+        assert!(has(&over, smr_docker::LOADER) && has(&over, "/smrcloud/libgcc_s.so.1"));
+        assert_eq!(over.command_line(PROGRAM), [PROGRAM]);
+        assert!(!has(&Recipe::new(file.path()).unwrap(), "libc.so.6"));
+    }
+
     #[test]
     fn replicas_look_for_the_loader_where_images_have_it() {
         assert_eq!(smr_docker::LOADER, smr_node::program::LOADER);

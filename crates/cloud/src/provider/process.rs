@@ -98,7 +98,7 @@ impl Processes {
         private_dir(&launch.dir).map_err(|error| started(io::Error::other(error.to_string())))?;
         let log = append(&launch.dir.join(LOG_FILE));
         let log = log.map_err(|error| started(io::Error::other(error.to_string())))?;
-        let mut command = program::command(&absolute(&launch.program).map_err(started)?);
+        let mut command = smr_docker::command(&absolute(&launch.program).map_err(started)?);
         command.arg("replica").arg("--dir").arg(absolute(&launch.dir).map_err(started)?);
         if launch.lifetime == Lifetime::Detached {
             // The directory of the caller could not be unmounted for as long as the replica runs.

@@ -75,7 +75,7 @@ pub(crate) async fn rehearse_in(
     time_limit: Duration,
 ) -> Rehearsal {
     let reading = Duration::from_secs(stored_bytes(dir) / READ_BYTES_PER_SECOND);
-    let mut command = Command::from(smr_node::program::command(program));
+    let mut command = Command::from(smr_docker::command(program));
     command.arg(VERB).arg(dir).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     match stage {
         Stage::Newest { covers } if !is_kept(dir, *covers, KEEP_TIMEOUT + reading).await => {

@@ -43,7 +43,7 @@ impl Engine {
     ) -> Result<Output, EngineError> {
         let body = ContainerCreateBody {
             image: Some(self.image(recipe).await?.0),
-            entrypoint: Some(recipe.command_line(&format!("{DATA}/{FILE}"))),
+            entrypoint: Some(recipe.command_line_of(&format!("{DATA}/{FILE}"), program)),
             cmd: Some(arguments.iter().copied().map(str::to_owned).collect()),
             host_config: Some(HostConfig { network_mode: Some("none".to_owned()), ..confined(None) }),
             ..ContainerCreateBody::default()

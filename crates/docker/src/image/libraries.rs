@@ -5,13 +5,20 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
-use super::{DATA, ImageError, LIBRARIES, LOADER, PROGRAM, read};
+use super::{DATA, Elf, ImageError, LIBRARIES, LOADER, PROGRAM, read};
 
 /// Since this version, the C library resolves names without further libraries.
 const RESOLVES_ITSELF: &[u8] = b"GLIBC_2.34\0";
 
 /// What an older one loads to resolve names. No program lists them.
 const RESOLVERS: [&str; 3] = ["libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2"];
+
+/// A program that each machine has, and that is linked with its C library.
+const SHELL: &str = "/bin/sh";
+
+/// What a Rust program may need beside the C library. A shell does without them.
+const USUAL: [&str; 6] =
+    ["libgcc_s.so.1", "libm.so.6", "libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1"];
 
 /// The folder for libraries that cannot have their path of this machine in a container.
 const MOVED: &str = "/libraries";
@@ -46,6 +53,23 @@ pub(super) fn of(program: &Path, loader: &str) -> Result<Libraries, ImageError> 
         None => Err(ImageError::LibraryPath { program: program.to_owned(), library: library.name }),
     };
     found.into_iter().map(placed).collect()
+}
+
+/// The loader of this machine, and the libraries of a usual Rust program. `None` if it has none for the
+/// processor of `program`.
+pub(super) fn usual(program: &Elf) -> Option<(String, Libraries)> {
+    let shell = Elf::read(&read(Path::new(SHELL)).ok()?).ok().filter(|it| it.machine == program.machine)?;
+    let loader = shell.loader?;
+    let mut libraries = of(Path::new(SHELL), &loader).ok()?;
+    let folders: Vec<PathBuf> = libraries.values().filter_map(|file| Some(file.parent()?.into())).collect();
+    for name in USUAL {
+        let Some(path) = folders.iter().map(|dir| dir.join(name)).find(|path| path.exists()) else {
+            continue;
+        };
+        let library = Library { name: name.to_owned(), path };
+        libraries.extend(library.path_in_image().map(|inside| (inside, library.path)));
+    }
+    Some((loader, libraries))
 }
 
 /// Moves the loader and the libraries into one folder, where they replace no file of another image.
