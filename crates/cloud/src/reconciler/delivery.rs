@@ -2,6 +2,7 @@
 
 use futures_util::future::try_join_all;
 use smr_node::initial_state;
+use smr_plan::{Place, PlaceKind};
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
@@ -59,5 +60,32 @@ fn undelivered(record: &Record, replica: usize) -> Option<Spot> {
 pub(crate) fn unrecorded(record: &Record) -> Vec<Handle> {
     let next = spot(record, record.replicas.len(), None).filter(|_| record.descriptor.is_none());
     let undelivered = (0..record.replicas.len()).filter_map(|replica| undelivered(record, replica));
-    undelivered.chain(next).map(|spot| spot.unfinished()).collect()
+    let further = record.change.iter().flat_map(|change| &change.unrecorded);
+    let further = further.filter_map(|(replica, place)| unrecorded_at(record, *replica, place.as_ref()));
+    undelivered.chain(next).map(|spot| spot.unfinished()).chain(further).collect()
+}
+
+/// The agent that a change may have started at `place` for a further replica. This machine needs none.
+pub(super) fn unrecorded_at(record: &Record, replica: ReplicaId, place: Option<&Place>) -> Option<Handle> {
+    let place = place.filter(|place| place.kind != PlaceKind::Here)?.clone();
+    let service = record.blueprint.name.clone();
+    Some(Spot { place, service, replica, before: None, port: None }.unfinished())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::planner::drain::tests::at_places;
+    use crate::state::change::Change;
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn the_further_replica_of_an_interrupted_change_is_unrecorded() {
+        let mut record = Record::new(blueprint("kv", 1));
+        let mut change = Change::to(at_places(blueprint("kv", 1), "a"));
+        let place = change.blueprint.places[0].clone();
+        change.unrecorded = [(ReplicaId::at(4), Some(place.clone())), (ReplicaId::at(5), None)].into();
+        record.change = Some(change);
+        assert_eq!(unrecorded(&record), [unrecorded_at(&record, ReplicaId::at(4), Some(&place)).unwrap()]);
+    }
 }

@@ -13,6 +13,7 @@ use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::asking::{check_image, check_machine};
+use super::delivery::unrecorded_at;
 use super::ports::{listen, metrics};
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;
@@ -91,10 +92,8 @@ impl Administrator<'_> {
         place: Option<&Place>,
     ) -> Result<(), DeployError> {
         let mut erased = Ok(());
-        if let Some(place) = place.filter(|place| place.kind != PlaceKind::Here).cloned() {
-            let spot =
-                Spot { place, service: record.blueprint.name.clone(), replica, before: None, port: None };
-            erased = self.provider.clear(&spot.unfinished(), Remains::Nothing).await;
+        if let Some(handle) = unrecorded_at(record, replica, place) {
+            erased = self.provider.clear(&handle, Remains::Nothing).await;
         }
         record.change.iter_mut().for_each(|change| drop(change.unrecorded.remove(&replica)));
         self.service.keep(record)?;
