@@ -124,7 +124,7 @@ impl Session<'_> {
             self.sources.built()?;
             built?;
         }
-        self.service.release(&self.project, self.stop).await
+        self.service.release(&self.project, self.events, self.stop).await
     }
 
     fn report(&mut self, release: Result<Release, Trouble>, began: Instant) -> Result<(), Trouble> {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use smr_plan::ServiceName;
 
 use crate::arguments::own_name;
-use crate::output::{Log, Output, Trouble, Unwritten};
+use crate::output::{Log, Output, Trouble, Unwritten, fitted};
 
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
@@ -38,6 +38,10 @@ pub(super) enum Event<'a> {
         text: String,
         /// Whether an earlier version answers.
         runs: bool,
+    },
+    /// Such as of code that is no part of the release.
+    Warning {
+        text: &'a str,
     },
     /// A line that the application has printed, or of a traceback.
     Output {
@@ -75,6 +79,7 @@ impl Event<'_> {
             Event::Unchanged => "the running version has these files".to_owned(),
             Event::Refused { text, runs: true, .. } => format!("{text}\nThe previous version continues."),
             Event::Refused { text, .. } => format!("{text}\nThe service starts at the next saved change."),
+            Event::Warning { text } => fitted(&format!("warning: {text}")),
             Event::Repair { text } => (*text).to_owned(),
             Event::Ended { name } => format!("{name} is stopped"),
         }

@@ -1,5 +1,7 @@
 //! The service of `dev`. It is an ordinary one in the user's home, so all other commands reach it.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs::{self, File};
 use std::path::Path;
@@ -29,6 +31,8 @@ pub(super) struct Service {
     dir: ServiceDir,
     /// The replica ends with this value.
     provider: Places,
+    /// The warnings that were shown. Each release would repeat them.
+    warned: RefCell<BTreeSet<String>>,
     _lock: File,
 }
 
@@ -62,7 +66,13 @@ impl Service {
             ))
             .help("give this project another `name`"));
         }
-        Ok(Service { provider: Places::new(home.clone()), home, dir, _lock: lock })
+        Ok(Service {
+            provider: Places::new(home.clone()),
+            home,
+            dir,
+            warned: RefCell::default(),
+            _lock: lock,
+        })
     }
 
     pub(super) fn name(&self) -> &ServiceName {
@@ -70,7 +80,12 @@ impl Service {
     }
 
     /// Creates or resumes the service if it does not run. After an error, it runs only if it did before.
-    pub(super) async fn release(&self, project: &Project, stop: &Stop) -> Result<Release, Trouble> {
+    pub(super) async fn release(
+        &self,
+        project: &Project,
+        events: &Events,
+        stop: &Stop,
+    ) -> Result<Release, Trouble> {
         let options =
             up::with_variables(&options(project.dir())?, &project.blueprint, self.record().as_ref())?;
         let (mut has_tried_state, mut marked) = (false, Ok(()));
@@ -85,6 +100,11 @@ impl Service {
         let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
         marked
             .map_err(|error| Trouble::new(format!("cannot write to {}: {error}", deployed.dir.display())))?;
+        for text in deployed.warnings() {
+            if self.warned.borrow_mut().insert(text.clone()) {
+                events.show(&Event::Warning { text: &text });
+            }
+        }
         let advice = has_tried_state.then(|| "`smrcloud dev --fresh` starts with an empty state".to_owned());
         let shortfalls = deployed.shortfalls();
         Ok(match deployed.unchanged {
