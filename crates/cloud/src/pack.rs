@@ -16,6 +16,7 @@ mod cache;
 mod command;
 mod draft;
 mod image;
+mod importable;
 mod interpreter;
 mod jar;
 mod java;
@@ -38,7 +39,7 @@ use smr_node::files::FileError;
 use archive::{BYTES_MAX, ENTRIES_MAX};
 pub(crate) use draft::{Draft, Packer};
 pub use image::Image;
-pub use manifest::{CommandLine, Manifest};
+pub use manifest::{CommandLine, Manifest, Pinned};
 pub use scratch::Scratch;
 pub use unpacked::Unpacked;
 

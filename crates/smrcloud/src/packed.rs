@@ -123,9 +123,7 @@ impl Packed {
             Manifest::Command(line) => {
                 line.command(&std::env::current_dir().map_err(|error| error.to_string())?)
             }
-            Manifest::Image { contents } => {
-                container::prepare(*contents).map_err(|error| error.to_string())?
-            }
+            Manifest::Image(image) => container::prepare(image).map_err(|error| error.to_string())?,
         };
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))

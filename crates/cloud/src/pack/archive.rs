@@ -4,7 +4,7 @@
 //! file. Any other link is replaced by its target. So each target is followed once, and cycles end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
@@ -17,6 +17,7 @@ use tar::{Builder, EntryType, Header};
 
 use super::PackError;
 use super::manifest::Tar;
+use super::node::MODULES;
 
 /// For the files of an application, and again for its packages. Each release copies both.
 pub(super) const BYTES_MAX: u64 = 1 << 30;
@@ -26,15 +27,56 @@ pub(super) const ENTRIES_MAX: usize = 200_000;
 /// Folders that change while the application stays the same.
 const LEFT_OUT: [&str; 2] = ["__pycache__", ".git"];
 
+/// Folders that package managers fill.
+const INSTALLED: [&str; 3] = [MODULES, "site-packages", "dist-packages"];
+
 #[derive(Clone, Default)]
 pub(super) struct Archive {
     entries: BTreeMap<PathBuf, Entry>,
     /// The name in the archive for each real path.
     names: BTreeMap<OsString, PathBuf>,
     /// The real path for each name that is still to be added. Links wait here until their folder is complete.
-    pending: BTreeMap<PathBuf, PathBuf>,
+    pending: BTreeMap<PathBuf, (PathBuf, Origin)>,
     left_out: BTreeSet<OsString>,
     bytes: u64,
+}
+
+/// Why a folder is copied. A project has secrets and tools beside its code, so only a folder that the user or
+/// an installer has named is copied whole.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The description names it.
+    Named,
+    /// A package manager has filled it.
+    Installed,
+    /// A link leads to it. It is copied without hidden entries and virtual environments.
+    Linked,
+    /// Python imports it from a project. It is copied like a linked one, and without `node_modules`.
+    Imported,
+}
+
+impl Origin {
+    /// The origin of what a link in such a folder leads to, at the real path `target`.
+    pub(super) fn behind_link(self, target: &Path) -> Origin {
+        let is_installed = target.iter().any(|part| INSTALLED.iter().any(|folder| part == *folder));
+        match self {
+            Origin::Named => Origin::Named,
+            _ if is_installed => Origin::Installed,
+            Origin::Installed | Origin::Linked => Origin::Linked,
+            Origin::Imported => Origin::Imported,
+        }
+    }
+
+    /// The origin of a child of the folder `dir`. `None` if it is left out.
+    fn of_child(self, dir: &Path, child: &OsStr) -> Option<Origin> {
+        match self {
+            _ if LEFT_OUT.iter().any(|left| child == *left) => None,
+            Origin::Named | Origin::Installed => Some(self),
+            _ if child == MODULES => (self == Origin::Linked).then_some(Origin::Installed),
+            _ if is_hidden(child) || dir.join(child).join("pyvenv.cfg").exists() => None,
+            Origin::Linked | Origin::Imported => Some(self),
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -53,15 +95,16 @@ impl Archive {
     }
 
     /// Adds what is at `path`, whose parent is a real path. Sockets, devices and broken links are left out.
-    pub(super) fn add(&mut self, name: &Path, path: &Path) -> Result<(), PackError> {
-        if self.left_out.contains(path.as_os_str()) {
+    pub(super) fn add(&mut self, name: &Path, path: &Path, origin: Origin) -> Result<(), PackError> {
+        if self.left_out.contains(path.as_os_str()) || self.name_of(path) == Some(name) {
             return Ok(());
         }
         let found = fs::symlink_metadata(path).map_err(|error| FileError::io(path, error))?;
         if let Some(known) = self.name_of(path) {
             self.entries.insert(name.to_owned(), Entry::Link(way_up(name).join(known)));
         } else if found.is_symlink() {
-            self.pending.extend(path.canonicalize().map(|target| (name.to_owned(), target)));
+            let target = path.canonicalize().map(|target| (origin.behind_link(&target), target));
+            self.pending.extend(target.map(|(origin, target)| (name.to_owned(), (target, origin))));
         } else if found.is_file() {
             let [seconds, nanoseconds] = [found.ctime(), found.ctime_nsec()].map(i64::cast_unsigned);
             let facts = [found.ino(), found.len(), seconds, nanoseconds];
@@ -71,8 +114,10 @@ impl Archive {
         } else if found.is_dir() {
             self.names.insert(path.into(), name.to_owned());
             self.entries.insert(name.to_owned(), Entry::Folder);
-            for child in children(path)?.iter().filter(|child| !LEFT_OUT.iter().any(|left| *child == left)) {
-                self.add(&name.join(child), &path.join(child))?;
+            for child in children(path)? {
+                if let Some(origin) = origin.of_child(path, &child) {
+                    self.add(&name.join(&child), &path.join(&child), origin)?;
+                }
             }
         }
         let fits = self.bytes <= BYTES_MAX && self.entries.len() <= ENTRIES_MAX;
@@ -87,8 +132,8 @@ impl Archive {
 
     /// Adds the targets of links. The empty name stands for the top of the archive, which needs no entry.
     pub(super) fn finish(&mut self) -> Result<(), PackError> {
-        while let Some((name, path)) = self.pending.pop_first() {
-            self.add(&name, &path)?;
+        while let Some((name, (path, origin))) = self.pending.pop_first() {
+            self.add(&name, &path, origin)?;
         }
         self.entries.remove(Path::new(""));
         Ok(())
@@ -166,6 +211,10 @@ pub(super) fn real(path: &Path) -> Result<PathBuf, PackError> {
         io::ErrorKind::NotFound => PackError::Missing(path.to_owned()),
         _ => FileError::io(path, error).into(),
     })
+}
+
+pub(super) fn is_hidden(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(b".")
 }
 
 /// The names in a folder, sorted.

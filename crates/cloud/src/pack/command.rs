@@ -26,18 +26,25 @@ pub(super) fn resolve(
     packages.leave_out(home.clone());
     let line = line(commands, build, &base, search)?;
     let files = commands.files.iter().map(|file| below(file)).collect::<Result<BTreeSet<_>, _>>()?;
-    let named = Sources { base, line, files, left_out: vec![home], packages, warnings: Vec::new() };
+    let mut named = Sources {
+        base,
+        line,
+        files,
+        imported: BTreeSet::new(),
+        left_out: vec![home],
+        packages,
+        warnings: Vec::new(),
+    };
     let mut sources = named.clone();
-    match add_packages(&mut sources, packer) {
+    match add_packages(&mut sources, packer).and_then(|()| complete(sources)) {
+        // Code that the description does not name may also be among the files.
         Err(PackError::TooLarge(_)) => {
-            sources = named;
             let what = format!("the packages, which have more than {BYTES_MAX} bytes or {ENTRIES_MAX} files");
-            sources.stays_installed(&what, "Remove those that the application does not need");
+            named.stays_installed(&what, "Remove those that the application does not need");
+            complete(named)
         }
-        added => added?,
+        draft => draft,
     }
-    add_words(&mut sources)?;
-    sources.into_draft()
 }
 
 fn line(
@@ -104,14 +111,15 @@ fn add_packages(sources: &mut Sources, packer: &Packer<'_>) -> Result<(), PackEr
 }
 
 /// Adds the files that the words of the command name, unless they are among the packages.
-fn add_words(sources: &mut Sources) -> Result<(), PackError> {
+fn complete(mut sources: Sources) -> Result<Draft, PackError> {
     let (base, line) = (&sources.base, &sources.line);
     let is_file = |word: &&str| !word.is_empty() && !word.starts_with('/') && base.join(word).exists();
     let program = line.program.to_str().filter(|word| word.contains('/') && !word.starts_with('/'));
     for word in line.arguments.iter().map(String::as_str).filter(is_file).chain(program) {
         sources.files.insert(below(word)?);
     }
-    node::leave_out_modules(sources)
+    node::leave_out_modules(&mut sources)?;
+    sources.into_draft()
 }
 
 fn is_script(path: &Path) -> bool {

@@ -12,7 +12,7 @@ use smr_plan::Commands;
 
 use super::archive::Archive;
 use super::manifest::Tar;
-use super::{MAGIC, Manifest, Pack, PackError, command, image};
+use super::{MAGIC, Manifest, Pack, PackError, Pinned, command, image};
 
 /// Finds what belongs into the packs of one description.
 pub(crate) struct Packer<'a> {
@@ -47,7 +47,7 @@ pub(crate) struct Draft {
 
 impl Draft {
     pub(crate) async fn of_image(name: &str) -> Result<Draft, PackError> {
-        let manifest = Manifest::Image { contents: image::contents(name).await? };
+        let manifest = Manifest::Image(Pinned::Contents(image::contents(name).await?));
         Ok(Draft { manifest, files: Archive::default(), packages: Archive::default(), warnings: Vec::new() })
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
-use super::archive::{children, real};
+use super::archive::{Origin, children, real};
 use super::sources::{PACKAGES, Sources, loadable};
 use super::{PackError, jar};
 
@@ -111,7 +111,7 @@ impl Walk<'_> {
             self.copied += 1;
             let name = Path::new("class-path").join(self.copied.to_string());
             for part in &parts {
-                self.sources.packages.add(&name.join(below(part, top)), &real(part)?)?;
+                self.sources.packages.add(&name.join(below(part, top)), &real(part)?, Origin::Named)?;
             }
             Path::new(PACKAGES).join(name).join(below(&path, top))
         };

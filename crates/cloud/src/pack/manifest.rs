@@ -7,15 +7,22 @@ use smr_crypto::Digest;
 use smr_plan::{Env, Transport};
 
 use super::interpreter::Abi;
+use super::python;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Manifest {
     Command(Box<CommandLine>),
-    /// The name of an image may pass to another one, and its id differs between engines.
-    Image {
-        contents: Digest,
-    },
+    Image(Pinned),
+}
+
+/// Identifies an image. Its name may pass to another one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Pinned {
+    Contents(Digest),
+    /// In packs of release 0.2.0. It differs between engines.
+    Id(String),
 }
 
 /// Packs of release 0.2.0 have only the first four fields.
@@ -82,6 +89,20 @@ impl Manifest {
         self.line().is_some_and(|line| line.has_siblings)
     }
 
+    /// A warning if a rollback from `current` to this application leaves it with installed packages. Node.js
+    /// and Java may need none, but each Python has some.
+    pub(crate) fn warning_after(&self, current: &Manifest) -> Option<String> {
+        let name = self.line().filter(|line| line.packages.is_none())?.name();
+        let is_installed = name.components().count() == 1;
+        (is_installed && (current.packages().is_some() || python::is_interpreter(name))).then(|| {
+            format!(
+                "the earlier release has no copy of the packages of `{}`. It runs with those that are \
+                 installed now, which may have changed since",
+                name.display()
+            )
+        })
+    }
+
     pub(super) fn line(&self) -> Option<&CommandLine> {
         if let Manifest::Command(line) = self { Some(line) } else { None }
     }
@@ -111,7 +132,8 @@ impl Manifest {
             Manifest::Command(line) => {
                 serde_json::to_vec(&(line.name(), &line.arguments, line.transport, &line.env, line.packages))
             }
-            Manifest::Image { contents } => serde_json::to_vec(contents),
+            Manifest::Image(Pinned::Contents(contents)) => serde_json::to_vec(contents),
+            Manifest::Image(Pinned::Id(id)) => serde_json::to_vec(id),
         };
         Digest::of("SMRCLOUD-APPLICATION-V1", &[&files.0, &start.expect("it was read or written as JSON")])
     }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::PackError;
-use super::archive::{children, real};
+use super::archive::{Origin, children, is_hidden, real};
 use super::interpreter::Abi;
 use super::manifest::{Modules, Runtime};
 use super::sources::Sources;
@@ -104,7 +104,7 @@ impl Walk<'_> {
     /// Copies a `node_modules`, without the state of the package manager and the command `smrcloud`.
     fn folder(&mut self, name: &Path, dir: &Path) -> Result<(), PackError> {
         for child in children(dir)? {
-            let is_state = child.as_encoded_bytes().starts_with(b".") && dir.join(&child).is_file();
+            let is_state = is_hidden(&child) && dir.join(&child).is_file();
             if is_state || CACHES.iter().any(|cache| child == *cache) {
                 self.sources.packages.leave_out(dir.join(child));
             }
@@ -118,7 +118,7 @@ impl Walk<'_> {
             .flat_map(|own| own.ancestors())
             .for_each(|own| self.sources.packages.leave_out(own.into()));
         dir.join("smrcloud").canonicalize().iter().for_each(|sdk| self.leave_out_command(sdk));
-        self.sources.packages.add(name, dir)
+        self.sources.packages.add(name, dir, Origin::Installed)
     }
 
     fn leave_out_command(&mut self, sdk: &Path) {
@@ -148,27 +148,22 @@ impl Walk<'_> {
             }
         }
         if !is_found {
-            self.sources.packages.add(&name.join(MODULES).join(package), &found)?;
+            self.sources.packages.add(&name.join(MODULES).join(package), &found, Origin::Linked)?;
         }
         Ok(!is_found)
     }
 
-    /// Copies a package from outside, without its own `node_modules` and its hidden files.
+    /// Copies a package from outside, without its own `node_modules`.
     fn copy(&mut self, dir: &Path, package: &str) -> Result<PathBuf, PackError> {
         self.linked += 1;
         let mut name = Path::new("linked").join(self.linked.to_string());
         // Node.js strips types only outside of `node_modules`.
         name.extend(dir.iter().any(|part| part == MODULES).then(|| Path::new(MODULES).join(package)));
-        let is_needless =
-            |child: &&std::ffi::OsString| *child == MODULES || child.as_encoded_bytes()[0] == b'.';
-        children(dir)?
-            .iter()
-            .filter(is_needless)
-            .for_each(|it| self.sources.packages.leave_out(dir.join(it)));
+        self.sources.packages.leave_out(dir.join(MODULES));
         if package == "smrcloud" {
             self.leave_out_command(dir);
         }
-        self.sources.packages.add(&name, dir).map(|()| name)
+        self.sources.packages.add(&name, dir, Origin::Linked.behind_link(dir)).map(|()| name)
     }
 }
 

@@ -8,7 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::PackError;
-use super::archive::{children, real};
+use super::archive::{Origin, children, real};
+use super::importable::{DEPTH_MAX, importable};
 use super::interpreter::{Abi, Python, Sites};
 use super::manifest::{Runtime, Venv};
 use super::sources::{PACKAGES, Sources, loadable};
@@ -18,12 +19,6 @@ pub(super) const SITE: &str = "site";
 
 /// Files of an installed package that depend on how and where it was installed.
 const VARYING: [&str; 5] = ["INSTALLER", "REQUESTED", "direct_url.json", "uv_cache.json", "uv_build.json"];
-
-/// The endings of modules, of the metadata of packages, and of the folders with their libraries.
-const LOADABLE: [&str; 6] = ["py", "pyc", "so", "dist-info", "egg-info", "libs"];
-
-/// Folders of a namespace package that may lie above its first module.
-const DEPTH_MAX: usize = 4;
 
 pub(super) fn is_interpreter(program: &Path) -> bool {
     let name = program.file_name().unwrap_or_default().to_string_lossy();
@@ -105,7 +100,7 @@ impl Walk<'_> {
                     .stays_installed(&format!("the code that {child} builds"), "Install it without -e");
             }
         }
-        self.sources.packages.add(name, dir)
+        self.sources.packages.add(name, dir, Origin::Installed)
     }
 
     fn metadata(&mut self, name: &Path, dir: &Path) {
@@ -168,8 +163,7 @@ impl Walk<'_> {
             let name = self.next_name(&path);
             self.site(&name, &path)?;
         }
-        let parts = path.is_dir().then(|| loadable(&path, &LOADABLE, DEPTH_MAX));
-        let parts = parts.map(|parts| parts.iter().map(|part| path.join(part)).collect());
+        let parts = path.is_dir().then(|| importable(&path, &self.sources.base, &self.sites[0].0));
         self.copy(&path, &parts.unwrap_or_else(|| vec![path.clone()])).map(Some)
     }
 
@@ -193,14 +187,16 @@ impl Walk<'_> {
         let is_own = path.starts_with(&self.sources.base) && !path.starts_with(self.root);
         let below = |path: &Path, dir: &Path| path.strip_prefix(dir).expect("it is below").to_owned();
         if is_own {
-            self.sources.files.extend(parts.iter().map(|part| below(part, &self.sources.base)));
+            self.sources.imported.extend(parts.iter().map(|part| below(part, &self.sources.base)));
             return Ok(below(path, &self.sources.base));
         }
         let name = self.next_name(path);
         for part in parts {
-            self.sources
-                .packages
-                .add(&name.join(below(part, path)).components().collect::<PathBuf>(), part)?;
+            self.sources.packages.add(
+                &name.join(below(part, path)).components().collect::<PathBuf>(),
+                part,
+                Origin::Imported.behind_link(part),
+            )?;
         }
         Ok(Path::new(PACKAGES).join(name))
     }
@@ -256,7 +252,7 @@ fn add_module(sources: &mut Sources) {
     let module = sources.line.arguments.iter().skip_while(|word| *word != "-m").nth(1);
     let Some(top) = module.and_then(|module| module.split('.').next()) else { return };
     let own = loadable(&sources.base, &["py"], DEPTH_MAX).into_iter().map(PathBuf::from);
-    sources.files.extend(own.filter(|name| name.file_stem().is_some_and(|stem| stem == top)));
+    sources.imported.extend(own.filter(|name| name.file_stem().is_some_and(|stem| stem == top)));
 }
 
 fn base(root: &Path, config: &str) -> Option<PathBuf> {

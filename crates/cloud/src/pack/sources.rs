@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::archive::{Archive, children, real};
+use super::archive::{Archive, Origin, children, is_hidden, real};
 use super::{CommandLine, Draft, Manifest, PackError};
 
 /// In the copy of the files: what SMRCloud adds. For Python, this is the virtual environment.
@@ -20,6 +20,8 @@ pub(super) struct Sources {
     pub(super) line: CommandLine,
     /// Files and folders below `base`. The empty path is `base` itself.
     pub(super) files: BTreeSet<PathBuf>,
+    /// Modules and packages of Python below `base`, which the description does not name.
+    pub(super) imported: BTreeSet<PathBuf>,
     /// Real paths that are no part of the files.
     pub(super) left_out: Vec<PathBuf>,
     pub(super) packages: Archive,
@@ -30,10 +32,13 @@ impl Sources {
     pub(super) fn into_draft(mut self) -> Result<Draft, PackError> {
         let mut files = Archive::default();
         self.left_out.into_iter().for_each(|path| files.leave_out(path));
-        for name in &self.files {
-            let path = real(&self.base.join(name))?;
-            if !name.ancestors().skip(1).any(|folder| self.files.contains(folder)) {
-                files.add(name, &path)?;
+        for (names, origin) in [(&self.files, Origin::Named), (&self.imported, Origin::Imported)] {
+            for name in names {
+                let path = real(&self.base.join(name))?;
+                let is_added = |folder: &Path| self.files.contains(folder) || names.contains(folder);
+                if !name.ancestors().skip(1).any(is_added) {
+                    files.add(name, &path, origin)?;
+                }
             }
         }
         files.finish()?;
@@ -57,7 +62,7 @@ pub(super) fn loadable(dir: &Path, extensions: &[&str], depth: usize) -> Vec<OsS
     children(dir)
         .into_iter()
         .flatten()
-        .filter(|child| has_code(&dir.join(child), extensions, depth))
+        .filter(|child| !is_hidden(child) && has_code(&dir.join(child), extensions, depth))
         .collect()
 }
 

@@ -165,3 +165,11 @@ fn a_pack_of_release_0_2_0_has_the_contents_of_the_same_files_today() {
         .unwrap();
     assert_eq!(Pack::open(&project.path("../old")).unwrap().contents().unwrap(), pack.contents().unwrap());
 }
+
+#[test]
+fn an_image_is_pinned_by_its_contents_and_in_release_0_2_0_by_its_id() {
+    let read = |json: &str| serde_json::from_str::<Manifest>(json).unwrap();
+    assert_eq!(read(r#"{"image":{"id":"sha256:1"}}"#), Manifest::Image(Pinned::Id("sha256:1".to_owned())));
+    let today = serde_json::json!({ "image": { "contents": Digest([1; 32]) } });
+    assert_eq!(read(&today.to_string()), Manifest::Image(Pinned::Contents(Digest([1; 32]))));
+}

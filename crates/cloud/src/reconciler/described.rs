@@ -96,7 +96,7 @@ impl Described {
         let packing = application.is_separate().then(|| Scratch::create(dir.to_owned())).transpose()?;
         let (mut files, mut warnings) = (Vec::new(), Vec::new());
         for (build, source) in Source::all(home, blueprint, options).await?.into_iter().enumerate() {
-            warnings.extend_from_slice(source.warnings());
+            warnings.extend(source.warnings(current.get(build)));
             files.push(source.into_file(&current, &options.binary, dir.join(build.to_string()))?);
         }
         Ok(Described {

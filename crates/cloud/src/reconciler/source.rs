@@ -58,8 +58,17 @@ impl Source {
         Ok(sources)
     }
 
-    pub(super) fn warnings(&self) -> &[String] {
-        if let Source::Draft(draft) = self { &draft.warnings } else { &[] }
+    /// `current` is the executable that runs this build now.
+    pub(super) fn warnings(&self, current: Option<&PathBuf>) -> Vec<String> {
+        let manifest = |pack: &PathBuf| Some(Pack::open(pack).ok()?.manifest);
+        match self {
+            Source::File(_) => Vec::new(),
+            Source::Draft(draft) => draft.warnings.clone(),
+            Source::Earlier(pack) => {
+                let both = manifest(pack).zip(current.and_then(manifest));
+                Vec::from_iter(both.and_then(|(earlier, current)| earlier.warning_after(&current)))
+            }
+        }
     }
 
     /// The executable: one of the `current` ones if that has the same pack, and else a new one at `to`.

@@ -13,7 +13,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
 
-use smr_cloud::pack::Image;
+use smr_cloud::pack::{Image, Pinned};
 use smr_crypto::Digest;
 use smr_node::program;
 
@@ -44,9 +44,13 @@ const OPTIONS: [&str; 11] = [
 ];
 
 /// Starts the guard. Returns the command that runs its container and passes on the output.
-pub(super) fn prepare(contents: Digest) -> io::Result<Command> {
+pub(super) fn prepare(image: &Pinned) -> io::Result<Command> {
+    let image = match image {
+        Pinned::Contents(contents) => find(*contents)?,
+        Pinned::Id(id) => id.clone(),
+    };
     let mut guard = program::command(&program::this());
-    guard.args([GUARD, &find(contents)?]);
+    guard.args([GUARD, &image]);
     // The guard has to survive when the replica kills this process group.
     let printed = guard.process_group(0).stdout(Stdio::piped()).spawn()?.stdout.expect("it is piped");
     let id = BufReader::new(printed).lines().next().transpose()?;

@@ -56,6 +56,65 @@ fn a_virtual_environment_is_copied_with_the_code_that_it_points_to() {
 }
 
 #[test]
+fn an_editable_install_of_a_whole_repository_gives_only_its_packages() {
+    let copied = ["shop/a.py", "extra/b.py", "backend/__init__.py", "backend/page.html", "backend/.listed"];
+    let left_out = [
+        "backend/.env",
+        "backend/web/.env",
+        "backend/web/node_modules/c.js",
+        "backend/env/pyvenv.cfg",
+        "deploy/run.py",
+        "deploy/id_rsa",
+    ];
+    let project = with_venv(&[&copied[..], &left_out].concat());
+    project.write(&format!("{SITE}/shop.pth"), &project.path("").to_string_lossy());
+    project.write(&format!("{SITE}/Shop-1.0.dist-info/direct_url.json"), r#"{"editable": true}"#);
+    project.write(&format!("{SITE}/Shop-1.0.dist-info/top_level.txt"), "extra\n");
+    let (_, copy) = project.unpacked(".venv/bin/python app.py", &["backend/.listed", "backend/page.html"]);
+    assert_eq!(copied.map(|name| text(&copy, name)), copied);
+    assert_eq!(left_out.map(|name| text(&copy, name)), [""; 6]);
+
+    File::create(project.path("backend/large")).unwrap().set_len(BYTES_MAX + 1).unwrap();
+    let draft = project.draft(".venv/bin/python app.py", &[]).unwrap();
+    assert!(draft.packages.is_empty() && draft.warnings[0].contains("more than"), "{:?}", draft.warnings);
+}
+
+#[test]
+fn only_installed_packages_of_node_keep_their_hidden_files() {
+    let project = Project::with(&[
+        "a.js",
+        "node_modules/a/.data",
+        "node_modules/a/node_modules/b/index.js",
+        "../direct/config/.env",
+        "../nested/.env",
+        "../nested/node_modules/.prisma/client.js",
+    ]);
+    symlink(project.path("../direct"), project.path("node_modules/direct")).unwrap();
+    symlink(project.path("../nested"), project.path("node_modules/a/node_modules/nested")).unwrap();
+    let (_, copy) = project.unpacked("node a.js", &[]);
+    let has = |name: &str| copy.path().join("node_modules").join(name).exists();
+    assert!(has("a/.data") && has("direct/config") && has("a/node_modules/nested/node_modules/.prisma"));
+    assert!(!has("direct/config/.env") && !has("a/node_modules/nested/.env"));
+}
+
+#[test]
+fn a_return_to_a_pack_without_packages_has_a_warning() {
+    let project = Project::with(&["a.js", "run"]);
+    let manifest = |line| {
+        project.pack(line, &[]).unwrap();
+        Pack::open(&project.path("../pack")).unwrap().manifest
+    };
+    let (bare, own) = (manifest("node a.js"), manifest("./run"));
+    project.write("node_modules/b/index.js", "");
+    let full = manifest("node a.js");
+    assert!(bare.warning_after(&full).unwrap().contains("`node`"));
+    assert_eq!(
+        [bare.warning_after(&bare), full.warning_after(&bare), own.warning_after(&full)],
+        [const { None }; 3]
+    );
+}
+
+#[test]
 fn a_project_that_moves_with_its_environment_stays_the_same() {
     let project = with_venv(&["src/own/b.py"]);
     project.write(&format!("{SITE}/own.pth"), &project.path("src").to_string_lossy());

@@ -68,7 +68,7 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     service.succeeds("up kv.toml --detach");
     assert_eq!(service.call("book mon Bob").await, "occupied");
 
-    service.write("clinic.py", &clinic_with("table(\"slots\")", "table(\"others\")"));
+    service.write("clinic.py", &clinic_with("table(\"slots\")", "cell(\"slots\", 0)"));
     let said = refused(&service);
     assert!(said.contains("cannot read the state"), "{said}");
     service.succeeds("down kv");
