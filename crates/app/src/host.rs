@@ -673,7 +673,7 @@ impl<A: Application> Inner<A> {
     }
 
     fn restore(self: &Arc<Self>, slot: Slot, chunks: &[Chunk], restores: u64) {
-        self.progress().failure = None;
+        self.progress().begin();
         let before = self.queue().replace_dormant(None);
         let restored = match HostState::read(chunks) {
             Ok((kept, chunks))

@@ -132,34 +132,37 @@ async fn a_version_that_cannot_read_the_state_leaves_the_one_before_at_work() {
 }
 
 async fn migrations_run_once_and_are_reversed_for_an_earlier_version() {
-    let site = Site::new("crash", PROGRAM);
-    let release = async |version| {
+    let mut site = Site::new("crash", PROGRAM);
+    let release = async |site: &Site, version| {
         site.build("built", version);
         site.up().await
     };
-    let deployed = release("1").await;
+    let deployed = release(&site, "1").await;
     for command in ["1 a", "1 odd"] {
         assert_eq!(call(&deployed, command).await, "booked");
     }
     // Only the real state fails.
-    let deployed = release("M").await;
+    let deployed = release(&site, "M").await;
     let why = deployed.unchanged.as_ref().unwrap();
     assert!(why.contains("migration `marks` fails at key `odd`"), "{why}");
     assert_eq!([call(&deployed, "by a").await, call(&deployed, "free odd").await], ["1", "true"]);
     // Replica 1 misses the release, and replica 2 replays it.
     site.kill(1).await;
-    let deployed = release("M").await;
+    let deployed = release(&site, "M").await;
     assert_eq!([call(&deployed, "by a").await, call(&deployed, "M b").await], ["1+", "booked"]);
     site.kill(2).await;
     site.up().await;
     site.has_executed_all().await;
     site.kill(0).await;
     assert_eq!(call(&deployed, "by a").await, "1+");
-    let deployed = release("1").await;
+    let why = release(&site, "1").await.unchanged.unwrap();
+    assert!(why.contains("lacks migration `bookings`") && why.contains("--reverse-migrations"), "{why}");
+    site.options.reverses_migrations = true;
+    let deployed = release(&site, "1").await;
     assert_eq!(deployed.unchanged, None);
     assert_eq!([call(&deployed, "by a").await, call(&deployed, "").await], ["1", "a b "]);
-    assert_eq!(call(&release("D").await, "by b").await, "M+");
-    let why = release("M").await.unchanged.unwrap();
+    assert_eq!(call(&release(&site, "D").await, "by b").await, "M+");
+    let why = release(&site, "M").await.unchanged.unwrap();
     assert!(why.contains("migration `tidy` cannot be reversed"), "{why}");
     site.down().await;
 }

@@ -115,7 +115,7 @@ fn check_containers(containers: &[Container], keeper: Keeper) -> Result<(), Stri
 
 fn check_migrations(migrations: &[Migration], keeper: Keeper) -> Result<(), String> {
     if migrations.len() > DECLARED_MAX {
-        return Err(format!("it has more than {DECLARED_MAX} migrations; omit the oldest ones"));
+        return Err(format!("it has more than {DECLARED_MAX} migrations"));
     }
     let mut names = BTreeSet::new();
     for Migration { name, change } in migrations {

@@ -11,7 +11,8 @@
 //! The end of a process is local, so it never decides the result of a command. A command that was given up
 //! is settled by the log like any endless one: it fails if f+1 replicas report it. One command can hold up
 //! all others of its process, and another replica may have answered those. So only a command that is alone
-//! counts as computing for long enough to be reported.
+//! counts as computing for long enough to be reported. The log settles no run that is no command, such as a
+//! batch of a migration: the host is told that it is given up, and it is forgotten.
 
 mod journal;
 
@@ -24,10 +25,14 @@ use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, FromHost, Nothing, Step};
+use smr_wire::Slot;
 
 use crate::declaration::Keeper;
 use crate::limits::{ALONE_MAX, ANSWER_TIMEOUT, CRASHES_MAX, SILENCE_MAX, TURNS_MAX};
 use journal::{Journal, Record, Then};
+
+/// The slot in the place of a run that is no command.
+pub(crate) const NO_SLOT: Slot = Slot(0);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct RunId(pub(crate) u64);
@@ -63,6 +68,8 @@ pub(crate) struct Dispatcher {
 pub(crate) enum Answer {
     Step(Step),
     Memory(Outcome),
+    /// A run that is no command gets no step.
+    GivenUp(RunId),
 }
 
 /// Why a process must be replaced although it runs.
@@ -196,10 +203,13 @@ impl Dispatcher {
         match self.alone.take() {
             Some(Alone::Suspect(run, mut pending)) => {
                 pending.crashes += 1;
-                if pending.crashes >= CRASHES_MAX || self.silence >= ALONE_MAX {
-                    self.given_up.push(pending);
-                } else {
+                if pending.crashes < CRASHES_MAX && self.silence < ALONE_MAX {
                     self.suspects.insert(run, pending);
+                } else if pending.place.slot == NO_SLOT {
+                    self.journal.forget(run);
+                    self.answers.push(Answer::GivenUp(run));
+                } else {
+                    self.given_up.push(pending);
                 }
             }
             Some(Alone::Question(question)) => self.question = Some(question),

@@ -78,15 +78,6 @@ impl Link {
         self.looks.borrow().given_up.clone()
     }
 
-    /// Waits until the run at `place` is given up.
-    pub(crate) async fn giving_up(&self, place: &Place) {
-        let mut looks = self.looks.clone();
-        if looks.wait_for(|look| look.given_up.as_ref() == Some(place)).await.is_err() {
-            // A closed link must not give the run a result.
-            std::future::pending::<()>().await;
-        }
-    }
-
     /// Why the last processes ended, if several in a row answered nothing.
     pub(crate) fn trouble(&self) -> Option<String> {
         self.looks.borrow().trouble.clone()
@@ -129,9 +120,15 @@ impl RemoteRun<'_> {
 
     pub(crate) async fn progress(&mut self, answer: oneshot::Receiver<Progress>) -> Progress {
         // A closed link is local, so it must not give the command a result.
-        let Ok(progress) = answer.await else { return std::future::pending().await };
-        self.waits = matches!(progress, Progress::Step(Step { end: None, .. }));
+        let Some(progress) = self.unless_given_up(answer).await else { return std::future::pending().await };
         progress
+    }
+
+    /// `None` if the link is closed, or has given up this run, which is no command.
+    pub(crate) async fn unless_given_up(&mut self, answer: oneshot::Receiver<Progress>) -> Option<Progress> {
+        let progress = answer.await.ok()?;
+        self.waits = matches!(progress, Progress::Step(Step { end: None, .. }));
+        Some(progress)
     }
 }
 

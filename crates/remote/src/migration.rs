@@ -15,11 +15,12 @@ use smr_proto::v1::start::Handler;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, Entry, Sample, Start, Step};
-use smr_wire::{ClientId, Slot, Timestamp};
+use smr_wire::{ClientId, Timestamp};
 use tokio::runtime::Handle;
 
 use crate::broken::Broken;
 use crate::declaration::Declared;
+use crate::dispatcher::NO_SLOT;
 use crate::link::{Link, Progress, RemoteRun};
 use crate::run::{Container, Run};
 
@@ -67,10 +68,9 @@ impl Conversion {
 
     async fn convert(self, Batch { number, entries }: Batch) -> Converted {
         let entries = decoded(entries)?;
-        // The random numbers follow from the name, because another version may omit earlier migrations.
         let name = &self.declared.migrations[self.index as usize].name;
         let ctx = context(number, Digest::of_value("SMRCLOUD-MIGRATION-V1", &(name, self.reverses)));
-        let why = match self.run(&ctx, entries.clone()).await {
+        let failure = match self.run(&ctx, entries.clone()).await {
             Ok(converted) if converted.len() == entries.len() => {
                 return entries
                     .into_iter()
@@ -78,39 +78,36 @@ impl Conversion {
                     .map(|(old, new)| self.encoded(old.key, new.value))
                     .collect();
             }
-            Ok(converted) => format!("it gave {} values for {} entries", converted.len(), entries.len()),
-            Err(why) => why,
-        };
-        for entry in entries {
-            if self.link.given_up().is_none()
-                && let Err(why) = self.run(&ctx, vec![entry.clone()]).await
-            {
-                return Err(Unconverted { key: Some(entry.key), why });
+            Ok(converted) => {
+                failed(format!("it gave {} values for {} entries", converted.len(), entries.len()))
             }
-        }
-        Err(Unconverted { key: None, why })
+            Err(failure) => failure,
+        };
+        Err(at_its_entry(failure, entries, |entry| self.run(&ctx, vec![entry])).await)
     }
 
-    async fn run(&self, ctx: &Context, entries: Vec<Entry>) -> Result<Vec<Entry>, String> {
+    async fn run(&self, ctx: &Context, entries: Vec<Entry>) -> Result<Vec<Entry>, Unconverted> {
         let mut run = Run::writing(&self.containers, &self.declared, ctx);
         let mut remote = self.link.open(ctx.place().clone());
         let batch = v1::Batch { migration: self.index, reverse: self.reverses, entries };
         let mut turn = start(ctx, Handler::Batch(batch));
         loop {
-            let step = smr_uds::compute_elsewhere(step(&self.link, &mut remote, ctx, turn)).await?;
+            let step = smr_uds::compute_elsewhere(step(&mut remote, turn)).await?;
             let mut result = None;
             for operation in step.operations {
                 result = Some(run.perform(operation).await.map_err(|broken| match broken {
-                    Broken::Spawn(_) => "a migration can start no command, and has no timers".to_owned(),
-                    broken => broken.to_string(),
+                    Broken::Spawn(_) => failed("a migration can start no command, and has no timers"),
+                    broken => failed(broken),
                 })?);
             }
             turn = match (step.end, result) {
                 (None, Some(result)) => Turn::Result(result),
                 (Some(End::Converted(converted)), _) => return Ok(converted.entries),
-                (Some(End::Failure(why)), _) => return Err(summary(&why)),
-                (Some(End::Reply(reply)), _) => return Err(summary(&String::from_utf8_lossy(&reply))),
-                _ => return Err(Broken::Unknown.to_string()),
+                (Some(End::Failure(why)), _) => return Err(failed(summary(&why))),
+                (Some(End::Reply(reply)), _) => {
+                    return Err(failed(summary(&String::from_utf8_lossy(&reply))));
+                }
+                _ => return Err(failed(Broken::Unknown)),
             };
         }
     }
@@ -119,7 +116,7 @@ impl Conversion {
     fn encoded(&self, key: Vec<u8>, value: Option<Vec<u8>>) -> Result<Option<Vec<u8>>, Unconverted> {
         let Some(mut value) = value else { return Ok(None) };
         if self.is_json {
-            let refused = |why| Unconverted { key: Some(key), why: Broken::Json(why).to_string() };
+            let refused = |why| Unconverted::new(Some(key), Broken::Json(why).to_string());
             value =
                 json::canonical(&value, JsonNumbers::Exact).map_err(|error| refused(error.to_string()))?;
         }
@@ -140,7 +137,7 @@ pub(crate) fn read_samples(
         let ((answer, answered), link, entries) =
             (mpsc::channel(), link.clone(), state.sample(&container.name));
         runtime.spawn(async move { drop(answer.send(read_sample(&link, index, entries).await)) });
-        answered.recv().expect("the runtime never ends").map_err(|Unconverted { key, why }| {
+        answered.recv().expect("the runtime never ends").map_err(|Unconverted { key, why, .. }| {
             format!("it cannot read {}: {why}", entry_name(&container.name, &key.unwrap_or_default()))
         })?;
     }
@@ -156,40 +153,62 @@ async fn read_sample(
     entries.sort_by(|one, other| one.key.cmp(&other.key));
     let read = async |entries| {
         let turn = start(&ctx, Handler::Sample(Sample { container, entries }));
-        match step(link, &mut link.open(ctx.place().clone()), &ctx, turn).await?.end {
-            Some(End::Failure(why)) => Err(summary(&why)),
+        match step(&mut link.open(ctx.place().clone()), turn).await?.end {
+            Some(End::Failure(why)) => Err(failed(summary(&why))),
             Some(_) => Ok(()),
-            None => Err(Broken::Unknown.to_string()),
+            None => Err(failed(Broken::Unknown)),
         }
     };
     if entries.is_empty() {
         return Ok(());
     }
-    let Err(why) = read(entries.clone()).await else { return Ok(()) };
-    for entry in entries.into_iter().take_while(|_| link.given_up().is_none()) {
-        read(vec![entry.clone()]).await.map_err(|why| Unconverted { key: Some(entry.key), why })?;
+    let Err(failure) = read(entries.clone()).await else { return Ok(()) };
+    Err(at_its_entry(failure, entries, |entry| read(vec![entry])).await)
+}
+
+/// Finds the entry at which a run has failed, unless that run was given up.
+async fn at_its_entry<T, F: Future<Output = Result<T, Unconverted>>>(
+    failure: Unconverted,
+    entries: Vec<Entry>,
+    alone: impl Fn(Entry) -> F,
+) -> Unconverted {
+    if failure.is_local {
+        return failure;
     }
-    Err(Unconverted { key: None, why })
+    for entry in entries {
+        let key = Some(entry.key.clone());
+        if let Err(failure) = alone(entry).await {
+            return Unconverted { key, ..failure };
+        }
+    }
+    failure
+}
+
+fn failed(why: impl std::fmt::Display) -> Unconverted {
+    Unconverted::new(None, why.to_string())
 }
 
 /// Gives a run its turn. Nothing runs beside it, so previews are of no use, and the log need not settle a run
 /// that does not end.
-async fn step(link: &Link, remote: &mut RemoteRun<'_>, ctx: &Context, turn: Turn) -> Result<Step, String> {
+async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step, Unconverted> {
     let mut answer = remote.send(turn);
     loop {
-        tokio::select! {
-            progress = remote.progress(answer) => match progress {
-                Progress::Step(step) => return Ok(step),
-                Progress::Preview(_, rest) => answer = rest,
-            },
-            () = link.giving_up(ctx.place()) => return Err("it ends its process, or computes without end".to_owned()),
+        match remote.unless_given_up(answer).await {
+            Some(Progress::Step(step)) => return Ok(step),
+            Some(Progress::Preview(_, rest)) => answer = rest,
+            None => {
+                return Err(Unconverted {
+                    is_local: true,
+                    ..failed("it ends its process, or computes without end")
+                });
+            }
         }
     }
 }
 
-/// A context without a client and a time. No command has slot 0.
+/// A context without a client and a time.
 fn context(position: u32, history: Digest) -> Context {
-    let place = Place { slot: Slot(0), position, path: Vec::new(), history };
+    let place = Place { slot: NO_SLOT, position, path: Vec::new(), history };
     Context::new(ClientId(PublicKey([0; 32])), Timestamp(0), place)
 }
 
@@ -203,7 +222,7 @@ fn start(ctx: &Context, handler: Handler) -> Turn {
 fn decoded(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<Vec<Entry>, Unconverted> {
     let decode = |(key, value): (Vec<u8>, Vec<u8>)| match smr_wire::decode(&value, value.len()) {
         Ok(value) => Ok(Entry { key, value: Some(value) }),
-        Err(_) => Err(Unconverted { key: Some(key), why: "it is no table and no cell".to_owned() }),
+        Err(_) => Err(Unconverted::new(Some(key), "it is no table and no cell".to_owned())),
     };
     entries.into_iter().map(decode).collect()
 }

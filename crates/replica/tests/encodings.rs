@@ -21,8 +21,8 @@ use smr_replica::system::{SystemCommand, SystemState};
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Config, FirstConfiguration, Genesis, Member, Membership, Message,
     NewAdministrator, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration,
-    RestartCertificate, Right, Rights, Scheduling, Snapshot, Statement, Upgrade, Version, ZoneGrant,
-    ZoneReadmission,
+    RestartCertificate, Reversal, Right, Rights, Scheduling, Snapshot, Statement, Upgrade, Version,
+    ZoneGrant, ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::IdempotencyKey;
@@ -261,5 +261,7 @@ fn encodings_are_unchanged() {
     keyed.end(about(1), &Outcome::Answer(b"ok".to_vec()), Timestamp(7), &genesis.config);
     keyed.seal(Slot(8), Timestamp(9));
     pins.add("state-10.keys", &Section::flat(&keyed.sections()), hash);
+    let order = Reversal::sign(&administrator, genesis.service(), Slot(8), "cents".to_owned());
+    pins.add("system.reversal", &Order::from(order), hash);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }

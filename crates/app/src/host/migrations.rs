@@ -9,7 +9,8 @@
 //!
 //! So a migration fails before the log names its program, and the earlier one can continue with the unchanged
 //! state. The result depends only on the stored state and the program: all replicas get the same one,
-//! whichever checkpoint they restore. A batch is no command, so no replica reports it as endless.
+//! whichever checkpoint they restore. A batch is no command, so no replica reports it as endless. A
+//! host that gives a batch up by itself cannot know the result of the others, so it has no state afterwards.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -30,6 +31,15 @@ pub struct MigrationProgress {
     pub batches: u64,
     /// Why a migration of the last restore or reversal failed.
     pub failure: Option<String>,
+    /// Whether this host has given up a batch of it.
+    has_given_up: bool,
+}
+
+impl MigrationProgress {
+    /// A restore or a reversal begins.
+    pub(super) fn begin(&mut self) {
+        (self.failure, self.has_given_up) = (None, false);
+    }
 }
 
 /// The state that checkpoints have until its migrations take effect.
@@ -84,9 +94,10 @@ impl<A: Application> Inner<A> {
     }
 
     /// Reverses the migration `first` and the later ones, for the checkpoint after `slot`. The program may
-    /// have to continue nevertheless, so they run again. If any of that fails, the state stays as it is.
+    /// have to continue nevertheless, so they run again. If any of that fails on all replicas, the state
+    /// stays as it is.
     pub(super) fn reverse(self: &Arc<Self>, slot: Slot, first: &str, restores: u64, before: Option<Dormant>) {
-        self.progress().failure = None;
+        self.progress().begin();
         let end = move |host: &Arc<Self>, event, dormant| {
             host.end_migrations(Migrated { restores, event, waiting: Vec::new(), dormant });
         };
@@ -95,8 +106,12 @@ impl<A: Application> Inner<A> {
         let migrator = Migrator::back(state, stored.clone(), first);
         let stay = move |host: &Arc<Self>| {
             let lost = HostEvent::CheckpointFailed { slot, why: CheckpointFailure::Panicked };
-            let then = move |host: &Arc<Self>, result: Result<(), String>| {
-                end(host, result.is_err().then_some(lost), before);
+            if host.progress().has_given_up {
+                return end(host, Some(lost), None);
+            }
+            let then = move |host: &Arc<Self>, result: Result<(), String>| match result {
+                Ok(()) => end(host, None, before),
+                Err(_) => end(host, Some(lost), None),
             };
             host.adopt(stored, restores, Box::new(then));
         };
@@ -159,9 +174,10 @@ impl<A: Application> Inner<A> {
             let Some(host) = host.upgrade() else { return };
             let converted = match end {
                 TaskEnd::Done(converted) => converted,
-                TaskEnd::Fault(fault) => Err(Unconverted { key: None, why: fault.to_string() }),
+                TaskEnd::Fault(fault) => Err(Unconverted::new(None, fault.to_string())),
             };
             host.progress().batches += 1;
+            host.progress().has_given_up |= converted.as_ref().is_err_and(|failure| failure.is_local);
             let stored = unless_panicking(|| migrator.store(host.state(), converted));
             host.next_batch(stored.map(|()| migrator), restores, then);
         };
@@ -211,7 +227,7 @@ async fn convert(converter: Converter, batch: Batch, is_atomic: bool) -> Convert
         return converter(batch).await;
     }
     let attempt = Transaction::attempt(Access::Write, Timestamp(0), converter(batch)).await;
-    let waits = |_| Unconverted { key: None, why: "it waited on a condition".to_owned() };
+    let waits = |_| Unconverted::new(None, "it waited on a condition".to_owned());
     let (converted, mut effects) = attempt.map_err(waits)?;
     effects.store(&mut Vec::new());
     converted

@@ -90,7 +90,10 @@ pub fn reverse(current: &mut dyn Driven, copy: &StateCopy, first: &str) -> Resul
                 return Ok(Section::flat(&state.sections().map_err(|error| error.to_string())?));
             }
             None | Some(HostEvent::Executed { .. }) => {}
-            Some(other) => return Err(format!("the application reported {other:?}")),
+            Some(other) => {
+                let failure = current.host().migration_progress().failure;
+                return Err(failure.unwrap_or_else(|| format!("the application reported {other:?}")));
+            }
         }
     }
 }
@@ -104,8 +107,8 @@ pub fn check_reversed(next: &dyn AnyHost, current: &[Chunk], reversed: &[Chunk])
     match next.containers().and_then(|state| state.renamed_away(current, reversed)) {
         None => Ok(()),
         Some(container) => Err(format!(
-            "it uses `{container}`, but omits the migration that gave the container this name; keep the last \
-             migration that has run"
+            "it uses `{container}`, but lacks the migration that gave the container this name; keep all \
+             migrations that have run"
         )),
     }
 }

@@ -133,6 +133,16 @@ pub struct Unconverted {
     pub key: Option<Vec<u8>>,
     /// For the operator.
     pub why: String,
+    /// Whether this host has given up, so that other replicas may have converted the batch.
+    pub is_local: bool,
+}
+
+impl Unconverted {
+    /// A failure that all replicas have.
+    #[must_use]
+    pub fn new(key: Option<Vec<u8>>, why: String) -> Unconverted {
+        Unconverted { key, why, is_local: false }
+    }
 }
 
 fn typed<K: Key, Old: Value, New: Value, F>(
@@ -155,7 +165,7 @@ where
                     new.as_ref().map(borsh::to_vec).transpose().map_err(|error| error.to_string())
                 };
                 let converted = unless_panicking(converted).await;
-                values.push(converted.map_err(|why| Unconverted { key: Some(key), why })?);
+                values.push(converted.map_err(|why| Unconverted::new(Some(key), why))?);
             }
             Ok(values)
         })

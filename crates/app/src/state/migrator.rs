@@ -78,7 +78,7 @@ impl Migrator {
     pub(crate) fn store(&self, state: &State, converted: Converted) -> Result<(), String> {
         let Conversion { target, keys, .. } = self.conversion.as_ref().expect("a batch was handed out");
         let values =
-            converted.map_err(|Unconverted { key, why }| self.failure(state, key.as_deref(), &why))?;
+            converted.map_err(|Unconverted { key, why, .. }| self.failure(state, key.as_deref(), &why))?;
         if values.len() != keys.len() {
             let why = format!("it gave {} values for {} entries", values.len(), keys.len());
             return Err(self.failure(state, None, &why));

@@ -18,8 +18,8 @@ impl State {
     /// Adds a migration, after the earlier ones. When a release begins, the migrations that its state has not
     /// recorded run before any command. A new service records all of them without effect.
     ///
-    /// A later version may omit old migrations, but must keep the last one that has run. A program without
-    /// it counts as an earlier version, for which the service reverses the migration.
+    /// Every later version must keep it. A program without it counts as an earlier version, for which the
+    /// service has to reverse the migration.
     ///
     /// # Panics
     /// If a migration has this name already, or the name is not 1 to 64 printable bytes.
@@ -64,7 +64,7 @@ impl State {
     }
 
     /// A container of this program whose entries a reversal has moved to a name that it does not know. Then
-    /// it is no earlier version, but a later one that omits the rename.
+    /// it is no earlier version, but a later one from which the rename was deleted.
     pub(crate) fn renamed_away(&self, current: &[Chunk], reversed: &[Chunk]) -> Option<String> {
         let filled = |chunks| {
             let heads = cut::read_head(chunks).into_iter().flat_map(|head| head.tables);

@@ -85,7 +85,9 @@ impl Rollback {
         blueprint.application.clone_from(&target.code.application);
         blueprint.programs.clone_from(&target.code.programs);
         let packs = target.code.builds.all().map(|build| programs.path(build.digest)).collect();
-        let options = DeployOptions { packs, rollback_to: Some(target.number), may_run: true, ..options };
+        let rollback_to = Some(target.number);
+        let options =
+            DeployOptions { packs, rollback_to, reverses_migrations: true, may_run: true, ..options };
         let is_current = target.code.contents == current.code.contents;
         Ok(Rollback { from: current.number, to: target.number, is_current, blueprint, options })
     }

@@ -53,6 +53,13 @@ impl Administrator<'_> {
                 }
                 break;
             }
+            if let Rehearsal::Reverses { migration } = &rehearsal
+                && builds.all().any(|build| known.contains(&build.digest))
+            {
+                let why =
+                    format!("it lacks migration `{migration}`, which another build has; replace all builds");
+                rehearsal = Rehearsal::Failed { why };
+            }
             if let Rehearsal::Failed { why } = rehearsal {
                 let file = files.get(index).map(|file| format!("{file}: ")).unwrap_or_default();
                 return Err(DeployError::Rehearsal { why: file + &why });
@@ -74,6 +81,13 @@ impl Administrator<'_> {
         let (handle, time_limit) = (&record.replicas[replica.index()].handle, start + self.options.rehearsal);
         let first = self.provider.rehearse(handle, program, Stage::Newest { covers }, time_limit).await?;
         let Rehearsal::Reverses { migration } = &first else { return Ok(first) };
+        if !self.options.reverses_migrations {
+            let why = format!(
+                "it lacks migration `{migration}`, which has changed the state; declare it again, or go back \
+                 with `smrcloud rollback` or `--reverse-migrations`"
+            );
+            return Ok(Rehearsal::Failed { why });
+        }
         let reverser = Programs::of(self.service).file(current.of_replica(replica.index()))?;
         let reverse = Stage::Reverse { migration: migration.clone() };
         for (program, stage) in [(&*reverser, reverse), (program, Stage::Reversed)] {

@@ -50,6 +50,8 @@ pub struct DeployOptions {
     pub trusts_copies: bool,
     /// Whether another program takes over although the current one has not finished.
     pub replaces_program: bool,
+    /// Whether the migrations that another program lacks are reversed for it. Otherwise it is refused.
+    pub reverses_migrations: bool,
     /// Whether replicas continue although their replay differs from what they executed before.
     pub accepts_replay: bool,
 }
@@ -97,6 +99,7 @@ impl DeployOptions {
             losses: Losses::Refused,
             trusts_copies: false,
             replaces_program: false,
+            reverses_migrations: false,
             accepts_replay: false,
         }
     }

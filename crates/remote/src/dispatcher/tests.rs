@@ -143,6 +143,25 @@ fn a_command_that_ends_each_process_is_given_up_without_an_answer() {
 }
 
 #[test]
+fn a_batch_that_is_given_up_is_forgotten() {
+    let (mut it, batch) = (Dispatcher::new(Keeper::Host), || Place { slot: NO_SLOT, ..place(1) });
+    it.turn(RunId(1), batch(), Turn::Start(v1::Start::default()));
+    it.exchange("start 1", [asks(1, 0)]);
+    it.turn(RunId(1), batch(), Turn::Result(v1::Result::default()));
+    for _ in 0..CRASHES_MAX {
+        it.exchange("result 1", []);
+        it.on_end();
+        it.exchange("start 1", [asks(1, 0)]);
+    }
+    it.exchange("result 1", []);
+    it.on_end();
+    assert_eq!(Vec::from_iter(it.answers()), [Answer::GivenUp(RunId(1))]);
+    assert!(it.given_up().is_none() && it.computes().is_empty());
+    it.turn(RunId(2), batch(), Turn::Start(v1::Start::default()));
+    assert_eq!(it.exchange("start 2", [ends(2)]), 1);
+}
+
+#[test]
 fn a_run_that_asks_a_new_process_for_something_else_fails() {
     let mut it = started(Keeper::Host, 1);
     it.exchange("start 1", [asks(1, 0)]);

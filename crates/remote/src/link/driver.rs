@@ -216,6 +216,7 @@ impl Driver {
                     _ = self.steps_for.remove(&RunId(step.run)).map(|to| to.send(Progress::Step(step)));
                 }
                 Answer::Memory(outcome) => _ = self.memory_for.take().map(|to| to.send(outcome)),
+                Answer::GivenUp(run) => _ = self.steps_for.remove(&run),
             }
         }
     }

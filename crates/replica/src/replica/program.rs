@@ -212,6 +212,19 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_that_holds_a_reversal_has_not_finished_before_it() {
+        let mut replica = resting();
+        replica.step(Input { clock: Timestamp(1), event: Event::Kept(Slot(8)) }, &mut Vec::new());
+        assert_eq!(replica.finished(), Some(Slot(8)));
+        let order = Order::from(Reversal::sign(&key(ADMINISTRATOR), replica.service, Slot(8), "m".into()));
+        let entry =
+            Entry::new(EntryBody::System(SystemEntry::sign(&replica.local, smr_wire::encode(&order))));
+        let batch = Batch::new(Timestamp(9), vec![entry]);
+        replica.finishing.note_record(&smr_consensus::Record::Held { slot: Slot(9), batch });
+        assert_eq!(replica.finished(), None);
+    }
+
+    #[test]
     fn a_replica_ends_before_a_command_of_another_program_once_its_last_checkpoint_is_on_disk() {
         let mut replica = resting();
         let request = Request::sign(&key(50), replica.service, Call::Open { nonce: 1, window: 1 });

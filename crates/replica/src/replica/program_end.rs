@@ -75,7 +75,7 @@ impl Finishing {
             Record::Reached(slot) => return self.note_cut(*slot),
             _ => return,
         };
-        if slot > self.commands && (has_commands(batch, Version::LATEST) || names_program_at_once(batch)) {
+        if slot > self.commands && (has_commands(batch, Version::LATEST) || changes_program_or_state(batch)) {
             self.commands = slot;
         }
     }
@@ -93,14 +93,15 @@ pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
     })
 }
 
-/// Whether the batch names a program that executes already. Another one may be named only after a later
-/// checkpoint; see [`crate::programs`].
-fn names_program_at_once(batch: &Batch) -> bool {
+/// Whether the batch names a program that executes already, or may reverse migrations. Another program may be
+/// named only after a later checkpoint; see [`crate::programs`].
+fn changes_program_or_state(batch: &Batch) -> bool {
     batch.entries().iter().any(|entry| match entry.body() {
         EntryBody::Client(_) => false,
-        EntryBody::System(entry) => {
-            matches!(Order::read(&entry.payload), Some(Order::Release(release)) if release.begins == Begins::AtOnce)
-        }
+        EntryBody::System(entry) => match Order::read(&entry.payload) {
+            Some(Order::Release(release)) => release.begins == Begins::AtOnce,
+            order => matches!(order, Some(Order::Reversal(_))),
+        },
     })
 }
 

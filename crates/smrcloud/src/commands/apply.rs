@@ -24,6 +24,9 @@ pub(crate) struct Apply {
     /// Allow a change after which the service survives less, or a new service beside one of its name.
     #[arg(long)]
     yes: bool,
+    /// Go back to an earlier version: reverse the migrations that the described program lacks.
+    #[arg(long)]
+    reverse_migrations: bool,
     /// Give up a change of members that is under way, and keep those that the service has now.
     #[arg(long, conflicts_with_all = ["dry_run", "yes"])]
     withdraw: bool,
@@ -59,6 +62,7 @@ impl Apply {
         let options = DeployOptions {
             keeps_program: known.is_some(),
             may_run: true,
+            reverses_migrations: self.reverse_migrations,
             is_supervised: record.is_supervised,
             ..options
         };

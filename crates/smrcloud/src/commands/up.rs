@@ -48,6 +48,9 @@ pub(crate) struct Up {
     /// the last checkpoint again, and may answer them differently from what clients received.
     #[arg(long)]
     replace_program: bool,
+    /// Go back to an earlier version: reverse the migrations that the described program lacks.
+    #[arg(long)]
+    reverse_migrations: bool,
     /// Continue though replicas execute the log otherwise than before their restart. Answers that clients
     /// already have may no longer hold.
     #[arg(long)]
@@ -86,6 +89,7 @@ impl Up {
             losses,
             trusts_copies,
             replaces_program,
+            reverses_migrations: self.reverse_migrations,
             accepts_replay: self.accept_replay,
             ..options
         };

@@ -1,9 +1,12 @@
 //! Migrations across the versions of a program, and the trial of a release.
 
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use super::*;
 use crate::application::declared::Origin;
 use crate::host::release::{self, Driven, StateCopy};
-use crate::state::{BATCH_ENTRIES_MAX, Counter, Migration, Table};
+use crate::state::{BATCH_ENTRIES_MAX, Converter, Counter, Migration, Table, Unconverted};
 
 /// `set KEY NUMBER`, `get KEY`, `await KEY`, `count`, and `later COMMAND`.
 struct Shop {
@@ -211,7 +214,7 @@ fn slots_that_are_given_during_migrations_follow_them() {
 #[test]
 fn a_new_service_records_its_migrations_without_effect() {
     let state = state_of(second(), &["set a 1"]);
-    assert_eq!(Node::restoring(shop("offers", &["cents"]), 1, &state).unwrap().call(&["get a"]), ["1"]);
+    assert_eq!(Node::restoring(second(), 1, &state).unwrap().call(&["get a"]), ["1"]);
 }
 
 #[test]
@@ -257,6 +260,51 @@ fn a_failed_reversal_changes_nothing() {
     );
 }
 
+/// A version whose migration keeps all values, but fails at the batches in `failing`, counted in both
+/// directions.
+fn failing(failing: Range<u64>, is_local: bool) -> Shop {
+    let (mut shop, batches) = (first(), AtomicU64::new(0));
+    let converter: Converter = Arc::new(move |batch| {
+        let converted = if failing.contains(&batches.fetch_add(1, Ordering::Relaxed)) {
+            Err(Unconverted { key: None, why: "it hangs".to_owned(), is_local })
+        } else {
+            Ok(batch.entries.into_iter().map(|(_, value)| Some(value)).collect())
+        };
+        Box::pin(async { converted })
+    });
+    shop.state.migrate(Migration::convert_batches("same", "prices", converter.clone(), Some(converter)));
+    shop
+}
+
+#[test]
+fn a_host_that_gives_up_a_reversal_has_no_state_until_it_restores_one() {
+    let state = state_of(failing(0..0, true), &["set a 1"]);
+    // It gives up the reverse, or the migration that runs again.
+    for batch in [0, 1] {
+        let mut node = Node::restoring(failing(batch..batch + 1, true), 1, &state).unwrap();
+        let rules = SlotRules { reverses: Some("same".into()), ..SlotRules::default() };
+        node.bench.host.execute_under(SlotWork { fill: true, ..work(2, &[]) }, rules).unwrap();
+        node.bench.host.checkpoint(Slot(2), Strategy::Rolling).unwrap();
+        let events = node.bench.run();
+        assert!(matches!(events[..], [HostEvent::Executed { .. }, HostEvent::CheckpointFailed { .. }]));
+        assert!(release::reverse(&mut node, &state, "same").is_ok());
+    }
+    assert_eq!(
+        refusal(failing(0..1, true), first(), &state),
+        "migration `same` cannot be reversed: it hangs"
+    );
+}
+
+#[test]
+fn a_dormant_state_that_was_lost_in_a_reversal_is_migrated_again() {
+    let state = state_of(first(), &["set a 1"]);
+    let mut node = Node::restoring(failing(1..3, false), 1, &state).unwrap();
+    assert!(release::reverse(&mut node, &state, "same").is_err());
+    node.bench.host.restore(state.slot, state.chunks);
+    node.bench.run();
+    assert_eq!(node.call(&["get a"]), ["1"]);
+}
+
 #[test]
 fn an_earlier_program_carries_the_containers_that_it_does_not_declare() {
     let state = state_of(shop("coupons", &[]), &["set a 1"]);
@@ -274,5 +322,5 @@ fn the_trial_refuses_a_program_that_strands_a_command_or_cannot_be_returned_to()
     let dropping = || shop("prices", &["tidy"]);
     assert!(refusal(dropping(), first(), &state_of(dropping(), &[])).contains("`tidy` cannot be reversed"));
     let state = state_of(second(), &["set a 100"]);
-    assert!(refusal(second(), shop("offers", &[]), &state).contains("it uses `offers`, but omits"));
+    assert!(refusal(second(), shop("offers", &[]), &state).contains("it uses `offers`, but lacks"));
 }

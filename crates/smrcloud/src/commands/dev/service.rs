@@ -175,5 +175,6 @@ impl Service {
 }
 
 fn options(base: &Path) -> Result<DeployOptions, Trouble> {
-    Ok(DeployOptions { lifetime: Lifetime::WithParent, may_run: true, ..services::options(base)? })
+    let options = services::options(base)?;
+    Ok(DeployOptions { lifetime: Lifetime::WithParent, may_run: true, reverses_migrations: true, ..options })
 }

@@ -76,7 +76,7 @@ fn extended_ten_releases_and_rollbacks_under_load_change_no_acknowledged_booking
         (release.to_owned(), true),
         (format!("pip install annotated-types==0.7.0; {release}"), true),
         (rollback.to_owned(), true),
-        (format!("cp version-1/*.py app; {release}"), false),
+        (format!("cp version-1/*.py app; {release} --reverse-migrations"), false),
         (rollback.to_owned(), true),
         (format!("cp -R version-2/app .; echo '# b' >>app/seats.py; {release}"), true),
     ];
