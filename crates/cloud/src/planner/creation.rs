@@ -60,11 +60,14 @@ impl Round<'_> {
 
     /// Writes the genesis once all replicas have published their keys.
     fn begin(&mut self, application: &str, up: &Startup) -> Planned {
+        // No keys are noted before all are there. Otherwise the next look would wait for the report of a
+        // replica that cannot answer without a genesis.
+        let files: Vec<_> = self.inventory.machines.iter().map_while(|seen| seen.current()).collect();
+        if let Some(replica) = self.record.replica_ids().nth(files.len()) {
+            return self.wait_in_time(Wait::Published { replica }, up);
+        }
         let (mut members, mut versions) = (Vec::new(), Vec::new());
-        for (replica, seen) in self.record.replica_ids().zip(&self.inventory.machines) {
-            let Some(file) = seen.current() else {
-                return self.wait_in_time(Wait::Published { replica }, up);
-            };
+        for (replica, file) in self.record.replica_ids().zip(files) {
             if self.record.identity(replica).is_none() {
                 self.report(Progress::Listening {
                     replica: replica.index(),
