@@ -11,11 +11,6 @@ import { setTimeout } from "node:timers/promises";
 import { parse, stringify } from "lossless-json";
 
 import { checkInteger, checkText } from "./encoding.js";
-import { Refusal } from "./errors.js";
-import { readValue, writeValue } from "./json.js";
-
-export { Refusal };
-export { ExactNumber } from "./number.js";
 
 const DEFAULT_DEADLINE_MS = 30_000;
 /** How long after the deadline the gateway may take to say whether the command ran. */
@@ -47,30 +42,13 @@ export class Client {
   async call(command: Command, options: CallOptions = {}): Promise<Reply> {
     const { proof = false } = options;
     const fields = { ...commandField(command), proof };
-    return this.#repeat(options, {
+    return this.repeat(options, {
       request: (deadlineMs) => ["v1/call", JSON.stringify({ ...fields, deadline_ms: deadlineMs })],
       read: (body) => readReply(parse(body) as Record<string, unknown>, fields),
     });
   }
 
-  /**
-   * Gives a command with named arguments, and repeats it as `call` does. Resolves to its result, or to its
-   * reply as text; a number that a `number` would round is an `ExactNumber`. Rejects with a `Refusal` if the
-   * handler refuses, and with a `CallError` for a wrong argument, an unknown verb or no reply.
-   */
-  async command(
-    verb: string,
-    input: object = {},
-    options: Omit<CallOptions, "proof"> = {},
-  ): Promise<unknown> {
-    const [path, body] = [`v1/commands/${encodeURIComponent(checkText(verb))}`, writeValue(input)];
-    return this.#repeat(options, {
-      request: (deadlineMs) => [`${path}?deadline_ms=${deadlineMs}`, body],
-      read: readValue,
-    });
-  }
-
-  async #repeat<Value>(options: CallOptions, exchange: Exchange<Value>): Promise<Value> {
+  protected async repeat<Value>(options: CallOptions, exchange: Exchange<Value>): Promise<Value> {
     const { deadlineMs = DEFAULT_DEADLINE_MS, idempotencyKey = randomUUID() } = options;
     checkInteger("deadlineMs", deadlineMs, { min: 1, max: MAX_DEADLINE_MS });
     http.validateHeaderValue("Idempotency-Key", idempotencyKey);
@@ -81,7 +59,6 @@ export class Client {
       const attemptMs = Math.min(leftMs(), MAX_GATEWAY_DEADLINE_MS);
       const { outcome, retryAfterMs = 0 } = await this.#attempt(exchange, attemptMs, idempotencyKey);
       if (!(outcome instanceof CallError)) return outcome;
-      if (outcome.code === "refused") throw new Refusal(outcome.message);
       const waitMs = Math.max(pauseMs, retryAfterMs) * (1 + Math.random() / 4);
       if (outcome.code !== "busy" || waitMs + MIN_ATTEMPT_MS > leftMs()) throw outcome;
       await setTimeout(Math.ceil(waitMs));
@@ -181,7 +158,7 @@ const NOT_RUN = [
   "unreachable",
 ] as const;
 
-interface Exchange<Value> {
+export interface Exchange<Value> {
   request(deadlineMs: number): [path: string, body: string];
   /** For the body of a success. */
   read(body: string): Value;
