@@ -12,7 +12,7 @@
 //! is settled by the log like any endless one: it fails if f+1 replicas report it. One command can hold up
 //! all others of its process, and another replica may have answered those. So only a command that is alone
 //! counts as computing for long enough to be reported. The log settles no run that is no command, such as a
-//! batch of a migration: the host is told that it is given up, and it is forgotten.
+//! batch of a migration: the dispatcher reports to the host that it is given up, and forgets it.
 
 mod journal;
 

@@ -105,7 +105,8 @@ impl Service {
                 events.show(&Event::Warning { text: &text });
             }
         }
-        let advice = has_tried_state.then(|| "`smrcloud dev --fresh` starts with an empty state".to_owned());
+        let advice = "a migration converts the state; `smrcloud dev --fresh` starts with an empty one";
+        let advice = has_tried_state.then(|| advice.to_owned());
         let shortfalls = deployed.shortfalls();
         Ok(match deployed.unchanged {
             Some(why) => Release::Refused(down::trouble(why, advice)),
