@@ -258,6 +258,7 @@ impl State {
     pub fn restore(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
         self.check_record(chunks)?;
         let mut stored = Stored::read_as(chunks, &self.tables)?;
+        self.check_related(&stored)?;
         for table in self.tables.values() {
             table.replace(stored.tables.remove(&table.name).unwrap_or_else(|| table.empty()));
         }

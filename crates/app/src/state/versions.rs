@@ -109,6 +109,17 @@ impl State {
         }
     }
 
+    /// Fails for the state of another application: this one would carry all entries, and begin empty.
+    pub(super) fn check_related(&self, stored: &Stored) -> Result<(), RestoreError> {
+        let is_related = self.tables.keys().any(|name| stored.tables.contains_key(name.as_str()));
+        match stored.tables.keys().find(|name| !is_related && stored.has_entries(name)) {
+            Some(name) => Err(RestoreError::new(format!(
+                "the program declares none of its containers, such as `{name}`"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn carried(&self) -> MutexGuard<'_, Stored> {
         self.carried.lock().unwrap_or_else(PoisonError::into_inner)
     }
