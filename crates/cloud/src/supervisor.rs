@@ -102,6 +102,7 @@ impl<'a> Supervision<'a> {
             events,
             trend: Trend::default(),
             began: Instant::now(),
+            may_be_starting: false,
         };
         // The loop of a supervisor returns no error.
         let _ = Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run().await;
@@ -125,10 +126,14 @@ struct Watcher<'a, 'b> {
     events: Events<'a>,
     trend: Trend,
     began: Instant,
+    /// Whether the record of this round may be that of another command which has started only some replicas.
+    may_be_starting: bool,
 }
 
 impl Observer for Watcher<'_, '_> {
     fn report(&mut self, news: News) {
+        // A repair takes the lock, so no other command is at work.
+        self.may_be_starting &= !matches!(news, News::Repaired(_));
         self.events.report(news);
     }
 
@@ -149,6 +154,7 @@ impl Observer for Watcher<'_, '_> {
     }
 
     fn observed(&mut self, record: &Record, inventory: &Inventory) {
+        self.may_be_starting = inventory.replicas.iter().any(|replica| replica.has_ended());
         let diagnosis =
             self.trend.step(record, Watch::Kept, inventory.replicas.clone(), self.began.elapsed());
         let diagnosis = diagnosis.unless(inventory.behind.as_ref());
@@ -174,7 +180,9 @@ impl Observer for Watcher<'_, '_> {
 
     fn round_ended(&mut self, record: Option<&Record>) {
         // The replicas that this supervisor has started belong to it.
-        self.supervision.known = record.cloned();
+        if !self.may_be_starting || self.supervision.known.is_none() {
+            self.supervision.known = record.cloned();
+        }
         self.events.round_ended();
     }
 }
