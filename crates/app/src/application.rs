@@ -203,7 +203,7 @@ pub(crate) trait Surroundings: Send + Sync {
 pub(crate) type Committed = Arc<smr_uds::Mutex<bool>>;
 
 /// How the host of an application in another language stores the numbers of a JSON value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, borsh::BorshSerialize, borsh::BorshDeserialize)]
 #[non_exhaustive]
 pub enum JsonNumbers {
     /// As integers or floats of 64 bits, up to release 0.2.0.

@@ -3,6 +3,8 @@
 
 mod activity;
 mod atomic;
+mod config;
+mod interface;
 mod kept;
 mod meter;
 mod migrations;
@@ -13,14 +15,13 @@ pub mod release;
 mod rulings;
 pub mod timers;
 mod times;
+mod work;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use borsh::{BorshDeserialize, BorshSerialize};
-use smr_crypto::Digest;
 use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
@@ -28,11 +29,13 @@ pub use crate::application::JsonNumbers;
 use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable, declared,
 };
-use crate::state::{Chunk, Damaged, State, Stored, Taken};
+use crate::state::{Chunk, State, Stored, Taken};
 use crate::timers::Timers;
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
+pub use config::{BadHostConfig, HostConfig};
+pub use interface::{AnyHost, CheckpointFailure, EventSink, HostError, HostEvent, Strategy, WhichCommand};
 pub use kept::{HostState, Waiting, without_waiting};
 pub use meter::{Failed, Measured, Meter};
 pub use migrations::MigrationProgress;
@@ -41,6 +44,7 @@ use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
 pub use times::Deadlines;
+pub use work::{CommandFault, CommandOutcome, HostCommand, LateOutcome, SlotWork};
 
 /// The reason why an application with its own snapshot cannot be atomic.
 pub const ATOMIC_NEEDS_STATE: &str = "an atomic application must keep its state in containers, and may not have \
@@ -96,126 +100,6 @@ impl<A: Application> Host<A> {
     pub fn computing_elsewhere(&self, operations: impl Fn(&Place) -> Option<u64>) -> Vec<Computing> {
         self.0.queue().computing(|activity| operations(activity.place()))
     }
-}
-
-/// A [`Host`] without the type of its application, as a node or a simulation uses it.
-///
-/// Operations take effect in the order of the calls, which must come from one thread at a time.
-pub trait AnyHost: Send + Sync {
-    /// Executes a slot, and reports [`HostEvent::Executed`]. The caller must pass every slot, including empty
-    /// ones.
-    ///
-    /// # Errors
-    /// [`HostError`]; nothing has changed then.
-    fn execute(&self, work: SlotWork) -> Result<(), HostError>;
-
-    /// Like [`AnyHost::execute`], under the rules that a service gives. A host that wraps another one must
-    /// pass them on: by default, they are ignored.
-    ///
-    /// # Errors
-    /// [`HostError`]; nothing has changed then.
-    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
-        let _ = rules;
-        self.execute(work)
-    }
-
-    /// Takes a snapshot after `slot`, which must be the last slot passed, and reports
-    /// [`HostEvent::Checkpointed`]. All earlier commands have ended then, and no later one has started. All
-    /// replicas must take snapshots after the same slots. A snapshot resets the scheduler's rounds, so that
-    /// a replica which restores it orders later locks equally.
-    ///
-    /// While a clone of the last reported snapshot exists, the next checkpoint and all operations behind it
-    /// wait. So memory contains the pages of at most one snapshot besides the current state.
-    ///
-    /// # Errors
-    /// [`HostError`]; nothing has changed then.
-    fn checkpoint(&self, slot: Slot, strategy: Strategy) -> Result<(), HostError>;
-
-    /// Replaces the state by the one after `slot`, and reports [`HostEvent::Restored`]. Earlier operations
-    /// without a report are dropped. The host waits for running commands, but ignores their outcomes. The
-    /// tables share the memory of the chunks. [Migrations](State::migrate) that the state lacks run before
-    /// the report.
-    fn restore(&self, slot: Slot, chunks: Vec<Chunk>);
-
-    /// For tests: flips a bit in the application's memory ([`crate::state::State::flip_bit`]).
-    fn flip_bit(&self, draw: u64) -> bool;
-
-    /// The time of the earliest delayed command or end of a wait, as a hint for proposers. A delayed command
-    /// starts only in a slot with [`SlotWork::timers`], and a wait ends there.
-    fn due(&self) -> Option<Timestamp>;
-
-    /// The commands that threads execute at this moment. They differ between replicas.
-    fn computing(&self) -> Vec<Computing>;
-
-    /// What a command did in the block of `slot`. `None` if the host does not know it any more.
-    fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult>;
-
-    /// Whether the application can answer `command` [at rest](Application::read_at_rest).
-    fn reads_at_rest(&self, command: &[u8]) -> bool {
-        let _ = command;
-        false
-    }
-
-    /// Answers such commands from the state after `slot`, on this thread. Gives no answer unless that is the
-    /// present state and no command runs. Stops at the first command that fails or whose reply is too long,
-    /// and when the replies are as long as those of a slot may be.
-    fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
-        let _ = (slot, commands);
-        Vec::new()
-    }
-
-    /// Bytes by which the state has grown since the last snapshot or restore. It depends on timing, so it is
-    /// only a hint. `None` for an application without [`Application::state`].
-    fn growth(&self) -> Option<i64> {
-        None
-    }
-
-    /// Reports each command of a client to `meter` from now on. By default, nothing is measured.
-    fn measure(&self, meter: Arc<dyn Meter>) {
-        let _ = meter;
-    }
-
-    /// The tables for whose locks commands wait at this moment, each with their number.
-    fn contention(&self) -> Vec<(Arc<str>, usize)> {
-        Vec::new()
-    }
-
-    /// Whether the application is [atomic](Application::atomic).
-    fn is_atomic(&self) -> bool {
-        false
-    }
-
-    /// The application's [containers](Application::state).
-    fn containers(&self) -> Option<&State> {
-        None
-    }
-
-    /// How far migrations have come.
-    fn migration_progress(&self) -> MigrationProgress {
-        MigrationProgress::default()
-    }
-
-    /// Checks for the trial of a release that the application can continue with the state in `chunks`. Call
-    /// it once they are restored, before any slot.
-    ///
-    /// # Errors
-    /// The application would refuse a waiting or delayed command, or cannot read an entry.
-    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
-        let _ = chunks;
-        Ok(())
-    }
-
-    /// The scheduler of the commands. The owner of the host must poll it.
-    fn scheduler(&self) -> &Scheduler;
-}
-
-/// A command in the block of a slot.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum WhichCommand {
-    /// By its index in [`HostEvent::Executed::results`].
-    Nth(usize),
-    /// By its place.
-    At(Place),
 }
 
 impl<A: Application> AnyHost for Host<A> {
@@ -319,257 +203,6 @@ impl<A> std::fmt::Debug for Host<A> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Host").field("config", &self.0.config).finish_non_exhaustive()
     }
-}
-
-/// The receiver of a host's events.
-pub type EventSink = Arc<dyn Fn(HostEvent) + Send + Sync>;
-
-/// An event that a host reports.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum HostEvent {
-    /// A slot was executed. Slots are reported in order.
-    Executed {
-        /// The executed slot.
-        slot: Slot,
-        /// The outcomes of the commands, in their order. `None` for a command that waits on a condition.
-        outcomes: Vec<Option<CommandOutcome>>,
-        /// The outcomes of commands from earlier slots that waited and ended here, by position.
-        late: Vec<LateOutcome>,
-        /// A hash of the outcome and the writes of each command that ended here, and of all that were spawned
-        /// here. Equal on all replicas, if the application is deterministic.
-        results: Vec<u64>,
-    },
-    /// A snapshot after a slot. It contains the application's state, the waiting commands and the delayed
-    /// ones.
-    Checkpointed {
-        /// The last slot that the snapshot includes.
-        slot: Slot,
-        /// The snapshot, whose chunks may still have to be made on another thread.
-        state: Taken,
-    },
-    /// The host cannot take a snapshot. It executes nothing until a restore succeeds.
-    CheckpointFailed {
-        /// The last slot before the checkpoint.
-        slot: Slot,
-        /// The reason for the failure.
-        why: CheckpointFailure,
-    },
-    /// A restore has ended. After a failure, the host executes nothing until another restore succeeds.
-    Restored {
-        /// The last slot that the state includes.
-        slot: Slot,
-        /// The reason for a failure.
-        result: Result<(), RestoreError>,
-    },
-}
-
-/// The reason why a host cannot take a snapshot.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum CheckpointFailure {
-    /// The application panicked.
-    #[error("the application panicked instead of giving its state")]
-    Panicked,
-    /// A page in memory does not match its digest.
-    #[error(transparent)]
-    Damaged(#[from] Damaged),
-}
-
-/// When the chunks of a checkpoint are made. Both strategies produce the same chunks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
-pub enum Strategy {
-    /// Before later commands start.
-    Quiescent,
-    /// While later commands run. They wait only for the snapshot by reference, and their first write to a
-    /// page copies it.
-    #[default]
-    Rolling,
-}
-
-/// The commands of a decided slot.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SlotWork {
-    /// The decided slot.
-    pub slot: Slot,
-    /// The agreed time of the slot.
-    pub time: Timestamp,
-    /// Digest of the history up to the slot. It seeds the random numbers of the commands.
-    pub seed: Digest,
-    /// The commands, in their agreed order.
-    pub commands: Vec<HostCommand>,
-    /// Whether due delayed commands start before these commands.
-    pub timers: bool,
-    /// Whether a fill marker follows the commands. It ends the scheduler's round, so that earlier commands do
-    /// not wait for later slots. A replica orders one when [`Scheduler::is_starving`] has held for a while.
-    pub fill: bool,
-    /// What the log has decided about single commands.
-    pub rulings: Rulings,
-}
-
-/// A command of a client.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct HostCommand {
-    /// The client that signed the command.
-    pub caller: ClientId,
-    /// The bytes that the application parses.
-    pub command: Vec<u8>,
-}
-
-/// The outcome of a command that has waited on a condition.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct LateOutcome {
-    /// The slot that decided the command.
-    pub slot: Slot,
-    /// The index of the command in that slot.
-    pub position: u32,
-    /// Its outcome.
-    pub outcome: CommandOutcome,
-}
-
-/// The outcome of a command. It is equal on all replicas.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum CommandOutcome {
-    /// The reply of the application.
-    Answer(Vec<u8>),
-    /// The command has no reply, for this reason.
-    Fault(CommandFault),
-}
-
-/// The reason why a command has no reply.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum CommandFault {
-    /// The command panicked or violated a rule of the scheduler.
-    #[error("the application failed at this command: {0}")]
-    Task(#[from] smr_uds::Fault),
-    /// The reply was dropped because of its length. The effect of the command stays.
-    #[error(
-        "the reply has {bytes} bytes, but at most {bytes_max} are allowed; the command has had its effect"
-    )]
-    ReplyTooLong {
-        /// Bytes of the reply.
-        bytes: u64,
-        /// The setting [`HostConfig::reply_bytes_max`].
-        bytes_max: u32,
-    },
-    /// The replies of the slot exceeded their common limit, and this one was among the largest. The effect of
-    /// the command stays.
-    #[error(
-        "the replies of this slot are too large together; this one was dropped, but the command has had its effect"
-    )]
-    CrowdedOut,
-    /// The command computed for too long without an operation on a lock, or did millions of them.
-    #[error("the application failed at this command: it computed without end, and was stopped")]
-    Endless,
-    /// The command read an entry that an earlier command had written differently on the replicas.
-    #[error("the application failed at this command: it read a value on which the replicas differ")]
-    ReadsDiffering,
-    /// The replicas gave different replies.
-    #[error("the replicas gave different replies to this command; the command has had its effect")]
-    RepliesDiffer,
-    /// The command may write, but its client [may only read](Rulings::readers), or the state
-    /// [exceeds its limit](SlotRules::over_limit). It has had no effect.
-    #[error("{}", smr_wire::client::READS_ONLY)]
-    ReadsOnly,
-    /// The deadline of the command passed before it began, or while it waited. It has had no effect.
-    #[error("{}", smr_wire::client::EXPIRED)]
-    Expired,
-}
-
-/// Settings of a host. `scheduler`, `reply_bytes_max` and `slot_reply_bytes_max` must be equal on all
-/// replicas.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct HostConfig {
-    /// The scheduler. Its `backlog_max` is ignored, because the execution queue limits the backlog.
-    pub scheduler: smr_uds::Config,
-    /// Maximum number of running commands besides spawned ones; later ones wait in the execution queue. Each
-    /// needs memory for its future. At least `primaries` of the scheduler, at most 1,048,576.
-    pub commands_max: u32,
-    /// Maximum number of operations without a report; the host refuses more. At least 1. A larger value needs
-    /// memory for the commands of more slots.
-    pub queue_slots_max: u32,
-    /// Maximum bytes of a reply. A longer one becomes [`CommandFault::ReplyTooLong`].
-    pub reply_bytes_max: u32,
-    /// Maximum bytes of all replies of a slot. Beyond it, the largest ones become
-    /// [`CommandFault::CrowdedOut`]. Each slot without a report may need this much memory.
-    pub slot_reply_bytes_max: u32,
-}
-
-impl HostConfig {
-    /// Default settings with this scheduler.
-    #[must_use]
-    pub const fn new(scheduler: smr_uds::Config) -> HostConfig {
-        HostConfig {
-            scheduler,
-            commands_max: 1 << 14,
-            queue_slots_max: 1024,
-            reply_bytes_max: 1 << 20,
-            slot_reply_bytes_max: 16 << 20,
-        }
-    }
-
-    /// The effective settings of the scheduler, if all settings are valid.
-    fn validate(&self) -> Result<smr_uds::Config, BadHostConfig> {
-        self.scheduler.validate()?;
-        let least = self.scheduler.primaries;
-        if !(least..=1 << 20).contains(&self.commands_max) {
-            return Err(BadHostConfig::Commands { commands_max: self.commands_max, least });
-        }
-        if self.queue_slots_max == 0 {
-            return Err(BadHostConfig::Queue);
-        }
-        // At least one command enters between two fill markers, and at most one suspension is pending, so
-        // this suffices.
-        Ok(smr_uds::Config { backlog_max: 2 * self.commands_max + 4, ..self.scheduler })
-    }
-}
-
-/// A setting that is out of range.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum BadHostConfig {
-    /// A setting of the scheduler.
-    #[error(transparent)]
-    Scheduler(#[from] smr_uds::BadConfig),
-    /// With fewer commands, a round of the scheduler could never be complete. With more, memory could run
-    /// out.
-    #[error("commands_max is {commands_max}, but must be between {least} and 1048576")]
-    Commands {
-        /// The given value.
-        commands_max: u32,
-        /// The setting `primaries` of the scheduler, or `tasks_max` for an atomic application.
-        least: u32,
-    },
-    /// The host could accept no operation.
-    #[error("queue_slots_max is 0, but must be at least 1")]
-    Queue,
-}
-
-/// The reason why a host refused an operation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum HostError {
-    /// The slot is not the next one.
-    #[error("slot {slot} was given, but {expected} comes next")]
-    NotNext {
-        /// The given slot.
-        slot: Slot,
-        /// The next slot.
-        expected: Slot,
-    },
-    /// A checkpoint is possible only after the last slot passed.
-    #[error("a checkpoint after slot {slot} was wanted, but {last} is the last one given")]
-    NotLast {
-        /// The given slot.
-        slot: Slot,
-        /// The last slot passed.
-        last: Slot,
-    },
-    /// The last restore or the last snapshot failed, so there is no valid state.
-    #[error("the application has no valid state; restore one first")]
-    NoState,
-    /// The execution queue is full.
-    #[error("{queue_slots_max} operations are not finished yet; give this one again later")]
-    QueueFull {
-        /// The setting [`HostConfig::queue_slots_max`].
-        queue_slots_max: u32,
-    },
 }
 
 struct Inner<A> {

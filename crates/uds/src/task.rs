@@ -21,6 +21,7 @@ pub enum TaskEnd<O> {
 /// Replicated services put the texts of these errors into their replies. So a changed text is a changed
 /// result, and replicas with different texts would disagree.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
+#[cfg_attr(feature = "borsh", derive(borsh::BorshSerialize, borsh::BorshDeserialize))]
 pub enum Fault {
     /// It panicked. Only the error output of the machine has the message.
     #[error("it panicked")]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::Poll;
 
-use borsh::BorshDeserialize;
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::Slot;
 
 use super::meter::{Failed, Measured, Meter};
@@ -30,7 +30,7 @@ pub struct Computing {
 }
 
 /// What a command did, as far as another replica can compare it.
-#[derive(Clone, PartialEq, Eq, Debug, BorshDeserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct CommandResult {
     /// The command.
     pub place: Place,

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::Slot;
 
 use super::times::Deadlines;
 use crate::application::{JsonNumbers, Place};
 
 /// Decisions that take effect in a slot.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Rulings {
     /// Commands in the block of the slot that would never end. They end before they begin.
     pub stops: Vec<Place>,
@@ -25,7 +26,7 @@ pub struct Rulings {
 
 /// The rules of a slot since release 0.3.0. Programs build [`Rulings`] with literals, so that type gets no
 /// further field. The default is the behaviour of earlier releases.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 #[non_exhaustive]
 pub struct SlotRules {
     /// The commands of clients that may write while the state exceeds its limit, by position. Those that may
@@ -52,7 +53,7 @@ impl SlotRules {
 }
 
 /// An entry that a command wrote differently on the replicas. It changes only where that write was the last.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Correction {
     /// The slot in whose block the command ran.
     pub block: Slot,

@@ -17,7 +17,7 @@ use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use smr_crypto::PublicKey;
+use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Fault, Seeded, Workers, preset};
 
 use super::*;

@@ -1,5 +1,7 @@
 //! Reads without a slot.
 
+use borsh::{BorshDeserialize, BorshSerialize};
+
 use super::*;
 
 #[test]

@@ -1,0 +1,229 @@
+//! The operations of a host, and the events with which it answers them.
+
+use std::sync::Arc;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_uds::Scheduler;
+use smr_wire::{Slot, Timestamp};
+
+use super::activity::{CommandResult, Computing};
+use super::meter::Meter;
+use super::migrations::MigrationProgress;
+use super::rulings::SlotRules;
+use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
+use crate::application::{Place, RestoreError};
+use crate::state::{Chunk, Damaged, State, Taken};
+
+/// A [`Host`](super::Host) without the type of its application, as a node or a simulation uses it.
+///
+/// Operations take effect in the order of the calls, which must come from one thread at a time.
+pub trait AnyHost: Send + Sync {
+    /// Executes a slot, and reports [`HostEvent::Executed`]. The caller must pass every slot, including empty
+    /// ones.
+    ///
+    /// # Errors
+    /// [`HostError`]; nothing has changed then.
+    fn execute(&self, work: SlotWork) -> Result<(), HostError>;
+
+    /// Like [`AnyHost::execute`], under the rules that a service gives. A host that wraps another one must
+    /// pass them on: by default, they are ignored.
+    ///
+    /// # Errors
+    /// [`HostError`]; nothing has changed then.
+    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
+        let _ = rules;
+        self.execute(work)
+    }
+
+    /// Takes a snapshot after `slot`, which must be the last slot passed, and reports
+    /// [`HostEvent::Checkpointed`]. All earlier commands have ended then, and no later one has started. All
+    /// replicas must take snapshots after the same slots. A snapshot resets the scheduler's rounds, so that
+    /// a replica which restores it orders later locks equally.
+    ///
+    /// While a clone of the last reported snapshot exists, the next checkpoint and all operations behind it
+    /// wait. So memory contains the pages of at most one snapshot besides the current state.
+    ///
+    /// # Errors
+    /// [`HostError`]; nothing has changed then.
+    fn checkpoint(&self, slot: Slot, strategy: Strategy) -> Result<(), HostError>;
+
+    /// Replaces the state by the one after `slot`, and reports [`HostEvent::Restored`]. Earlier operations
+    /// without a report are dropped. The host waits for running commands, but ignores their outcomes. The
+    /// tables share the memory of the chunks. [Migrations](State::migrate) that the state lacks run before
+    /// the report.
+    fn restore(&self, slot: Slot, chunks: Vec<Chunk>);
+
+    /// For tests: flips a bit in the application's memory ([`crate::state::State::flip_bit`]).
+    fn flip_bit(&self, draw: u64) -> bool;
+
+    /// The time of the earliest delayed command or end of a wait, as a hint for proposers. A delayed command
+    /// starts only in a slot with [`SlotWork::timers`], and a wait ends there.
+    fn due(&self) -> Option<Timestamp>;
+
+    /// The commands that threads execute at this moment. They differ between replicas.
+    fn computing(&self) -> Vec<Computing>;
+
+    /// What a command did in the block of `slot`. `None` if the host does not know it any more.
+    fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult>;
+
+    /// Whether the application can answer `command` [at rest](crate::Application::read_at_rest).
+    fn reads_at_rest(&self, command: &[u8]) -> bool {
+        let _ = command;
+        false
+    }
+
+    /// Answers such commands from the state after `slot`, on this thread. Gives no answer unless that is the
+    /// present state and no command runs. Stops at the first command that fails or whose reply is too long,
+    /// and when the replies are as long as those of a slot may be.
+    fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
+        let _ = (slot, commands);
+        Vec::new()
+    }
+
+    /// Bytes by which the state has grown since the last snapshot or restore. It depends on timing, so it is
+    /// only a hint. `None` for an application without [`Application::state`](crate::Application::state).
+    fn growth(&self) -> Option<i64> {
+        None
+    }
+
+    /// Reports each command of a client to `meter` from now on. By default, nothing is measured.
+    fn measure(&self, meter: Arc<dyn Meter>) {
+        let _ = meter;
+    }
+
+    /// The tables for whose locks commands wait at this moment, each with their number.
+    fn contention(&self) -> Vec<(Arc<str>, usize)> {
+        Vec::new()
+    }
+
+    /// Whether the application is [atomic](crate::Application::atomic).
+    fn is_atomic(&self) -> bool {
+        false
+    }
+
+    /// The application's [containers](crate::Application::state).
+    fn containers(&self) -> Option<&State> {
+        None
+    }
+
+    /// How far migrations have come.
+    fn migration_progress(&self) -> MigrationProgress {
+        MigrationProgress::default()
+    }
+
+    /// Checks for the trial of a release that the application can continue with the state in `chunks`. Call
+    /// it once they are restored, before any slot.
+    ///
+    /// # Errors
+    /// The application would refuse a waiting or delayed command, or cannot read an entry.
+    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
+        let _ = chunks;
+        Ok(())
+    }
+
+    /// The scheduler of the commands. The owner of the host must poll it.
+    fn scheduler(&self) -> &Scheduler;
+}
+
+/// A command in the block of a slot.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum WhichCommand {
+    /// By its index in [`HostEvent::Executed::results`].
+    Nth(usize),
+    /// By its place.
+    At(Place),
+}
+
+/// The receiver of a host's events.
+pub type EventSink = Arc<dyn Fn(HostEvent) + Send + Sync>;
+
+/// An event that a host reports.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum HostEvent {
+    /// A slot was executed. Slots are reported in order.
+    Executed {
+        /// The executed slot.
+        slot: Slot,
+        /// The outcomes of the commands, in their order. `None` for a command that waits on a condition.
+        outcomes: Vec<Option<CommandOutcome>>,
+        /// The outcomes of commands from earlier slots that waited and ended here, by position.
+        late: Vec<LateOutcome>,
+        /// A hash of the outcome and the writes of each command that ended here, and of all that were spawned
+        /// here. Equal on all replicas, if the application is deterministic.
+        results: Vec<u64>,
+    },
+    /// A snapshot after a slot. It contains the application's state, the waiting commands and the delayed
+    /// ones.
+    Checkpointed {
+        /// The last slot that the snapshot includes.
+        slot: Slot,
+        /// The snapshot, whose chunks may still have to be made on another thread.
+        state: Taken,
+    },
+    /// The host cannot take a snapshot. It executes nothing until a restore succeeds.
+    CheckpointFailed {
+        /// The last slot before the checkpoint.
+        slot: Slot,
+        /// The reason for the failure.
+        why: CheckpointFailure,
+    },
+    /// A restore has ended. After a failure, the host executes nothing until another restore succeeds.
+    Restored {
+        /// The last slot that the state includes.
+        slot: Slot,
+        /// The reason for a failure.
+        result: Result<(), RestoreError>,
+    },
+}
+
+/// The reason why a host cannot take a snapshot.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum CheckpointFailure {
+    /// The application panicked.
+    #[error("the application panicked instead of giving its state")]
+    Panicked,
+    /// A page in memory does not match its digest.
+    #[error(transparent)]
+    Damaged(#[from] Damaged),
+}
+
+/// When the chunks of a checkpoint are made. Both strategies produce the same chunks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub enum Strategy {
+    /// Before later commands start.
+    Quiescent,
+    /// While later commands run. They wait only for the snapshot by reference, and their first write to a
+    /// page copies it.
+    #[default]
+    Rolling,
+}
+
+/// The reason why a host refused an operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum HostError {
+    /// The slot is not the next one.
+    #[error("slot {slot} was given, but {expected} comes next")]
+    NotNext {
+        /// The given slot.
+        slot: Slot,
+        /// The next slot.
+        expected: Slot,
+    },
+    /// A checkpoint is possible only after the last slot passed.
+    #[error("a checkpoint after slot {slot} was wanted, but {last} is the last one given")]
+    NotLast {
+        /// The given slot.
+        slot: Slot,
+        /// The last slot passed.
+        last: Slot,
+    },
+    /// The last restore or the last snapshot failed, so there is no valid state.
+    #[error("the application has no valid state; restore one first")]
+    NoState,
+    /// The execution queue is full.
+    #[error("{queue_slots_max} operations are not finished yet; give this one again later")]
+    QueueFull {
+        /// The setting [`HostConfig::queue_slots_max`](super::HostConfig::queue_slots_max).
+        queue_slots_max: u32,
+    },
+}
