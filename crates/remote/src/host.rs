@@ -37,7 +37,11 @@ impl Remote {
         Remote::with_notes(launch, note::log)
     }
 
-    pub(crate) fn with_notes(launch: Launch, on_note: OnNote) -> Result<Remote, StartError> {
+    /// As [`Remote::start`], but `on_note` gets the output.
+    ///
+    /// # Errors
+    /// As [`Remote::start`].
+    pub fn with_notes(launch: Launch, on_note: OnNote) -> Result<Remote, StartError> {
         let (runtime, (answer, answered), first) = (runtime()?, mpsc::channel(), launch.clone());
         runtime.spawn(async move { drop(answer.send(Process::start(&first, on_note).await)) });
         let (process, declared) = answered.recv().expect("the runtime never ends")?;
@@ -80,6 +84,20 @@ impl Remote {
     pub fn host(&self, config: HostConfig, sink: EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> {
         Ok(Box::new(RemoteHost::new(self, config, sink)?))
     }
+
+    /// As [`Remote::host`], with the link by which a trial controls the process.
+    ///
+    /// # Errors
+    /// If a setting is out of range.
+    pub fn linked_host(
+        &self,
+        config: HostConfig,
+        sink: EventSink,
+    ) -> Result<(Box<dyn AnyHost>, Arc<Link>), BadHostConfig> {
+        let host = RemoteHost::new(self, config, sink)?;
+        let link = Arc::clone(&host.link);
+        Ok((Box::new(host), link))
+    }
 }
 
 /// The one thread of all streams. A host blocks for snapshots, so it cannot share the replica's runtime.
@@ -91,15 +109,15 @@ fn runtime() -> Result<&'static Handle, StartError> {
 }
 
 /// Dropping it ends its process.
-pub(crate) struct RemoteHost {
+struct RemoteHost {
     host: Host<Relay>,
-    pub(crate) link: Arc<Link>,
+    link: Arc<Link>,
     declared: Arc<Declared>,
     runtime: &'static Handle,
 }
 
 impl RemoteHost {
-    pub(crate) fn new(of: &Remote, config: HostConfig, sink: EventSink) -> Result<RemoteHost, BadHostConfig> {
+    fn new(of: &Remote, config: HostConfig, sink: EventSink) -> Result<RemoteHost, BadHostConfig> {
         let process = of.first.lock().unwrap_or_else(PoisonError::into_inner).take();
         let link = Arc::new(Link::start(of.runtime, of.recipe.clone(), process));
         let (on_note, first) = (of.recipe.on_note, Arc::clone(&of.failure));

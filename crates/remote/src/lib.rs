@@ -21,9 +21,10 @@ mod preview;
 mod process;
 mod relay;
 mod run;
-pub mod trial;
 
 pub use host::Remote;
+pub use link::Link;
+pub use migration::summary;
 pub use note::Note;
 pub use process::{Launch, StartError, Transport};
 pub use smr_commands::Builds;

@@ -33,7 +33,8 @@ pub(crate) struct Recipe {
     pub(crate) on_note: OnNote,
 }
 
-pub(crate) struct Link {
+/// The connection of a host to its processes.
+pub struct Link {
     /// Each open run has at most one input in it.
     inputs: mpsc::UnboundedSender<Input>,
     looks: watch::Receiver<Look>,
@@ -74,22 +75,23 @@ impl Link {
         if look.at.elapsed() < LOOK_AGE_MAX { look.computing.clone() } else { BTreeMap::new() }
     }
 
-    pub(crate) fn given_up(&self) -> Option<Place> {
+    /// The first command that ends every process, or hangs.
+    pub fn given_up(&self) -> Option<Place> {
         self.looks.borrow().given_up.clone()
     }
 
     /// Why the last processes ended, if several in a row answered nothing.
-    pub(crate) fn trouble(&self) -> Option<String> {
+    pub fn trouble(&self) -> Option<String> {
         self.looks.borrow().trouble.clone()
     }
 
     /// Kills the process after this many further steps, as `smrcloud try` does.
-    pub(crate) fn kill_after(&self, steps: u32) {
+    pub fn kill_after(&self, steps: u32) {
         self.send(Input::KillAfter(steps));
     }
 
     /// Ends the process for good. The result indicates whether it ended by itself within `time_limit`.
-    pub(crate) fn close(&self, time_limit: Duration) -> blocking::Receiver<bool> {
+    pub fn close(&self, time_limit: Duration) -> blocking::Receiver<bool> {
         let (answer, answered) = blocking::channel();
         self.send(Input::Close(time_limit, answer));
         answered

@@ -228,7 +228,8 @@ fn decoded(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<Vec<Entry>, Unconverted> 
 }
 
 /// A failure in one line, without the indented lines of its stack trace. Python names the error after them.
-pub(crate) fn summary(failure: &str) -> String {
+#[must_use]
+pub fn summary(failure: &str) -> String {
     let is_trace = |line: &&str| line.starts_with(char::is_whitespace) || line.starts_with("Traceback ");
     let lines = failure.lines().filter(|line| !line.is_empty() && !is_trace(line));
     lines.collect::<Vec<_>>().join(" ").chars().take(SUMMARY_CHARS_MAX).collect()

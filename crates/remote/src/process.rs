@@ -50,11 +50,13 @@ pub struct StartError {
     pub why: String,
     /// The last lines that it printed.
     pub output: Vec<String>,
+    /// The code with which it has exited, if it has.
+    pub exit_code: Option<i32>,
 }
 
 impl StartError {
     pub(crate) fn new(why: impl Into<String>) -> StartError {
-        StartError { why: why.into(), output: Vec::new() }
+        StartError { why: why.into(), output: Vec::new(), exit_code: None }
     }
 }
 
@@ -77,16 +79,20 @@ impl Process {
         let socket =
             Socket::open(launch.transport).await.map_err(|error| StartError::new(no_socket(error)))?;
         let mut group = spawn(launch, &socket, on_note).map_err(StartError::new)?;
+        let mut exit_code = None;
         let attached = tokio::select! {
             attached = socket.attached() => attached.map_err(no_socket),
-            ended = group.ended() => Err(format!("{} before it called `run` of its SDK", end(ended))),
+            ended = group.ended() => {
+                exit_code = ended.as_ref().ok().and_then(ExitStatus::code);
+                Err(format!("{} before it called `run` of its SDK", end(ended)))
+            }
             () = sleep(ANSWER_TIMEOUT) => Err(format!("it has not called `run` of its SDK within {ANSWER_TIMEOUT:?}")),
         };
         match attached
             .and_then(|(declaration, stream)| Ok((Declared::new(declaration, launch.builds)?, stream)))
         {
             Ok((declared, stream)) => Ok((Process { group, stream }, declared)),
-            Err(why) => Err(StartError { why, output: group.last_output().await }),
+            Err(why) => Err(StartError { why, output: group.last_output().await, exit_code }),
         }
     }
 

@@ -99,8 +99,8 @@ impl<A: Sync> Declared<A> for Commands<A> {
     fn execute<'a>(&'a self, application: &'a A, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
         match self.declared.call(ctx, command) {
             Ok(call) => {
-                let (handler, input) = self.handler_of(call);
-                handler.run(application, ctx, input)
+                let (form, (handler, input)) = (call.form, self.handler_of(call));
+                handler.run(application, ctx, input, form)
             }
             Err(reply) => Box::pin(std::future::ready(reply)),
         }
@@ -158,7 +158,7 @@ impl<A: Sync + 'static> Command<A> {
     /// `async fn(&A, &Context, I) -> Result<O, Refusal>`.
     ///
     /// `I` is a struct with a field for each argument, named as in `usage` in any case, or `()`. An argument
-    /// that repeats is a `Vec`. The reply is `O` as JSON.
+    /// that repeats is a `Vec`. The reply is `O` as JSON. A `String` or `&str` is text, and `()` is `ok`.
     pub fn new<I, O>(usage: &str, handler: impl for<'a> Handler<'a, A, I, O>) -> Command<A>
     where
         I: DeserializeOwned + JsonSchema + 'static,

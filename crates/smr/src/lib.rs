@@ -138,6 +138,15 @@ pub use smr_app::state::{Cell, Counter, Migration, State, Table};
 #[cfg(feature = "service")]
 pub use smr_app::{Application, Context, RestoreError, Rng, Timer, TimerError, TimerView, Unavailable, text};
 #[cfg(feature = "service")]
-pub use smr_node::main;
-#[cfg(feature = "service")]
 pub use smr_uds::{Barrier, Condvar, Mutex, RwLock, Semaphore, advance, spawn, yield_now};
+
+/// The whole `main` of a program that serves the application `name`. `make` creates a new instance of the
+/// application. A service description names the program, and `smrcloud try` takes it as its command.
+#[cfg(feature = "service")]
+pub fn main<A: Application>(
+    name: &str,
+    make: impl Fn() -> A + Send + Sync + 'static,
+) -> std::process::ExitCode {
+    use smr_trial::server;
+    if server::is_wanted() { server::serve_application(name, make) } else { smr_node::main(name, make) }
+}

@@ -49,6 +49,7 @@ mod status;
 mod supervise;
 mod transfer_words;
 mod trial;
+mod trial_replica;
 mod up;
 mod zone;
 
@@ -123,7 +124,7 @@ verbs! {
         /// Runs temporary services at each place, which take its cores for about 15 s. The result is stored
         /// beside the description, where `plan`, `up` and `apply` find it. Existing services are not changed.
         Calibrate: calibrate;
-        /// Test an application in another language for determinism.
+        /// Test an application of any language for determinism.
         ///
         /// Runs each command in two processes, and reports what differs. Commands come from standard input,
         /// one a line. `!pass TIME` lets agreed time pass, `!as N` changes the client, and `!restore`
@@ -243,6 +244,9 @@ verbs! {
         /// Execute the log of a stopped service; `rescue` does this.
         #[command(hide = true)]
         Replay: entry_points;
+        /// Run one replica of a trial; `try` does this.
+        #[command(hide = true)]
+        TrialReplica: trial_replica;
         /// Run the trusted core of a replica; the replica does this.
         #[command(hide = true)]
         TrustedCore: entry_points;

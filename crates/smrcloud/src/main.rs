@@ -13,6 +13,7 @@ mod packed;
 mod passphrase;
 mod runtime;
 mod services;
+mod trial_host;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -47,7 +48,7 @@ fn prepare(verb: &Verb, service: Option<&str>) -> Result<(), Trouble> {
     service.map_or(Ok(()), |service| environment::enter(service, unset))?;
     // A background process would keep a lock or a pipe of the caller open for ever. The arguments of the
     // application in `try` may name such files.
-    if !matches!(verb, Verb::Try(_)) {
+    if !matches!(verb, Verb::Try(_) | Verb::TrialReplica(_)) {
         close_fds::set_fds_cloexec(FIRST_OTHER_FILE, &[]);
     }
     Ok(())

@@ -31,6 +31,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("sim", 5),
     ("plan", 5),
     ("remote", 5),
+    ("trial", 5),
     ("bench", 6),
     ("gateway", 6),
     ("smr", 6),

@@ -39,6 +39,7 @@ mod project;
 mod rescues;
 mod restores;
 mod returns;
+mod rust_trials;
 mod scattered;
 mod schedules;
 mod scripts;
@@ -48,6 +49,7 @@ mod unattended;
 mod wishes;
 mod zones;
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Far more than any of these steps takes on a slow machine.
@@ -62,4 +64,11 @@ async fn until(what: &str, mut done: impl FnMut() -> bool) {
         assert!(began.elapsed() < DEADLINE, "{what}: not after {DEADLINE:?}");
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// A program of `crates/smr/examples`. Cargo builds it with the tests.
+fn example(name: &str) -> PathBuf {
+    let program = PathBuf::from(env!("CARGO_BIN_EXE_smrcloud")).with_file_name("examples").join(name);
+    assert!(program.exists(), "{} is missing: `cargo build --workspace --examples`", program.display());
+    program
 }

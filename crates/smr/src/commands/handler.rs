@@ -1,12 +1,15 @@
 //! The functions that execute declared commands, and their conversions from and to JSON.
 
+use std::any::Any;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smr_app::Context;
 use smr_app::declared::Executing;
 use smr_app::host::JsonNumbers;
-use smr_commands::{form, json};
-use smr_wire::client::ERROR_PREFIX;
+use smr_commands::form::{self, Form};
+use smr_commands::json;
+use smr_wire::client::{ERROR_PREFIX, is_error};
 
 /// An `async fn(&A, &Context, I) -> Result<O, Refusal>`. Each such function implements this trait.
 pub trait Handler<'a, A: 'a, I, O>: Send + Sync + 'static {
@@ -51,7 +54,7 @@ impl<T: std::fmt::Display> From<T> for Refusal {
     }
 }
 
-type Run<A> = Box<dyn for<'a> Fn(&'a A, &'a Context, Vec<u8>) -> Executing<'a> + Send + Sync>;
+type Run<A> = Box<dyn for<'a> Fn(&'a A, &'a Context, Vec<u8>, Form) -> Executing<'a> + Send + Sync>;
 
 /// A handler from bytes to bytes.
 pub(super) struct Erased<A> {
@@ -60,8 +63,14 @@ pub(super) struct Erased<A> {
 }
 
 impl<A> Erased<A> {
-    pub(super) fn run<'a>(&self, application: &'a A, ctx: &'a Context, input: Vec<u8>) -> Executing<'a> {
-        (self.run)(application, ctx, input)
+    pub(super) fn run<'a>(
+        &self,
+        application: &'a A,
+        ctx: &'a Context,
+        input: Vec<u8>,
+        form: Form,
+    ) -> Executing<'a> {
+        (self.run)(application, ctx, input, form)
     }
 
     /// Whether the type of the handler takes `input`.
@@ -71,7 +80,7 @@ impl<A> Erased<A> {
 }
 
 pub(super) fn raw<A: 'static>(handler: impl for<'a> Handler<'a, A, Vec<u8>, Vec<u8>>) -> Erased<A> {
-    let run: Run<A> = Box::new(move |application, ctx, command| {
+    let run: Run<A> = Box::new(move |application, ctx, command, _| {
         reply_of(Ok(handler.handle(application, ctx, command)), |reply| reply)
     });
     Erased { run, check: |_| Ok(()) }
@@ -80,15 +89,17 @@ pub(super) fn raw<A: 'static>(handler: impl for<'a> Handler<'a, A, Vec<u8>, Vec<
 pub(super) fn typed<A: 'static, I: DeserializeOwned + 'static, O: Serialize + 'static>(
     handler: impl for<'a> Handler<'a, A, I, O>,
 ) -> Erased<A> {
-    let run: Run<A> = Box::new(move |application, ctx, object| {
-        reply_of(read(&object).map(|input| handler.handle(application, ctx, input)), |result| write(&result))
+    let run: Run<A> = Box::new(move |application, ctx, object, form| {
+        reply_of(read(&object).map(|input| handler.handle(application, ctx, input)), move |result| {
+            write(&result, form)
+        })
     });
     Erased { run, check: |object| read::<I>(object).map(drop) }
 }
 
 fn reply_of<'a, O: 'a>(
     running: Result<impl Future<Output = Result<O, Refusal>> + Send + 'a, Refusal>,
-    encode: fn(O) -> Vec<u8>,
+    encode: impl FnOnce(O) -> Vec<u8> + Send + 'a,
 ) -> Executing<'a> {
     Box::pin(async move {
         match running {
@@ -110,7 +121,16 @@ fn read<I: DeserializeOwned>(object: &[u8]) -> Result<I, Refusal> {
     })
 }
 
-fn write(result: &impl Serialize) -> Vec<u8> {
+/// The text that a result is, as in the other languages. No result is `ok`.
+fn text_of(result: &dyn Any) -> Option<&str> {
+    let text = result.downcast_ref().map(String::as_str).or(result.downcast_ref().copied());
+    text.or(result.is::<()>().then_some("ok"))
+}
+
+fn write(result: &(impl Serialize + 'static), form: Form) -> Vec<u8> {
+    if let Some(text) = text_of(result).filter(|text| !is_error(text.as_bytes())) {
+        return form.reply(text.into());
+    }
     let stored = serde_json::to_vec(result).and_then(|text| json::canonical(&text, JsonNumbers::Exact));
     stored.unwrap_or_else(|error| panic!("the result cannot be written as JSON: {error}"))
 }

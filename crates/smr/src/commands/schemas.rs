@@ -1,5 +1,6 @@
 //! The JSON Schemas of the types that handlers take and return.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 
 use schemars::generate::SchemaSettings;
@@ -28,13 +29,15 @@ impl Schemas {
     }
 
     /// Gives `command` the fields of `I` as its parameters, and `O` as its result.
-    pub(super) fn add_types<I: JsonSchema, O: JsonSchema>(
+    pub(super) fn add_types<I: JsonSchema, O: JsonSchema + 'static>(
         &mut self,
         command: &mut Command,
     ) -> Result<(), String> {
         let input = I::json_schema(&mut self.0).to_value();
         command.parameters = parameters(&command.usage, &input)?;
-        command.result_schema = text(self.0.subschema_for::<O>().as_value());
+        let answers_ok = TypeId::of::<O>() == TypeId::of::<()>();
+        let result = if answers_ok { self.0.subschema_for::<String>() } else { self.0.subschema_for::<O>() };
+        command.result_schema = text(result.as_value());
         Ok(())
     }
 

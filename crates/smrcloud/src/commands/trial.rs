@@ -1,9 +1,8 @@
-//! `smrcloud try`: runs an application in another language on two replicas without a network.
+//! `smrcloud try`: runs an application on two replicas without a network.
 
 mod script;
 mod session;
 
-use std::ffi::OsString;
 use std::io::{BufRead, IsTerminal, Read, stdin};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -13,13 +12,13 @@ use serde::Serialize;
 use smr_plan::planner::LIMITS;
 use smr_plan::units::{Kind, Quantity};
 use smr_plan::words::{WIDTH, wrap};
-use smr_remote::trial::{Trial, TrialError};
-use smr_remote::{Launch, Note, StartError, Transport};
 use smr_serial::Anomaly;
+use smr_trial::{Printed, Program, Trial};
 
+use super::trial_replica::TrialReplica;
 use crate::arguments::size;
 use crate::input;
-use crate::output::{self, Output, Trouble};
+use crate::output::{Output, Trouble};
 use script::{Action, Line};
 use session::{Report, Session};
 
@@ -45,12 +44,8 @@ pub(crate) struct Try {
     /// The setting `command_bytes_max` of the service, if it is not the default.
     #[arg(long, value_name = "SIZE", value_parser = size(COMMAND_BYTES), allow_hyphen_values = true)]
     command_bytes_max: Option<usize>,
-    /// Connect the application by TCP instead of a Unix socket.
-    #[arg(long)]
-    tcp: bool,
-    /// The command that starts the application, such as `python3 clinic.py`.
-    #[arg(required = true, trailing_var_arg = true)]
-    command: Vec<OsString>,
+    #[command(flatten)]
+    replica: TrialReplica,
 }
 
 impl Try {
@@ -59,15 +54,13 @@ impl Try {
         for path in &self.script {
             cases.extend(cases_in(path)?);
         }
-        let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
-        let launch =
-            Launch { command: self.command, dir: ".".into(), transport, builds: smr_remote::Builds::One };
-        let mut trial = Trial::start(launch.clone(), show_note).map_err(trouble)?;
+        let program = Program { command: self.replica.command_line(), printed: Printed::Shown };
+        let mut trial = Trial::start(program.clone()).map_err(Trouble::new)?;
         if self.interleave {
             trial.interleave();
         }
         let mut session =
-            Session::new(trial, launch, self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize));
+            Session::new(trial, program, self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize));
         let found = match cases.is_empty() {
             true => converse(&mut session, output)?,
             false => check(&mut session, cases, output)?,
@@ -93,7 +86,7 @@ fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
     }
     let (mut have_agreed, mut anomaly) = (true, false);
     let mut answer = |session: &mut Session, action| {
-        let report = session.act(action).map_err(trouble)?;
+        let report = session.act(action).map_err(Trouble::new)?;
         have_agreed &= report.differences.is_empty();
         let lines = report.lines();
         if output.json || !lines.is_empty() {
@@ -238,21 +231,5 @@ fn cases_in(path: &Path) -> Result<Vec<Case>, Trouble> {
         Err(Trouble::new(format!("{} has no commands", path.display())))
     } else {
         Ok(cases)
-    }
-}
-
-fn show_note(note: Note<'_>) {
-    match note {
-        Note::Output(line) => output::to_stderr(line),
-        Note::Failure(why) => output::to_stderr(&format!("the command failed: {}", why.trim_end())),
-        Note::Restart(why) => output::to_stderr(&format!("starting a new process: {why}")),
-    }
-}
-
-fn trouble(error: TrialError) -> Trouble {
-    match error {
-        // Its output was shown as it came.
-        TrialError::Start(error) => Trouble::new(StartError { output: Vec::new(), ..error }),
-        TrialError::Failed(why) => Trouble::new(why),
     }
 }

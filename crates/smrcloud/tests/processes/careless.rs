@@ -1,6 +1,5 @@
 //! A program with mistakes, on real processes: each mistake costs its command the reply, and nothing else.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -9,23 +8,15 @@ use smr_client::{Client, Config};
 use smr_crypto::IdentityKey;
 
 use crate::processes::deployed::{Deployed, Kind, PAXOS, PBFT};
-use crate::processes::until;
+use crate::processes::{example, until};
 
 /// How long others may wait for a command without end: the stated limit of 5 s, and 3 s.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
-/// The program of `crates/smr/examples/careless.rs`. Cargo builds it with the tests.
-fn program() -> PathBuf {
-    let smrcloud = PathBuf::from(env!("CARGO_BIN_EXE_smrcloud"));
-    let program = smrcloud.with_file_name("examples").join("careless");
-    assert!(program.exists(), "{} is missing: `cargo build --workspace --examples`", program.display());
-    program
-}
-
 fn deploy(kind: Kind) -> Deployed {
     let deployed = Deployed::described(kind);
     let text = std::fs::read_to_string(deployed.description()).expect("a description");
-    let text = text.replace("builtin = \"kv\"", &format!("program = \"{}\"", program().display()));
+    let text = text.replace("builtin = \"kv\"", &format!("program = \"{}\"", example("careless").display()));
     std::fs::write(deployed.description(), text).expect("a description");
     deployed.up_again();
     deployed

@@ -4,9 +4,8 @@ use serde::Serialize;
 use smr_app::declared::decode;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_crypto::PublicKey;
-use smr_remote::Launch;
-use smr_remote::trial::{Trial, TrialError, Tried};
 use smr_serial::{Anomaly, Findings};
+use smr_trial::{Program, Trial, TrialError, Tried};
 use smr_wire::ClientId;
 use smr_wire::client::{Refusal, STATE_FULL};
 
@@ -17,8 +16,8 @@ const BESIDE_MAX: usize = 4096;
 
 pub(super) struct Session {
     trial: Trial,
-    /// Of the first program.
-    launch: Launch,
+    /// The first version.
+    program: Program,
     command_bytes_max: usize,
     client: u8,
     beside: Vec<HostCommand>,
@@ -45,8 +44,8 @@ struct Reply {
 }
 
 impl Session {
-    pub(super) fn new(trial: Trial, launch: Launch, command_bytes_max: usize) -> Session {
-        Session { trial, launch, command_bytes_max, client: 0, beside: Vec::new() }
+    pub(super) fn new(trial: Trial, program: Program, command_bytes_max: usize) -> Session {
+        Session { trial, program, command_bytes_max, client: 0, beside: Vec::new() }
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<Report, TrialError> {
@@ -65,12 +64,12 @@ impl Session {
             Action::Beside { command, times } => self.add(command, times.into())?,
             Action::PassMs(time_ms) => tried = self.trial.pass(time_ms)?,
             Action::As(client) => self.client = client,
-            Action::KillAfter(steps) => self.trial.kill_after(steps),
+            Action::KillAfter(steps) => self.trial.kill_after(steps)?,
             Action::Restore => tried = self.trial.restore()?,
             Action::Release(further) => {
-                let mut launch = self.launch.clone();
-                launch.command.extend(further.into_iter().map(Into::into));
-                let released = self.trial.release(launch, super::show_note)?;
+                let mut program = self.program.clone();
+                program.command.extend(further.into_iter().map(Into::into));
+                let released = self.trial.release(program)?;
                 let reply = released.as_ref().map_or_else(|why| format!("error: {why}"), |_| "ok".to_owned());
                 tried = released.unwrap_or_default();
                 tried.outcomes.push(Some(CommandOutcome::Answer(reply.into())));

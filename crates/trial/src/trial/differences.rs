@@ -2,7 +2,7 @@
 
 use smr_app::{CommandOutcome, Write};
 
-use super::replica::Executed;
+use crate::messages::Executed;
 
 /// Bytes of a value that are shown.
 const SHOWN_BYTES_MAX: usize = 60;
@@ -40,15 +40,14 @@ fn first_difference<I: Iterator<Item: PartialEq>>(mut one: I, mut other: I) -> O
 fn written(Write { table, key, value }: &Write) -> String {
     let entry = if key.is_empty() { format!("`{table}`") } else { format!("{} of `{table}`", shown(key)) };
     let Some(value) = value else { return format!("removed {entry}") };
-    // A table stores the length before the bytes, and a counter stores its number.
+    // A table stores the length before the bytes, and a counter stores its number. Rust has further types.
     let bytes = value
         .split_first_chunk()
         .filter(|(length, rest)| u32::from_le_bytes(**length) as usize == rest.len());
-    match bytes {
-        Some((_, bytes)) => format!("set {entry} to {}", shown(bytes)),
-        None => {
-            format!("set {entry} to {}", value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
-        }
+    match (bytes, <[u8; 8]>::try_from(&value[..])) {
+        (Some((_, bytes)), _) => format!("set {entry} to {}", shown(bytes)),
+        (None, Ok(number)) => format!("set {entry} to {}", u64::from_le_bytes(number)),
+        (None, Err(_)) => format!("set {entry} to {}", shown(value.escape_ascii().to_string().as_bytes())),
     }
 }
 

@@ -3,13 +3,11 @@
 use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
 use smr_app::{SlotRules, SlotWork};
-use smr_replica::scheduling::Scheduling;
 use smr_serial::{Ran, Schedule, Scratch};
 
-use super::TrialError;
-use super::replica::{Executed, Replica};
-use crate::host::Remote;
-use crate::process::GRACE;
+use crate::error::TrialError;
+use crate::messages::Executed;
+use crate::replica::{Program, Replica, Role};
 
 /// A replica for each scheduler. Its process starts when a check first needs it.
 #[derive(Default)]
@@ -18,17 +16,8 @@ pub(super) struct Spares {
     sequential: Option<Replica>,
 }
 
-impl Spares {
-    /// Ends the processes, and waits for that.
-    pub(super) fn close(&mut self) {
-        for replica in [self.auto.take(), self.sequential.take()].into_iter().flatten() {
-            let _ = replica.host.link.close(GRACE).recv();
-        }
-    }
-}
-
 /// The spare replicas, with the application that they run.
-pub(super) struct SparesOf<'a>(pub(super) &'a mut Spares, pub(super) &'a Remote);
+pub(super) struct SparesOf<'a>(pub(super) &'a mut Spares, pub(super) &'a Program);
 
 impl SparesOf<'_> {
     /// As [`Scratch::run`], under these rules.
@@ -39,16 +28,16 @@ impl SparesOf<'_> {
         work: &SlotWork,
         rules: &SlotRules,
     ) -> Result<Ran, TrialError> {
-        let (spare, scheduling) = match schedule {
-            Schedule::Auto => (&mut self.0.auto, Scheduling::auto()),
-            Schedule::Sequential => (&mut self.0.sequential, Scheduling::sequential()),
+        let spare = match schedule {
+            Schedule::Auto => &mut self.0.auto,
+            Schedule::Sequential => &mut self.0.sequential,
         };
         // After an error the replica is dropped, because it may still wait for a command.
-        let replica = spare.take().map_or_else(|| Replica::hosting(self.1, &scheduling), Ok)?;
-        replica.restore(work.slot.minus(1), state.to_vec())?;
+        let mut replica = spare.take().map_or_else(|| Replica::start(self.1, Role::Spare(schedule)), Ok)?;
+        replica.restore(work.slot.minus(1), state)?;
         replica.give(work, rules)?;
         let endless = |_| TrialError::Failed("a command does not end".to_owned());
-        let Executed { outcomes, late, results } = replica.executed()?.map_err(endless)?;
+        let Executed { outcomes, late, results, .. } = replica.executed()?.map_err(endless)?;
         let state = replica.checkpoint(work.slot)?;
         *spare = Some(replica);
         Ok(Ran { outcomes, late, results, state })

@@ -6,7 +6,6 @@
 
 mod differences;
 mod release;
-mod replica;
 mod scratch;
 
 use std::collections::BTreeSet;
@@ -14,20 +13,21 @@ use std::time::Duration;
 
 use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
+use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
 use smr_crypto::Digest;
-use smr_replica::scheduling::Scheduling;
-use smr_serial::{Checker, Findings, Schedule};
+use smr_serial::{Checker, Findings, Schedule, Started};
 use smr_wire::{Slot, Timestamp};
 
-use crate::host::Remote;
-use crate::note::Note;
-use crate::process::{GRACE, Launch, StartError};
-use replica::{Executed, Replica};
+use crate::error::TrialError;
+use crate::messages::{Endless, Executed, Request};
+use crate::replica::{Program, Replica, Role};
 use scratch::{Spares, SparesOf};
 
 /// Time for a process to notice that its host is gone, on a busy machine.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Time for a process to exit by itself at the end of a trial.
+const GRACE: Duration = Duration::from_secs(2);
 
 /// Most slots of delayed commands in one [`Trial::pass`]. A command may delay itself without end.
 const TIMED_SLOTS_MAX: u32 = 100_000;
@@ -35,7 +35,7 @@ const TIMED_SLOTS_MAX: u32 = 100_000;
 /// An application on two replicas, with the scheduler `auto` and the limits of a new service. Its agreed time
 /// starts at 0.
 pub struct Trial {
-    remotes: [Remote; 2],
+    program: Program,
     replicas: [Replica; 2],
     slot: Slot,
     now: Timestamp,
@@ -81,29 +81,17 @@ impl Tried {
     }
 }
 
-/// Why a trial cannot continue.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum TrialError {
-    /// The application does not start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// It has failed as a whole, not only at a command.
-    #[error("{0}")]
-    Failed(String),
-}
-
 impl Trial {
-    /// Starts two processes. `on_note` gets the notes of the first.
+    /// Starts two processes.
     ///
     /// # Errors
     /// [`TrialError`].
-    pub fn start(launch: Launch, on_note: fn(Note<'_>)) -> Result<Trial, TrialError> {
-        let remotes = [Remote::with_notes(launch.clone(), on_note)?, Remote::with_notes(launch, |_| ())?];
-        let replicas = replicas_of(&remotes)?;
+    pub fn start(program: Program) -> Result<Trial, TrialError> {
+        let mut replicas = Replica::pair(&program)?;
         let (slot, now) = (Slot(0), Timestamp(0));
         let checkpoint = (slot, replicas[0].checkpoint(slot)?);
         Ok(Trial {
-            remotes,
+            program,
             replicas,
             slot,
             now,
@@ -125,7 +113,7 @@ impl Trial {
     /// [`TrialError`].
     pub fn execute(&mut self, commands: Vec<HostCommand>) -> Result<Tried, TrialError> {
         let limited = if std::mem::take(&mut self.is_full) { commands.len() } else { 0 };
-        let is_due = self.replicas[0].host.due().is_some_and(|due| due <= self.now);
+        let is_due = self.replicas[0].due.is_some_and(|due| due <= self.now);
         let timed = if is_due { self.execute_timed()? } else { Tried::default() };
         Ok(timed.then(self.execute_slot(commands, (0..).take(limited).collect())?))
     }
@@ -141,7 +129,7 @@ impl Trial {
         over_limit: BTreeSet<u32>,
     ) -> Result<Tried, TrialError> {
         if self.slot.0.is_power_of_two() {
-            self.replicas[1].host.link.kill_after(0);
+            self.kill(Role::Second, 0)?;
         }
         self.slot = self.slot.next();
         let (slot, time) = (self.slot, self.now);
@@ -157,7 +145,7 @@ impl Trial {
         self.waiting = self.waiting.saturating_sub(first.late.len());
         let mut differences = differences::between(&first, &second);
         self.has_diverged |= !differences.is_empty();
-        let findings = self.check();
+        let findings = self.check(&first.started);
         // A checkpoint starts waiting commands again, which would hide a missing notification.
         if self.waiting == 0 {
             differences.extend(self.compare_states()?);
@@ -173,7 +161,7 @@ impl Trial {
     pub fn pass(&mut self, time_ms: u64) -> Result<Tried, TrialError> {
         let (end, mut all) = (self.now.plus_ms(time_ms), Tried::default());
         for _ in 0..TIMED_SLOTS_MAX {
-            let Some(due) = self.replicas[0].host.due().filter(|due| *due <= end) else {
+            let Some(due) = self.replicas[0].due.filter(|due| *due <= end) else {
                 self.now = end;
                 return Ok(all);
             };
@@ -193,9 +181,21 @@ impl Trial {
         self.is_full = true;
     }
 
-    /// Kills the first process after this many further steps of commands.
-    pub fn kill_after(&self, steps: u32) {
-        self.replicas[0].host.link.kill_after(steps);
+    /// Kills the first process after this many further steps of commands. A Rust program is killed at once.
+    ///
+    /// # Errors
+    /// [`TrialError`].
+    pub fn kill_after(&mut self, steps: u32) -> Result<(), TrialError> {
+        self.kill(Role::First, steps)
+    }
+
+    fn kill(&mut self, role: Role, steps: u32) -> Result<(), TrialError> {
+        let index = usize::from(role == Role::Second);
+        if self.replicas[index].hello.has_process {
+            return self.replicas[index].ask(&Request::KillAfter { steps });
+        }
+        self.replicas[index] = Replica::start(&self.program, role)?;
+        self.replay_on(index)
     }
 
     /// Takes a checkpoint, leaves both processes without a host, and restores the checkpoint for new ones.
@@ -204,7 +204,7 @@ impl Trial {
     /// [`TrialError`], also if a process does not end by itself.
     pub fn restore(&mut self) -> Result<Tried, TrialError> {
         let differences = self.compare_states()?.into_iter().collect();
-        if !self.close(EXIT_TIMEOUT) {
+        if !Replica::close(&mut self.replicas, EXIT_TIMEOUT) {
             return Err(TrialError::Failed("the application continues although its host is gone".to_owned()));
         }
         self.begin_again()?;
@@ -218,14 +218,13 @@ impl Trial {
     }
 
     /// Checks the last slot of the log, unless its result has another cause than the order of its commands.
-    fn check(&mut self) -> Findings {
+    fn check(&mut self, started: &Started) -> Findings {
         let ((work, rules), earlier) = self.log.split_last().expect("a slot was executed");
         let is_plain = work.rulings.stops.is_empty() && rules.over_limit.is_empty() && !self.has_diverged;
-        let started = self.replicas[0].started.take();
-        if !is_plain || self.remotes[0].is_atomic() || !self.checker.wants(work, &started) {
+        if !is_plain || self.replicas[0].hello.is_atomic || !self.checker.wants(work, started) {
             return Findings::default();
         }
-        let mut scratch = SparesOf(&mut self.spares, &self.remotes[1]);
+        let mut scratch = SparesOf(&mut self.spares, &self.program);
         // The trial takes no checkpoint while commands wait.
         if self.replayed.0 < self.checkpoint.0 {
             self.replayed = self.checkpoint.clone();
@@ -241,39 +240,42 @@ impl Trial {
                 }
             }
         }
-        self.checker.check(&mut scratch, &self.replayed.1, work, &started)
+        self.checker.check(&mut scratch, &self.replayed.1, work, started)
     }
 
     /// Executes a slot on both replicas. As in a service, they begin again without a command that never ends.
     fn decide(&mut self, mut work: SlotWork, rules: SlotRules) -> Result<[Executed; 2], TrialError> {
         loop {
-            self.replicas.iter().try_for_each(|replica| replica.give(&work, &rules))?;
+            self.replicas.iter_mut().try_for_each(|replica| replica.give(&work, &rules))?;
             match (self.replicas[0].executed()?, self.replicas[1].executed()?) {
                 (Ok(first), Ok(second)) => {
                     self.log.push((work, rules));
                     return Ok([first, second]);
                 }
-                (Err(endless), _) | (_, Err(endless)) => work.rulings.stops.push(endless),
+                (Err(Endless(place)), _) | (_, Err(Endless(place))) => work.rulings.stops.push(place),
             }
             self.begin_again()?;
         }
     }
 
     fn begin_again(&mut self) -> Result<(), TrialError> {
-        self.replicas = replicas_of(&self.remotes)?;
+        self.replicas = Replica::pair(&self.program)?;
         self.replay()
     }
 
     /// Brings both replicas from the last checkpoint to the last slot.
     fn replay(&mut self) -> Result<(), TrialError> {
         self.has_diverged = false;
+        (0..2).try_for_each(|index| self.replay_on(index))
+    }
+
+    fn replay_on(&mut self, index: usize) -> Result<(), TrialError> {
         let endless = |_| TrialError::Failed("a command that has ended before does not end now".to_owned());
-        for replica in &self.replicas {
-            replica.restore(self.checkpoint.0, self.checkpoint.1.clone())?;
-            for (work, rules) in &self.log {
-                replica.give(work, rules)?;
-                replica.executed()?.map_err(endless)?;
-            }
+        let replica = &mut self.replicas[index];
+        replica.restore(self.checkpoint.0, &self.checkpoint.1)?;
+        for (work, rules) in &self.log {
+            replica.give(work, rules)?;
+            replica.executed()?.map_err(endless)?;
         }
         Ok(())
     }
@@ -286,23 +288,12 @@ impl Trial {
         self.has_diverged |= is_new;
         Ok(is_new.then(|| "the two processes have other snapshots or other delayed commands".to_owned()))
     }
-
-    /// Whether both processes end by themselves. One that had not started yet is killed.
-    fn close(&self, time_limit: Duration) -> bool {
-        let closed = self.replicas.each_ref().map(|replica| replica.host.link.close(time_limit));
-        !closed.map(|closed| closed.recv()).contains(&Ok(false))
-    }
 }
 
 impl Drop for Trial {
     fn drop(&mut self) {
-        self.close(GRACE);
-        self.spares.close();
+        Replica::close(&mut self.replicas, GRACE);
     }
-}
-
-fn replicas_of([first, second]: &[Remote; 2]) -> Result<[Replica; 2], TrialError> {
-    Ok([Replica::hosting(first, &Scheduling::auto())?, Replica::hosting(second, &Scheduling::auto())?])
 }
 
 fn digest(chunks: &[Chunk]) -> Digest {

@@ -1,0 +1,30 @@
+//! `smrcloud try` with Rust programs.
+
+use std::path::Path;
+use std::process::{Command, Output};
+
+use super::example;
+
+fn tried(scripts: &[impl AsRef<Path>], program: &str, argument: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_smrcloud"));
+    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sdk/conformance")).arg("try");
+    command.args(scripts.iter().flat_map(|script| [Path::new("--script"), script.as_ref()]));
+    command.arg(example(program)).arg(argument).output().expect("the program runs")
+}
+
+#[test]
+fn rust_passes_the_conformance_scripts_for_types_and_releases() {
+    let typed = ["1-arguments", "2-timers", "3-scans", "4-texts"].map(|name| format!("typed/{name}.txt"));
+    for output in [tried(&typed, "stub", "typed"), tried(&["releases"], "stub", "releases")] {
+        assert!(output.status.success(), "{output:?}");
+    }
+}
+
+#[test]
+fn a_rust_program_runs_in_two_processes_and_keeps_its_state_through_a_kill() {
+    let script = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&script, "book mon Ann\n!kill\nwho mon\n= Ann\npid\n= ...\n= differs: one process...\n")
+        .expect("a file");
+    let output = tried(&[&script], "careless", "");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "2 passed, 0 failed\n", "{output:?}");
+}

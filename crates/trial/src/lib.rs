@@ -1,0 +1,18 @@
+//! Tries a program without a network. Each replica of a trial is a process with one host:
+//!
+//! ```text
+//!   Trial --> Replica --socket pair--> serve --> host with a Rust application
+//!        \--> Replica --socket pair--> serve --> host --gRPC--> process of an SDK
+//! ```
+//!
+//! So replicas share no global variable, and a trial survives a program that exits or hangs.
+
+mod error;
+mod messages;
+mod replica;
+pub mod server;
+mod trial;
+
+pub use error::{NotStarted, TrialError};
+pub use replica::{Printed, Program};
+pub use trial::{Trial, Tried};

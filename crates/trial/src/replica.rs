@@ -1,0 +1,166 @@
+//! A replica as its trial sees it: a process that answers requests.
+
+use std::ffi::OsString;
+use std::io::{self, BufReader, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use borsh::BorshDeserialize;
+use smr_app::state::Chunk;
+use smr_app::{SlotRules, SlotWork};
+use smr_serial::Schedule;
+use smr_wire::{Slot, Timestamp};
+
+use crate::error::{NotStarted, TrialError};
+use crate::messages::{Endless, Executed, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION};
+
+/// How the replicas of a trial start.
+#[derive(Clone, Debug)]
+pub struct Program {
+    /// A program that [serves](crate::server::serve) a trial, and its arguments.
+    pub command: Vec<OsString>,
+    /// What becomes of the output of the first replica. That of the others is hidden.
+    pub printed: Printed,
+}
+
+/// What becomes of the output of a process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Printed {
+    /// It goes to standard error.
+    Shown,
+    /// It is discarded.
+    Hidden,
+}
+
+/// The job of a replica in its trial.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Role {
+    First,
+    Second,
+    Spare(Schedule),
+}
+
+/// Dropping it kills its process.
+pub(crate) struct Replica {
+    pub(crate) hello: Hello,
+    /// The time of the earliest delayed command or end of a wait.
+    pub(crate) due: Option<Timestamp>,
+    process: Child,
+    socket: BufReader<UnixStream>,
+    printed: Printed,
+    known: KnownChunks,
+    /// Whether the process owes an answer.
+    is_busy: bool,
+}
+
+impl Replica {
+    /// Starts the first and the second replica at once.
+    pub(crate) fn pair(program: &Program) -> Result<[Replica; 2], TrialError> {
+        let [first, second] = [Role::First, Role::Second].map(|role| Replica::spawn(program, role));
+        Ok([first?.greeted()?, second?.greeted()?])
+    }
+
+    pub(crate) fn start(program: &Program, role: Role) -> Result<Replica, TrialError> {
+        Replica::spawn(program, role)?.greeted()
+    }
+
+    fn spawn(program: &Program, role: Role) -> Result<Replica, NotStarted> {
+        let (name, arguments) =
+            program.command.split_first().ok_or(NotStarted::new("its command is empty"))?;
+        let cannot_run = |error| NotStarted::new(format!("cannot run `{}`: {error}", name.display()));
+        let (socket, other_end) = UnixStream::pair().map_err(cannot_run)?;
+        let printed = if role == Role::First { program.printed } else { Printed::Hidden };
+        let output = || if printed == Printed::Shown { io::stderr().into() } else { Stdio::null() };
+        let mut command = Command::new(name);
+        command.args(arguments).stdin(OwnedFd::from(other_end)).stdout(output()).stderr(output());
+        command.env(VARIABLE, if role == Role::Spare(Schedule::Sequential) { SEQUENTIAL } else { "auto" });
+        Ok(Replica {
+            hello: Hello::default(),
+            due: None,
+            process: command.env_remove("SMRCLOUD_TOKEN").spawn().map_err(cannot_run)?,
+            socket: BufReader::new(socket),
+            printed,
+            known: KnownChunks::default(),
+            is_busy: true,
+        })
+    }
+
+    fn greeted(mut self) -> Result<Replica, TrialError> {
+        if self.read::<u32>().map_err(NotStarted::new)? != VERSION {
+            return Err(NotStarted::new("it is built with another release of the crate `smr`").into());
+        }
+        self.hello = match self.read::<Result<Hello, NotStarted>>()? {
+            Err(error) if self.printed == Printed::Shown => Err(NotStarted::new(error.why)),
+            hello => hello,
+        }?;
+        self.is_busy = false;
+        Ok(self)
+    }
+
+    /// Starts a slot. [`Replica::executed`] waits for it.
+    pub(crate) fn give(&mut self, work: &SlotWork, rules: &SlotRules) -> Result<(), TrialError> {
+        self.send(&Request::Execute(Box::new((work.clone(), rules.clone()))))
+    }
+
+    pub(crate) fn executed(&mut self) -> Result<Result<Executed, Endless>, TrialError> {
+        let executed: Result<Executed, Endless> = self.answer()?;
+        Ok(executed.inspect(|executed| self.due = executed.due))
+    }
+
+    pub(crate) fn checkpoint(&mut self, slot: Slot) -> Result<Vec<Chunk>, TrialError> {
+        let sent = self.ask(&Request::Checkpoint(slot))?;
+        self.known.receive(sent).map_err(TrialError::Failed)
+    }
+
+    pub(crate) fn restore(&mut self, slot: Slot, chunks: &[Chunk]) -> Result<(), TrialError> {
+        let request = Request::Restore(slot, self.known.send(chunks));
+        self.due = self.ask(&request)?;
+        Ok(())
+    }
+
+    /// Leaves the applications without their hosts. Returns whether all exit by themselves in this time.
+    pub(crate) fn close(replicas: &mut [Replica], time_limit: Duration) -> bool {
+        let request = Request::Close { time_limit_ms: time_limit.as_secs() * 1000 };
+        let idle = replicas.iter_mut().filter(|replica| !replica.is_busy);
+        let asked: Vec<_> =
+            idle.filter_map(|replica| replica.send(&request).ok().map(|()| replica)).collect();
+        !asked.into_iter().map(Replica::answer).collect::<Vec<_>>().contains(&Ok(false))
+    }
+
+    /// `T` must be the answer that [`Request`] names.
+    pub(crate) fn ask<T: BorshDeserialize>(&mut self, request: &Request) -> Result<T, TrialError> {
+        self.send(request)?;
+        self.answer()
+    }
+
+    fn send(&mut self, request: &Request) -> Result<(), TrialError> {
+        assert!(!std::mem::replace(&mut self.is_busy, true), "the last request has no answer yet");
+        let sent = borsh::to_vec(request).and_then(|bytes| self.socket.get_mut().write_all(&bytes));
+        sent.map_err(|_| self.kill())
+    }
+
+    fn answer<T: BorshDeserialize>(&mut self) -> Result<T, TrialError> {
+        let answer: Result<T, String> = self.read()?;
+        self.is_busy = false;
+        answer.map_err(TrialError::Failed)
+    }
+
+    fn read<T: BorshDeserialize>(&mut self) -> Result<T, TrialError> {
+        T::deserialize_reader(&mut self.socket).map_err(|_| self.kill())
+    }
+
+    /// Returns how the process exited. One that has closed its socket keeps its own status.
+    fn kill(&mut self) -> TrialError {
+        let _ = self.process.kill();
+        self.process.wait().map_or_else(|error| TrialError::Failed(error.to_string()), TrialError::Exited)
+    }
+}
+
+impl Drop for Replica {
+    fn drop(&mut self) {
+        Replica::close(std::slice::from_mut(self), Duration::ZERO);
+        self.kill();
+    }
+}

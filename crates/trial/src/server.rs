@@ -1,0 +1,125 @@
+//! The process of a replica in a trial: it applies requests to one host.
+
+mod driven;
+
+use std::io::{self, BufReader, Write};
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::process::ExitCode;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use std::{env, panic, thread};
+
+use borsh::BorshDeserialize;
+use smr_app::{AnyHost, Application, EventSink, Host, HostConfig, Place};
+use smr_replica::config::Config;
+use smr_replica::scheduling::Scheduling;
+
+use crate::error::NotStarted;
+use crate::messages::{Hello, Request, SEQUENTIAL, VARIABLE, VERSION};
+use driven::DrivenHost;
+
+/// The exit code of a Rust program that a trial has started like the program of an SDK. Its command does not
+/// show the language.
+pub const IS_RUST: u8 = 85;
+
+/// Time for the current request once the trial is gone. A snapshot of the application may never return.
+const ORPHAN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// An application that has started.
+pub struct Hosted {
+    /// As it has declared.
+    pub name: String,
+    /// A host before slot 1.
+    pub host: Box<dyn AnyHost>,
+    /// `None` if the application is part of this process.
+    pub process: Option<Box<dyn Process>>,
+}
+
+/// The process of an application in another language. Its host replaces it whenever it exits.
+pub trait Process {
+    /// A command that ends every process, or hangs.
+    fn given_up(&self) -> Option<Place>;
+
+    /// Why the last processes exited, if several in a row answered nothing.
+    fn trouble(&self) -> Option<String>;
+
+    /// Kills the process after this many further steps of commands.
+    fn kill_after(&self, steps: u32);
+
+    /// Leaves the process without a host. Returns whether it has exited by itself in this time.
+    fn close(&self, time_limit: Duration) -> bool;
+}
+
+/// Whether a trial has started this process.
+#[must_use]
+pub fn is_wanted() -> bool {
+    env::var_os(VARIABLE).is_some()
+}
+
+/// As [`serve`], for a Rust program.
+pub fn serve_application<A: Application>(name: &str, make: impl FnOnce() -> A) -> ExitCode {
+    if env::var_os("SMRCLOUD_TOKEN").is_some() {
+        return ExitCode::from(IS_RUST);
+    }
+    serve(|config, sink| {
+        let host = Box::new(Host::new(make(), config, sink).map_err(NotStarted::new)?);
+        Ok(Hosted { name: name.to_owned(), host, process: None })
+    })
+}
+
+/// Serves the trial on standard input, until it is gone. `start` may replace this process by another server.
+pub fn serve(start: impl FnOnce(HostConfig, EventSink) -> Result<Hosted, NotStarted>) -> ExitCode {
+    note_panics();
+    let is_sequential = env::var_os(VARIABLE).is_some_and(|value| value == SEQUENTIAL);
+    let scheduling = if is_sequential { Scheduling::sequential() } else { Scheduling::auto() };
+    let (sender, events) = mpsc::channel();
+    let sink = Arc::new(move |event| drop(sender.send(event)));
+    let started = start(Config::default().host_config(&scheduling), sink).and_then(|hosted| {
+        let (is_atomic, has_process) = (hosted.host.is_atomic(), hosted.process.is_some());
+        let hello = Hello { name: hosted.name.clone(), is_atomic, has_process };
+        Ok((hello, DrivenHost::new(hosted, events).map_err(NotStarted::new)?))
+    });
+    match answer_all(started) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            let _ = writeln!(io::stderr(), "{VARIABLE} is set, but no trial is on standard input: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn answer_all(started: Result<(Hello, DrivenHost), NotStarted>) -> io::Result<()> {
+    let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    socket.local_addr()?;
+    socket.write_all(&borsh::to_vec(&(VERSION, started.as_ref().map(|(hello, _)| hello)))?)?;
+    let Ok((_, mut host)) = started else { return Ok(()) };
+    for request in requests(socket.try_clone()?) {
+        socket.write_all(&host.answer(request)?)?;
+    }
+    Ok(())
+}
+
+/// Reads on a thread of its own, which exits the process when the trial is gone.
+fn requests(socket: UnixStream) -> mpsc::Receiver<Request> {
+    let (sender, requests) = mpsc::channel();
+    thread::spawn(move || {
+        let mut socket = BufReader::new(socket);
+        while let Ok(request) = Request::deserialize_reader(&mut socket) {
+            let _ = sender.send(request);
+        }
+        drop(sender);
+        thread::sleep(ORPHAN_TIMEOUT);
+        std::process::exit(1);
+    });
+    requests
+}
+
+/// A panic of a delayed command has no other effect that the host reports.
+fn note_panics() {
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| {
+        let _ = smr_app::note_failure(&panic.to_string().replace('\n', " "));
+        print(panic);
+    }));
+}
