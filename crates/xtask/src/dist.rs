@@ -78,7 +78,12 @@ fn static_program() -> Result<PathBuf, Trouble> {
     // With a named target, the flag spares build scripts and macros, which cannot be static.
     let target = output(Command::new("rustc").args(["--print", "host-tuple"]))?;
     let mut build = cargo();
-    build.args(["build", "--locked", "--release", "--package", "smrcloud", "--target", target.trim()]);
+    build.args(["rustc", "--locked", "--release", "--package", "smrcloud", "--bin", "smrcloud"]);
+    build.args(["--target", target.trim()]);
+    if cfg!(target_env = "gnu") {
+        // The linker is the C compiler, so it takes a source file.
+        build.args(["--", "-Clink-arg=crates/xtask/src/dist/name_services.c"]);
+    }
     build.env("CARGO_ENCODED_RUSTFLAGS", "-Ctarget-feature=+crt-static");
     output(build.stderr(Stdio::inherit()))?;
     Ok(crate::target().join(target.trim()).join("release/smrcloud"))

@@ -116,3 +116,24 @@ fn extended_the_archive_begins_a_project_in_rust() {
     project.run(&init(&project, "smrcloud", "rust"));
     develop(&project, "src/main.rs", began);
 }
+
+/// A module brings the C library of the machine into the process, which crashes a static one.
+#[test]
+#[ignore = "needs user namespaces, and builds packages; .ci/full runs it"]
+fn extended_only_a_dynamic_command_loads_the_name_service_modules_of_the_machine() {
+    let project = installed("../bin", r#"tar -xf "$from"/*.tar.gz --strip-components=1 -C .."#);
+    project.write("module.c", "#include <fcntl.h>\nvoid mark(void) { creat(\"loaded\", 0600); }\n");
+    project.write("nsswitch.conf", "hosts: marking files\n");
+    project.run("cc -shared -fPIC -Wl,-init,mark module.c -o libnss_marking.so.2");
+    let description = repository().join("examples/kv.toml");
+    project.run(&format!("smrcloud up '{}' --detach", description.display()));
+    project.run("smrcloud descriptor kv | sed s/127.0.0.1/localhost/g >kv.json; smrcloud down kv --erase");
+    project.write(
+        "call",
+        "mount --bind nsswitch.conf /etc/nsswitch.conf; smrcloud call --timeout 1 ./kv.json size",
+    );
+    let call = project.output("LD_LIBRARY_PATH=$PWD unshare --map-root-user --mount --net sh -e call");
+    assert!(String::from_utf8_lossy(&call.stderr).contains("localhost"), "{call:?}");
+    let is_dynamic = project.run("readelf --program-headers ../bin/smrcloud").contains("INTERP");
+    assert_eq!(project.file("loaded").exists(), is_dynamic);
+}
