@@ -201,7 +201,7 @@ impl Commands {
             [] => Ok(help::list(self.public().map(|(_, verb)| verb), self.builds)),
             [name] => {
                 let verb = self.verb(name.as_bytes(), Rules::Client).ok_or_else(|| self.unknown())?;
-                Ok(help::page(verb, self.builds))
+                Ok(help::page(verb, &self.schemas, self.builds))
             }
             _ => Err("say `help [VERB]`".to_owned()),
         }

@@ -3,6 +3,7 @@
 //! A library would round numbers, and could change its verdicts and texts with any update. Unknown and
 //! malformed keywords allow every value.
 
+mod choices;
 mod mismatch;
 mod types;
 

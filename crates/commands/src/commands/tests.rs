@@ -118,6 +118,26 @@ fn help_lists_the_commands_unless_the_program_has_its_own() {
 }
 
 #[test]
+fn help_lists_the_choices_of_an_argument_that_takes_no_other_value() {
+    let [size, cycle] =
+        ["Size", "Cycle"].map(|name| format!(r##"{{"$ref": "#/components/schemas/{name}"}}"##));
+    let choices = |schema: &str| {
+        let schemas = [("Size", r#"{"enum": ["s", "m"]}"#), ("Cycle", &cycle)];
+        let schemas = schemas.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
+        let commands = vec![command("buy SIZE", &[schema])];
+        let shop = Commands::new(Declaration { commands, schemas, ..Declaration::default() }).unwrap();
+        Vec::from_iter(shown(&shop, "help buy", Rules::Client).lines().skip(2).map(str::to_owned))
+    };
+    let size_or = |other: &str| choices(&format!(r#"{{"anyOf": [{size}, {other}]}}"#));
+    assert_eq!(size_or(&size), [r#"    one of "s", "m""#]);
+    assert_eq!(size_or(r#"{"type": "null"}"#), [r#"    one of "s", "m", null"#]);
+    assert_eq!(choices(r#"{"oneOf": [{"const": 1}, {"enum": [2, 3]}], "maximum": 2}"#), ["    one of 1, 2"]);
+    assert!(size_or(r#"{"type": "integer"}"#).is_empty() && choices(&cycle).is_empty());
+    let many = choices(&format!(r#"{{"enum": {:?}}}"#, Vec::from_iter(1..100)));
+    assert!(many.iter().all(|line| line.len() <= 80) && many.concat().ends_with("64, ..."), "{many:?}");
+}
+
+#[test]
 fn a_fallback_gets_what_it_got_in_its_release_and_no_marked_command() {
     let released = shop(Others::AllPassed, Builds::One);
     let marked = [named("buy", "{}"), named("other", "{}"), [MARK, b"help"].concat(), CATALOG.to_vec()];

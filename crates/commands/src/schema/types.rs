@@ -23,6 +23,7 @@ impl Types {
     pub(crate) const NONE: Types = Types(0);
     pub(crate) const TEXT: Types = Types(1);
     pub(crate) const ARRAY: Types = Types(16);
+    pub(crate) const NULL: Types = Types(64);
     pub(crate) const ALL: Types = Types(127);
 
     /// The types that the keyword `type` of this schema allows.
