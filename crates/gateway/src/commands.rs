@@ -21,7 +21,7 @@ use smr_wire::client::ERROR_PREFIX;
 use crate::error::{Code, Error};
 use crate::gateway::{Call, Command, DEADLINE, Gateway};
 use crate::json::{self, JSON};
-use crate::{headers, openapi};
+use crate::{headers, normal_form, openapi};
 
 pub(crate) async fn call(
     State(gateway): State<Arc<Gateway>>,
@@ -75,7 +75,9 @@ fn named(verb: &str, body: &[u8]) -> Result<Vec<u8>, Error> {
     let wrong = |why: &dyn Display| Code::Invalid.because(format!("{WRONG_ARGUMENTS}: {why}"));
     let object = str::from_utf8(if body.is_empty() { b"{}" } else { body }).map_err(|error| wrong(&error))?;
     match serde_json::from_str(object) {
-        Ok(IgnoredAny) if object.trim_start().starts_with('{') => Ok(form::named(verb, object)),
+        Ok(IgnoredAny) if object.trim_start().starts_with('{') => {
+            Ok(form::named(verb, normal_form::of(object).as_deref().unwrap_or(object)))
+        }
         Ok(_) => Err(Code::Invalid.because(WRONG_ARGUMENTS)),
         Err(error) => Err(wrong(&error)),
     }
@@ -108,9 +110,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_body_is_passed_as_it_is_and_a_path_adds_no_argument() {
+    fn the_body_is_passed_in_its_normal_form_and_a_path_adds_no_argument() {
         let object = r#" {"y": 2.0, "x": 1e4095} "#;
-        assert_eq!(named("a", object.as_bytes()), Ok(form::named("a", object)));
+        assert_eq!(named("a", object.as_bytes()), Ok(form::named("a", r#"{"x":1e4095,"y":2.0}"#)));
         assert_eq!(named("a", b""), Ok(form::named("a", "{}")));
         for wrong in ["[]", "null", "{", " "] {
             assert_eq!(named("a", wrong.as_bytes()).unwrap_err().code, Code::Invalid, "{wrong}");

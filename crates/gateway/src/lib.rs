@@ -18,6 +18,7 @@ mod grpc;
 mod headers;
 mod json;
 mod keys;
+mod normal_form;
 mod openapi;
 mod proof;
 mod protocol;
