@@ -60,6 +60,12 @@ async fn a_rollback_brings_back_all_builds_of_a_release() {
     site.build("a", "a1");
     site.build("b", "b1");
     site.up().await;
+    site.build("b", "M");
+    for other in ["a1", "a2"] {
+        site.build("a", other);
+        let why = site.up().await.unchanged.unwrap();
+        assert!(why.contains("only some of its builds have a new migration"), "{why}");
+    }
     site.blueprint = blueprint("crash", PROGRAM);
     site.build("built", "2");
     assert_eq!(call(&site.up().await, "2 a").await, "booked");
@@ -141,6 +147,9 @@ async fn migrations_run_once_and_are_reversed_for_an_earlier_version() {
     for command in ["1 a", "1 odd"] {
         assert_eq!(call(&deployed, command).await, "booked");
     }
+    let warnings = release(&site, "U").await.warnings();
+    assert!(matches!(&warnings[..], [one] if one.contains("container `places`")), "{warnings:?}");
+    assert!(release(&site, "1").await.undeclared.is_empty(), "`bookings` has no entries");
     // Only the real state fails.
     let deployed = release(&site, "M").await;
     let why = deployed.unchanged.as_ref().unwrap();
@@ -150,6 +159,7 @@ async fn migrations_run_once_and_are_reversed_for_an_earlier_version() {
     site.kill(1).await;
     let deployed = release(&site, "M").await;
     assert_eq!([call(&deployed, "by a").await, call(&deployed, "M b").await], ["1+", "booked"]);
+    assert!(deployed.undeclared.is_empty(), "the migration has renamed `places`");
     site.kill(2).await;
     site.up().await;
     site.has_executed_all().await;

@@ -12,6 +12,7 @@ use smr_node::files::{self, Secrecy};
 use smr_node::log::LOG_FILE;
 use smr_node::trusted::tpm::Device;
 use smr_plan::{Blueprint, ServiceName};
+use smr_transport::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::fs::OpenOptions;
 use tokio::net::TcpStream;
@@ -64,6 +65,9 @@ pub struct Deployed {
     /// A sentence for each part of the application's code that is installed, and no part of the release.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub installed: Vec<String>,
+    /// The containers with entries that the newly released program does not declare.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub undeclared: BTreeSet<String>,
     /// Replicas that a partial restart left out. Commands that only they knew are lost.
     pub left_out: BTreeSet<ReplicaId>,
     /// Why the service still runs its previous program, if the description names another one.
@@ -98,6 +102,7 @@ impl Deployed {
             descriptor: descriptor.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?,
             release: Programs::of(service).releases(&blueprint)?.kept.last().map(|last| last.number),
             installed: Vec::new(),
+            undeclared: BTreeSet::new(),
             left_out: BTreeSet::new(),
             unchanged: None,
             not_configured: Vec::new(),
@@ -114,7 +119,14 @@ impl Deployed {
     pub fn warnings(&self) -> Vec<String> {
         let disks = self.disks_given_up.iter().map(Disk::given_up);
         let endpoints = self.old_endpoints.iter().map(ToString::to_string);
-        self.installed.iter().cloned().chain(disks).chain(endpoints).collect()
+        let undeclared = self.undeclared.iter().map(|container| {
+            format!(
+                "the program does not declare the container `{}`, whose entries stay in the state unused. If it \
+                 has another name now, add a migration that renames it; to delete it, add one that drops it",
+                one_line(container)
+            )
+        });
+        self.installed.iter().cloned().chain(undeclared).chain(disks).chain(endpoints).collect()
     }
 
     /// A sentence for each part of the description that is not in force.
@@ -192,7 +204,7 @@ pub async fn deploy(
         deployed = deploying => deployed,
         () = interrupted => Err(DeployError::Interrupted),
     };
-    let Administrator { began, started, installed, .. } = executor;
+    let Administrator { began, started, installed, mut undeclared, .. } = executor;
     let error = match deployed {
         Ok(Shortfalls { left_out, unchanged, not_configured, pending }) => {
             // A full disk does not prevent a service from coming up.
@@ -202,9 +214,14 @@ pub async fn deploy(
             if let Some((before, after)) = before.zip(releases::note(&service, provider, None).await) {
                 releases::news(&before, &after).into_iter().for_each(on_progress);
             }
+            // A refused program does not run, and an earlier one cannot know the containers of later ones.
+            if unchanged.is_some() || options.rollback_to.is_some() {
+                undeclared.clear();
+            }
             let started = started.len();
             return Ok(Deployed {
                 installed,
+                undeclared,
                 left_out,
                 unchanged,
                 not_configured,

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use smr_node::rehearsal::{MIGRATING, MUST_REVERSE, NO_STATE, REVERSE, REVERSED, VERB};
+use smr_node::rehearsal::{Findings, MIGRATING, MUST_REVERSE, NO_STATE, REVERSE, REVERSED, VERB};
 use smr_node::store::{newest_slot, stored_bytes};
 use smr_transport::untrusted::one_line;
 use smr_wire::Slot;
@@ -37,6 +37,8 @@ const UNKNOWN: i32 = 2;
 pub enum Rehearsal {
     /// The program can continue, or it was built with an earlier release and cannot try.
     Passed,
+    /// The program can continue, but differs from the state.
+    PassedWith(Findings),
     /// There is no state on disk yet, or no current one.
     NoState,
     /// The program is an earlier version. The current one has to reverse this migration and the later ones.
@@ -114,7 +116,7 @@ async fn run(mut command: Command, time_limit: Duration) -> Result<Rehearsal, St
             sleep_until(deadline).await;
         }
     };
-    let (output, last) = tokio::select! {
+    let (output, (last, findings)) = tokio::select! {
         ended = async { tokio::join!(child.wait_with_output(), follow(printed, &progress)) } => ended,
         limit = overdue => {
             return Err(format!("its migrations, waiting and timed commands did not come to rest within {limit:?}"));
@@ -122,6 +124,7 @@ async fn run(mut command: Command, time_limit: Duration) -> Result<Rehearsal, St
     };
     let output = output.map_err(|error| error.to_string())?;
     match output.status.code() {
+        Some(0) if findings != Findings::default() => Ok(Rehearsal::PassedWith(findings)),
         Some(0 | UNKNOWN) => Ok(Rehearsal::Passed),
         Some(code) if code == i32::from(NO_STATE) => Ok(Rehearsal::NoState),
         Some(code) if code == i32::from(MUST_REVERSE) => Ok(Rehearsal::Reverses { migration: last }),
@@ -133,18 +136,22 @@ async fn run(mut command: Command, time_limit: Duration) -> Result<Rehearsal, St
     }
 }
 
-/// Notes the time of each report of progress. Returns the last other line.
-async fn follow(printed: ChildStdout, progress: &watch::Sender<Instant>) -> String {
+/// Notes the time of each report of progress. Returns the last other line, and the findings in all.
+async fn follow(printed: ChildStdout, progress: &watch::Sender<Instant>) -> (String, Findings) {
+    let mut findings = Findings::default();
     let (mut printed, mut line, mut last) = (BufReader::new(printed), Vec::new(), String::new());
     while let Ok(1..) = (&mut printed).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await {
         match String::from_utf8_lossy(&line).trim_end_matches('\n') {
             "" => {}
             MIGRATING => _ = progress.send_replace(Instant::now()),
-            other => other.clone_into(&mut last),
+            other => {
+                findings.read(other);
+                other.clone_into(&mut last);
+            }
         }
         line.clear();
     }
-    last
+    (last, findings)
 }
 
 #[cfg(test)]

@@ -55,6 +55,8 @@ pub(crate) struct Administrator<'a> {
     pub(crate) started: Vec<Handle>,
     /// A warning for each part of the described application that stays installed.
     pub(crate) installed: Vec<String>,
+    /// The containers with entries that the program of the last rehearsal does not declare.
+    pub(crate) undeclared: BTreeSet<String>,
     /// The ports that new replicas of this machine got.
     pub(super) ports: BTreeMap<ReplicaId, u16>,
     /// Set once running replicas were stopped for a release. An interruption would leave them stopped.
@@ -186,6 +188,7 @@ impl<'a> Administrator<'a> {
             ask_timeout: ASK_TIMEOUT,
             started,
             installed: Vec::new(),
+            undeclared: BTreeSet::new(),
             ports: BTreeMap::new(),
             is_releasing,
         }

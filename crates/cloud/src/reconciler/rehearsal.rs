@@ -1,5 +1,6 @@
 //! The trial before a release: the new program tries a copy of a current state, on the machine of a replica.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -28,9 +29,10 @@ const POLL: Duration = Duration::from_millis(10);
 
 impl Administrator<'_> {
     /// Each new build tries the state of the first replica that has one on disk, a current one if possible. A
-    /// build that has passed with an earlier state gives [`Rehearsal::NoState`].
+    /// build that has passed with an earlier state gives [`Rehearsal::NoState`]. Notes the containers that
+    /// a build does not declare.
     pub(crate) async fn rehearse(
-        &self,
+        &mut self,
         record: &Record,
         builds: &Builds,
         current: &Builds,
@@ -39,22 +41,35 @@ impl Administrator<'_> {
         let mut sources = self.take_checkpoint(record).await.unwrap_or_default();
         sources.extend(record.replica_ids().map(|replica| (replica, Slot(0))));
         let (mut rehearsal, known) = (Rehearsal::Passed, current.digests());
+        let keeps_a_build = builds.all().any(|build| known.contains(&build.digest));
+        // Whether each build migrates. One that stays has no new migration.
+        let mut migrates: BTreeSet<bool> = keeps_a_build.then_some(false).into_iter().collect();
+        self.undeclared.clear();
         for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
             let program = Programs::of(self.service).file(build)?;
             rehearsal = Rehearsal::NoState;
             for (replica, covers) in &sources {
-                match self.rehearse_at(record, (*replica, *covers), &program, current).await {
+                let mut tried = self.rehearse_at(record, (*replica, *covers), &program, current).await;
+                match &mut tried {
+                    Ok(Rehearsal::PassedWith(findings)) => {
+                        migrates.insert(findings.migrates);
+                        self.undeclared.append(&mut findings.undeclared);
+                    }
+                    Ok(Rehearsal::Passed | Rehearsal::Reverses { .. }) => _ = migrates.insert(false),
+                    _ => {}
+                }
+                match tried {
                     // Another machine may be in reach.
                     Err(DeployError::Provider(ProviderError::Agent { .. })) | Ok(Rehearsal::NoState) => {
                         continue;
                     }
-                    Ok(Rehearsal::Passed) if *covers == Slot(0) => {}
+                    Ok(Rehearsal::Passed | Rehearsal::PassedWith(_)) if *covers == Slot(0) => {}
                     tried => rehearsal = tried?,
                 }
                 break;
             }
             if let Rehearsal::Reverses { migration } = &rehearsal
-                && builds.all().any(|build| known.contains(&build.digest))
+                && keeps_a_build
             {
                 let why =
                     format!("it lacks migration `{migration}`, which another build has; replace all builds");
@@ -64,6 +79,11 @@ impl Administrator<'_> {
                 let file = files.get(index).map(|file| format!("{file}: ")).unwrap_or_default();
                 return Err(DeployError::Rehearsal { why: file + &why });
             }
+        }
+        if migrates.len() > 1 {
+            let why = "only some of its builds have a new migration; declare it in all builds, and release them \
+                       together";
+            return Err(DeployError::Rehearsal { why: why.to_owned() });
         }
         Ok(rehearsal)
     }
@@ -92,7 +112,7 @@ impl Administrator<'_> {
         let reverse = Stage::Reverse { migration: migration.clone() };
         for (program, stage) in [(&*reverser, reverse), (program, Stage::Reversed)] {
             match self.provider.rehearse(handle, program, stage, time_limit).await? {
-                Rehearsal::Passed => {}
+                Rehearsal::Passed | Rehearsal::PassedWith(_) => {}
                 other => return Ok(other),
             }
         }

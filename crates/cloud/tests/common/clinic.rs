@@ -34,7 +34,8 @@ pub(crate) fn version() -> Option<char> {
 }
 
 /// Books places. Each version answers differently. Version `R` cannot read a state, and `H` never has.
-/// Versions `M` and `D` migrate; `M` fails at the place `odd`, except in a rehearsal.
+/// Versions `M` and `D` migrate; `M` fails at the place `odd`, except in a rehearsal. Version `U`
+/// renames its table without a migration.
 struct Clinic {
     version: char,
     /// Whether the file `closed` lay beside the service's home at the start. It stands for a changed package.
@@ -47,7 +48,9 @@ impl Clinic {
     fn new() -> Clinic {
         let mut state = State::new();
         let migrates = matches!(version(), Some('M' | 'D'));
-        let places = state.table(if migrates { "bookings" } else { "places" });
+        // All versions share a container, so none counts as another application.
+        state.counter("visits");
+        let places = state.table(if migrates || version() == Some('U') { "bookings" } else { "places" });
         if migrates {
             let is_trial = std::env::args().nth(1).is_some_and(|verb| verb == "rehearse");
             let mark = move |place: String, by: String| async move {

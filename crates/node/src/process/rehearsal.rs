@@ -7,6 +7,8 @@
 //!   next rehearse DIR --reversed           tries the state in that file, and deletes it
 //! ```
 
+mod findings;
+
 use std::ffi::OsString;
 use std::fs;
 use std::io::{Write, stderr, stdout};
@@ -20,6 +22,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use smr_app::host::HostState;
 use smr_app::host::release::{self, Driven, StateCopy};
 use smr_app::{AnyHost, HostEvent};
 use smr_transport::untrusted::one_line;
@@ -32,6 +35,7 @@ use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
 use crate::run::applications::Applications;
 use crate::store::read_only::read_newest_state;
 use crate::store::recovery::DiskError;
+pub use findings::Findings;
 
 /// The first argument.
 pub const VERB: &str = "rehearse";
@@ -175,7 +179,7 @@ fn rehearse(
             copy.chunks = reversed;
         }
     }
-    release::rehearse(&mut Rehearsing(tried), &copy).map_err(|why| {
+    release::rehearse(&mut Rehearsing(tried, &copy), &copy).map_err(|why| {
         let panic = PANIC.get().filter(|_| host.migration_progress().failure.is_none());
         Failure::Program(panic.cloned().unwrap_or(why))
     })
@@ -204,18 +208,22 @@ impl Driven for Tried<'_> {
             }
             let batches = self.host.migration_progress().batches;
             if std::mem::replace(&mut self.batches, batches) < batches {
-                let _ = writeln!(
-                    stdout(),
-                    "
-{MIGRATING}"
-                );
+                let _ = writeln!(stdout(), "\n{MIGRATING}");
             }
         }
     }
 }
 
-/// The host of the next program. A panic of its commands ends the process.
-struct Rehearsing<'a>(Tried<'a>);
+/// The host of the next program, and the copy that it tries. A panic of its commands ends the process.
+struct Rehearsing<'a>(Tried<'a>, &'a StateCopy);
+
+impl Rehearsing<'_> {
+    fn print_findings(&self) {
+        if let (Some(state), Ok((_, chunks))) = (self.0.host.containers(), HostState::read(&self.1.chunks)) {
+            let _ = write!(stdout(), "\n{}", Findings::of(state, chunks));
+        }
+    }
+}
 
 impl Driven for Rehearsing<'_> {
     fn host(&self) -> &dyn AnyHost {
@@ -224,6 +232,9 @@ impl Driven for Rehearsing<'_> {
 
     fn event(&mut self) -> Result<Option<HostEvent>, String> {
         let event = self.0.event()?;
+        if matches!(event, Some(HostEvent::Restored { result: Ok(()), .. })) {
+            self.print_findings();
+        }
         RUNS_COMMANDS.fetch_or(matches!(event, Some(HostEvent::Restored { .. })), Ordering::Relaxed);
         Ok(event)
     }
