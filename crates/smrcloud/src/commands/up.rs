@@ -318,8 +318,14 @@ fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, d
     let loss = loss.map(|loss| format!("\n\n{loss}")).unwrap_or_default();
     #[expect(clippy::cast_precision_loss, reason = "seconds for people")]
     let took = deployed.took_ms as f64 / 1000.0;
+    let headline = match deployed.unchanged {
+        // The error follows at once, and commands to try would hide it.
+        Some(_) if detached => return format!("\nThe new program was not released.{loss}"),
+        Some(_) => format!("{name} runs its old program."),
+        None => format!("{name} is ready after {took:.1} s."),
+    };
     format!(
-        "\n{name} is ready after {took:.1} s.{loss}\n\nservice key  {key}\n{endpoints}\n\
+        "\n{headline}{loss}\n\nservice key  {key}\n{endpoints}\n\
          self-test    {self_test}\n\nTry{}:\n{tries}  {smrcloud} status {name}\n  \
          {smrcloud} descriptor {name}\n{end}",
         if detached { "" } else { ", in another terminal" }

@@ -31,6 +31,7 @@ async fn running(script: &str) -> Service {
 fn refused(service: &Service) -> String {
     let up = service.try_up();
     assert_eq!(up.status.code(), Some(1), "{}", text(&up));
+    assert!(!text(&up).contains("is ready"), "{}", text(&up));
     text(&up)
 }
 
