@@ -223,9 +223,17 @@ impl<'a> Events<'a> {
     }
 }
 
-/// Whether none of the replicas in the `last` record is left.
+/// Whether the service was stopped and started since the `last` record. A release replaces all replicas too,
+/// but the record keeps its supervisor.
 fn is_another(last: &Record, record: &Record) -> bool {
-    last.replicas.iter().zip(&record.replicas).all(|(last, kept)| !last.handle.is_same_start(&kept.handle))
+    let keeps_supervisor =
+        record.watcher.is_some() && (record.watcher == last.watcher || record.watcher == Some(this()));
+    !keeps_supervisor
+        && last
+            .replicas
+            .iter()
+            .zip(&record.replicas)
+            .all(|(last, kept)| !last.handle.is_same_start(&kept.handle))
 }
 
 /// Records this process as the supervisor of a service, unless another one is alive.

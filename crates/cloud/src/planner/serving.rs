@@ -44,6 +44,10 @@ impl Round<'_> {
             // A replica that was restored from a backup may have old addresses.
             self.push(Step::SendAddresses);
         }
+        // The last supervisor may have missed the stop. It must not take this start for a release.
+        if self.record.stopped {
+            self.record.watcher = None;
+        }
         (self.record.stopped, self.record.refused, up.not_started) = (false, None, None);
         // Without its directory, a replica would make new keys and wait for a genesis that does not come.
         for replica in

@@ -116,11 +116,16 @@ impl Deployed {
     /// Deploys a service with a supervisor, whose process is the second result.
     pub(crate) fn attended(kind: Kind) -> (Deployed, Child) {
         let deployed = Deployed::described(kind);
-        let mut command = deployed.command(&["up", &deployed.description()]);
-        let said = File::create(deployed.home.path().join("up.log")).expect("a file");
+        let up = deployed.attend(&deployed.description());
+        (deployed, up)
+    }
+
+    /// Starts `up` in the foreground, with its output in `up.log`.
+    pub(crate) fn attend(&self, service: &str) -> Child {
+        let mut command = self.command(&["up", service]);
+        let said = File::create(self.home.path().join("up.log")).expect("a file");
         let also = said.try_clone().expect("a file");
-        let up = command.stdin(Stdio::null()).stdout(said).stderr(also).spawn();
-        (deployed, up.expect("the program runs"))
+        command.stdin(Stdio::null()).stdout(said).stderr(also).spawn().expect("the program runs")
     }
 
     /// Writes a description without deploying it.

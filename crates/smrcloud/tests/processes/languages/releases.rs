@@ -5,9 +5,11 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 
+use rustix::process::Signal;
+
 use super::sdk::{PYTHON, clinic_with};
 use super::service::{Service, text};
-use crate::processes::deployed::PAXOS;
+use crate::processes::deployed::{PAXOS, signal};
 use crate::processes::until;
 
 /// The clinic with a virtual environment beside it, and a slot that is booked.
@@ -55,7 +57,8 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     service.succeeds("up kv.toml --detach");
     assert_eq!(service.pid(0), first, "the same files are no release");
 
-    let edited = clinic_with("\"taken\"", "words.TAKEN");
+    let edited =
+        clinic_with("\"taken\"", "words.TAKEN").replace("app.run()", "app.table('notes'); app.run()");
     service.write("words.py", "TAKEN = 'occupied'");
     service.write("clinic.py", &format!("import words\n{edited}"));
     let said = refused(&service);
@@ -73,8 +76,24 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     let said = refused(&service);
     assert!(said.contains("cannot read the state"), "{said}");
     service.succeeds("down kv");
-    service.succeeds("up kv --detach");
+    let mut up = service.attend("kv");
+    until("a supervisor", || {
+        fs::read_to_string(service.path("up.log")).expect("a log").contains("3 of 3 up")
+    })
+    .await;
     assert_eq!(service.call("book mon Bob").await, "occupied");
+
+    // The supervisor in a terminal outlives a release by another command.
+    service.write("clinic.py", &clinic_with("app.table(\"slots\")", "app.table('notes')"));
+    let said = service.succeeds("apply kv.toml --json");
+    assert!(said.contains("does not declare the container `slots`"), "{said}");
+    let killed = service.pid(1);
+    service.kill(1);
+    until("a restart", || service.is_healthy(|_| true) && service.pid(1) != killed).await;
+    assert!(up.try_wait().expect("a child").is_none());
+    signal(up.id(), Signal::INT);
+    assert!(up.wait().expect("a child").success());
+    assert_eq!(service.status()["replicas"][0]["state"], "down");
 }
 
 #[tokio::test(flavor = "multi_thread")]
