@@ -16,11 +16,15 @@ use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, entry, program, rehearsal, replay};
 use smr_remote::{Builds, Launch, Remote, Transport};
+use smr_trial::NotStarted;
 
-use crate::output;
+use crate::{output, trial_host};
 
 /// The verb by which a host starts each process of the application. A warning for the log may follow it.
 const LAUNCH: &str = "launch";
+
+/// The verb of a replica in a trial. A temporary directory follows it, which the caller removes.
+pub(crate) const TRIAL: &str = "trial";
 
 /// The folder with the files of the application, in the directory that a verb is given.
 const FILES_DIR: &str = "application";
@@ -67,6 +71,7 @@ impl Packed {
             (Some(replay::VERB), Some(dir)) => {
                 Ok(replay::run(arguments, &start(&dir).map_err(|error| error.to_string())?))
             }
+            (Some(TRIAL), Some(dir)) => Ok(self.serve_trial(&dir)),
             (Some("name"), Some(dir)) => {
                 let name: String = start(&dir).map_err(|error| error.to_string())?.names().collect();
                 let is_atomic = self.started.get().is_some_and(|(remote, _)| remote.is_atomic());
@@ -101,8 +106,18 @@ impl Packed {
         self.started.get().map_or(Ok(()), |(remote, _)| remote.check_rehearsal()).map(|()| code)
     }
 
-    /// Unpacks the application into `dir`, and starts it there.
-    fn start(&self, dir: PathBuf) -> Result<Applications, NodeError> {
+    fn serve_trial(&self, dir: &Path) -> ExitCode {
+        let mut kept = None;
+        smr_trial::server::serve(|config, sink| {
+            let (launch, files) =
+                self.unpack(dir.join(std::process::id().to_string())).map_err(NotStarted::new)?;
+            kept = Some(files);
+            trial_host::start(launch, config, sink).map_err(trial_host::not_started)
+        })
+    }
+
+    /// Unpacks the application into `dir`. Returns how it starts there.
+    fn unpack(&self, dir: PathBuf) -> Result<(Launch, Unpacked), NodeError> {
         let files = self.pack.unpack(dir, self.cache.as_deref())?;
         let transport = match self.pack.manifest.transport() {
             smr_plan::Transport::Tcp => Transport::Tcp,
@@ -111,7 +126,13 @@ impl Packed {
         let mut command = program::command_line(&program::this());
         command.extend([LAUNCH].into_iter().chain(files.warning.as_deref()).map(OsString::from));
         let builds = if self.pack.manifest.has_siblings() { Builds::Several } else { Builds::One };
-        let remote = Remote::start(Launch { command, dir: files.dir.path().to_owned(), transport, builds });
+        Ok((Launch { command, dir: files.dir.path().to_owned(), transport, builds }, files))
+    }
+
+    /// Unpacks the application into `dir`, and starts it there.
+    fn start(&self, dir: PathBuf) -> Result<Applications, NodeError> {
+        let (launch, files) = self.unpack(dir)?;
+        let remote = Remote::start(launch);
         let remote = Arc::new(remote.map_err(|error| NodeError::Application(error.to_string()))?);
         let (kept, _) = self.started.get_or_init(|| (remote.clone(), files));
         Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))
