@@ -9,7 +9,7 @@ use smr_replica::{Right, Settings};
 
 use crate::description::{
     Application, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients, Durability, FAULTS_MAX,
-    FaultModel, Scheduler, ServiceName, TrustedHardware,
+    FaultModel, Fuzzing, Scheduler, ServiceName, TrustedHardware,
 };
 use crate::place::{Place, PlaceName};
 use crate::wishes::{Hazard, Wishes};
@@ -27,6 +27,11 @@ pub struct Blueprint {
     /// Several builds of the program, which replicas run in turn. Empty: all replicas run `application`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<String>,
+    #[serde(default, skip_serializing_if = "Fuzzing::is_default")]
+    pub fuzz: Fuzzing,
+    /// Whether the application runs in a sandbox. It changes with a release.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_confined: bool,
     /// Name in the registry of protocols.
     pub protocol: String,
     /// Without meaning if `faults` is 0.

@@ -36,6 +36,7 @@
 //! The parser reports all errors at once, each with its position. The planner decides whether a protocol
 //! serves the description.
 
+mod admission;
 mod application;
 mod backups;
 mod clients;
@@ -60,6 +61,7 @@ use crate::wishes::Wishes;
 use crate::words::{alternatives, nearest, quoted};
 use reader::{Found, Reader, Section};
 
+pub use admission::Fuzzing;
 pub(crate) use backups::KEEP_MAX;
 pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
@@ -76,6 +78,9 @@ pub struct Description {
     pub application: Application,
     /// Several builds of the application's program, the first of which is `application`. Empty: there is one.
     pub programs: Vec<String>,
+    pub fuzz: Fuzzing,
+    /// Whether the application runs in a sandbox.
+    pub is_confined: bool,
     pub wishes: Wishes,
     /// Machines that may fail at the same time (f). 0..=[`FAULTS_MAX`]. If it is not stated, the least that
     /// the other keys imply; so is `against`.
@@ -144,6 +149,8 @@ impl Description {
         let mut reader = Reader::new(file_name, text, &document);
         let name = reader.text(Section::Root, "name").and_then(|found| name(&mut reader, &found));
         let application = application::application(&mut reader, builtins);
+        let fuzz = admission::fuzz(&mut reader).unwrap_or_default();
+        let is_confined = admission::is_confined(&mut reader, application.as_ref().map(|(it, _)| it));
         let places_at = reader.stated(Section::Root, "place");
         let places = places::places(&mut reader);
         let wishes = wishes::wishes(&mut reader, &places);
@@ -184,6 +191,8 @@ impl Description {
                 name: name?,
                 application,
                 programs,
+                fuzz,
+                is_confined,
                 wishes,
                 faults,
                 against,

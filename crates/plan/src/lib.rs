@@ -33,7 +33,8 @@ pub use blueprint::{Blueprint, Choice};
 pub use calibration::Calibration;
 pub use description::{
     Application, BackupSchedule, BackupTarget, Backups, ClientName, Clients, Commands, Description,
-    DescriptionError, Durability, Env, FaultModel, NamedClient, ServiceName, Transport, TrustedHardware,
+    DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, ServiceName, Transport,
+    TrustedHardware,
 };
 pub use place::{Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};
 pub use planner::{Atomicity, Existing, Facts, Prediction, Refusal, plan, predict};

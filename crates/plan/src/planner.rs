@@ -69,6 +69,8 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         name: description.name.clone(),
         application: description.application.clone(),
         programs: description.programs.clone(),
+        fuzz: description.fuzz,
+        is_confined: description.is_confined,
         protocol: protocol.name.to_owned(),
         against,
         faults,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use smr_consensus::ProtocolName;
 use smr_plan::description::{CheckpointStrategy, Scheduler};
-use smr_plan::{Application, Blueprint, Durability, PlaceKind, PlaceName, TrustedHardware, Wishes};
+use smr_plan::{Application, Blueprint, Durability, Fuzzing, PlaceKind, PlaceName, TrustedHardware, Wishes};
 use smr_wire::ReplicaId;
 use smr_wire::client::{FaultModel, ProofKind};
 
@@ -90,6 +90,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     }
     // There may be more or fewer builds now.
     bare.programs.clear();
+    (bare.fuzz, bare.is_confined) = (Fuzzing::default(), false);
     // Replicas are configured while they run, and the log changes the scheduler.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
@@ -150,6 +151,7 @@ mod tests {
         let mut replanned = here.clone();
         (replanned.number, replanned.warnings) = (7, vec!["it is late".to_owned()]);
         replanned.window_slots = Some(32);
+        (replanned.fuzz, replanned.is_confined) = (Fuzzing::Required, true);
         assert_eq!(differences(&here, &replanned), [""; 0]);
         let mut asked = here.clone();
         (asked.faults, asked.limits.sessions_max) = (2, 17);

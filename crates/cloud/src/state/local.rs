@@ -38,6 +38,7 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || has_other_backups(&record.blueprint, asked)
         || has_other_room(&record.blueprint, asked)
         || record.blueprint.wishes != asked.wishes
+        || record.blueprint.fuzz != asked.fuzz
         || differs_at_a_place(&record.blueprint, asked, |place| (place.cores, place.memory_bytes))
 }
 
@@ -59,6 +60,7 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
         record.blueprint.backups.clone_from(&asked.backups);
     }
     record.blueprint.wishes.clone_from(&asked.wishes);
+    record.blueprint.fuzz = asked.fuzz;
     record.has_other_checkpoints |= record.blueprint.checkpoint != asked.checkpoint;
     record.blueprint.checkpoint = asked.checkpoint;
     if has_other_scheduler(&record.blueprint, asked) {
@@ -89,13 +91,14 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let checkpoints = (here.checkpoint != asked.checkpoint).then_some("the checkpoints");
     let backups = has_other_backups(here, asked).then_some("the backups");
     let wishes = (here.wishes != asked.wishes).then_some("the wishes");
+    let fuzz = (here.fuzz != asked.fuzz).then_some("the fuzzing");
     let places = has_other_room(here, asked).then_some("the places");
     let images =
         differs_at_a_place(here, asked, |place| place.image.clone()).then_some("the images of places");
     let cores = differs_at_a_place(here, asked, |place| place.cores).then_some("the cores of places");
     let memory =
         differs_at_a_place(here, asked, |place| place.memory_bytes).then_some("the memory of places");
-    [clients, settings, scheduler, checkpoints, backups, wishes, places, images, cores, memory]
+    [clients, settings, scheduler, checkpoints, backups, wishes, fuzz, places, images, cores, memory]
         .into_iter()
         .flatten()
         .collect()

@@ -1,7 +1,7 @@
 //! The section `[dev]`, and the service that `smrcloud dev` makes of a description.
 
 use super::reader::{Found, Reader, Section};
-use super::{Application, Description, Durability, FaultModel, ServiceName, command};
+use super::{Application, Description, Durability, FaultModel, Fuzzing, ServiceName, command};
 use crate::wishes::Wishes;
 
 const SUFFIX: &str = "-dev";
@@ -37,6 +37,7 @@ impl Description {
         Description {
             name: ServiceName(format!("{stem}{SUFFIX}")),
             programs: Vec::new(),
+            fuzz: Fuzzing::Off,
             wishes: Wishes::default(),
             faults: 0,
             against: FaultModel::Crash,

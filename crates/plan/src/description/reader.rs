@@ -91,6 +91,8 @@ impl Section {
                 "transport",
                 "env",
                 "image",
+                "confine",
+                "fuzz",
             ],
             Section::Wish => &[
                 "survives",
@@ -373,6 +375,17 @@ impl<'a> Reader<'a> {
         lists.collect()
     }
 
+    /// The value of a key that may be left out.
+    pub(super) fn flag(&mut self, section: Section, key: &'static str) -> Option<Found<bool>> {
+        self.stated(section, key)?;
+        let (value, span) = self.value(section, key)?;
+        if let DeValue::Boolean(flag) = value {
+            return Some(Found { value: *flag, span });
+        }
+        self.wrong_type(section, key, "true or false", value, span);
+        None
+    }
+
     fn texts_in(
         &mut self,
         section: Section,
@@ -568,6 +581,8 @@ fn example(section: Section, key: &str) -> &'static str {
         "env" => "env = { TZ = \"UTC\" }",
         "transport" => "transport = \"tcp\"",
         "image" => "image = \"clinic:1.4\"",
+        "confine" => "confine = true",
+        "fuzz" => "fuzz = \"required\"",
         "survives" => "survives = [\"machine\"]",
         "availability" => "availability = \"99.99%\"",
         "answers_within" => "answers_within = \"50 ms\"",
