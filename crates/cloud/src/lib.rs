@@ -48,6 +48,7 @@ pub use planner::wait::Wait;
 pub use planner::wish::Wish;
 pub use provider::process::Processes;
 pub use provider::{Handle, Lifetime, Places, Provider, agent, machine};
+pub use reconciler::fuzzing::Subjects;
 pub use recovery::{backup, inspect, rescue, restore, scheduled};
 pub use state::disks::Disk;
 pub use state::endpoints::OldEndpoints;

@@ -52,6 +52,9 @@ pub(crate) const PACKAGES_DIR: &str = "packages";
 /// The flag of a pack's verb `name` that is followed by the directory for unpacked packages.
 pub const PACKAGES_FLAG: &str = "--packages";
 
+/// The verb of a replica in a trial. A temporary directory follows it, which the caller removes.
+pub const TRIAL_VERB: &str = "trial";
+
 /// Begins the line in which that verb reports packages that do not fit its machine.
 pub const WARNING: &str = "warning: ";
 

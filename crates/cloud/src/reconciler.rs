@@ -17,6 +17,7 @@ pub(crate) mod delivery;
 pub(crate) mod deposit;
 pub(crate) mod described;
 pub(crate) mod finish;
+pub(crate) mod fuzzing;
 mod ports;
 mod rehearsal;
 pub(crate) mod source;

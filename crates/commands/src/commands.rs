@@ -12,7 +12,7 @@ use crate::form::{Form, NO_SUCH_VERB, WRONG_ARGUMENTS};
 use crate::json::Json;
 use crate::schema::Schemas;
 use crate::verb::{Arguments, Verb};
-use crate::{catalog, help};
+use crate::{catalog, help, invariants};
 
 /// The commands that a program has declared.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +32,8 @@ pub enum Rules {
     Client,
     /// A command of a timer or of another command. It has only words, and may have a private verb.
     Program,
+    /// A command of [`invariants::CHECKER`]. It has only words, and may be a private invariant.
+    Checker,
 }
 
 impl Rules {
@@ -40,6 +42,7 @@ impl Rules {
     pub fn of(ctx: &Context) -> Rules {
         match Origin::of(ctx.place()) {
             Origin::Client if !ctx.has_rules_of_0_3_0() => Rules::Words,
+            Origin::Client if ctx.caller().0.0 == invariants::CHECKER => Rules::Checker,
             origin => origin.into(),
         }
     }
@@ -111,6 +114,9 @@ impl Commands {
     /// # Errors
     /// The reason for which it is refused.
     pub fn read(&self, command: &[u8], rules: Rules) -> Result<Meaning, String> {
+        if rules == Rules::Checker && command == invariants::LIST {
+            return Ok(Meaning::Reply(invariants::list(&self.verbs)));
+        }
         let marked = command.strip_prefix(MARK).filter(|_| rules == Rules::Client);
         if marked.is_some_and(<[u8]>::is_empty) {
             return Ok(Meaning::Reply(catalog::write(self.public(), &self.schemas, self.builds)));
@@ -182,7 +188,8 @@ impl Commands {
 
     fn verb(&self, name: &[u8], rules: Rules) -> Option<&Verb> {
         let verb = self.verbs.get(str::from_utf8(name).ok()?)?;
-        (rules == Rules::Program || !verb.declared.is_private).then_some(verb)
+        let may_be_private = rules == Rules::Program || (rules == Rules::Checker && invariants::is_one(verb));
+        (may_be_private || !verb.declared.is_private).then_some(verb)
     }
 
     /// The verb and the text of the arguments, if `command` has the named form.

@@ -15,6 +15,7 @@ mod commands;
 mod declaration;
 pub mod form;
 mod help;
+pub mod invariants;
 pub mod json;
 pub mod limits;
 mod schema;

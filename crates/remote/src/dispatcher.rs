@@ -234,6 +234,11 @@ impl Dispatcher {
         self.given_up.first().map(|pending| &pending.place)
     }
 
+    /// Whether that command ends each process. Otherwise it hangs.
+    pub(crate) fn given_up_crashes(&self) -> bool {
+        self.given_up.first().is_some_and(|pending| pending.crashes == CRASHES_MAX)
+    }
+
     fn send(&mut self, run: RunId, pending: &mut Pending) -> v1::Turn {
         self.sendings += 1;
         pending.sending = self.sendings;

@@ -75,8 +75,8 @@ impl Link {
         if look.at.elapsed() < LOOK_AGE_MAX { look.computing.clone() } else { BTreeMap::new() }
     }
 
-    /// The first command that ends every process, or hangs.
-    pub fn given_up(&self) -> Option<Place> {
+    /// The first command that will never end, and whether it ends each process. Otherwise it hangs.
+    pub fn given_up(&self) -> Option<(Place, bool)> {
         self.looks.borrow().given_up.clone()
     }
 

@@ -21,6 +21,7 @@ mod dev;
 mod down;
 mod drain;
 mod entry_points;
+mod fuzz;
 mod gateway;
 mod image;
 mod init;
@@ -46,6 +47,7 @@ mod self_test;
 mod service;
 mod simulate;
 mod status;
+mod subject;
 mod supervise;
 mod transfer_words;
 mod trial;
@@ -131,6 +133,12 @@ verbs! {
         /// continues from a checkpoint in new processes. `& COMMAND` runs side by side with the next command.
         /// With --interleave, any commands are checked for lost updates and deadlocks.
         Try: trial;
+        /// Generate commands for an application, and find its mistakes.
+        ///
+        /// Runs them in two processes that differ as machines do. Finds results that differ, crashes, stalls,
+        /// lost updates, deadlocks and broken invariants, and shrinks each to a script for `try`. The exit
+        /// code is 1 after a finding.
+        Fuzz: fuzz;
         /// Load a service with your commands or a YCSB workload.
         Bench: bench;
         /// Run replicas in the simulator, with faults and adversaries.
@@ -244,7 +252,7 @@ verbs! {
         /// Execute the log of a stopped service; `rescue` does this.
         #[command(hide = true)]
         Replay: entry_points;
-        /// Run one replica of a trial; `try` does this.
+        /// Run one replica of a trial; `try` and `fuzz` do this.
         #[command(hide = true)]
         TrialReplica: trial_replica;
         /// Run the trusted core of a replica; the replica does this.

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use smr_cloud::pack::{Manifest, PACKAGES_FLAG, Pack, Unpacked, WARNING, packages_of};
+use smr_cloud::pack::{Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
 use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, entry, program, rehearsal, replay};
@@ -22,9 +22,6 @@ use crate::{output, trial_host};
 
 /// The verb by which a host starts each process of the application. A warning for the log may follow it.
 const LAUNCH: &str = "launch";
-
-/// The verb of a replica in a trial. A temporary directory follows it, which the caller removes.
-pub(crate) const TRIAL: &str = "trial";
 
 /// The folder with the files of the application, in the directory that a verb is given.
 const FILES_DIR: &str = "application";
@@ -71,7 +68,7 @@ impl Packed {
             (Some(replay::VERB), Some(dir)) => {
                 Ok(replay::run(arguments, &start(&dir).map_err(|error| error.to_string())?))
             }
-            (Some(TRIAL), Some(dir)) => Ok(self.serve_trial(&dir)),
+            (Some(TRIAL_VERB), Some(dir)) => Ok(self.serve_trial(&dir)),
             (Some("name"), Some(dir)) => {
                 let name: String = start(&dir).map_err(|error| error.to_string())?.names().collect();
                 let is_atomic = self.started.get().is_some_and(|(remote, _)| remote.is_atomic());

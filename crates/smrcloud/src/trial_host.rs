@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::{EventSink, HostConfig, Place};
+use smr_app::{EventSink, HostConfig};
 use smr_remote::{Launch, Link, Note, Remote, StartError};
-use smr_trial::NotStarted;
 use smr_trial::server::{Hosted, Process};
+use smr_trial::{Endless, NotStarted};
 
 use crate::output;
 
@@ -24,8 +24,8 @@ pub(crate) fn not_started(StartError { why, output, .. }: StartError) -> NotStar
 struct Linked(Arc<Link>);
 
 impl Process for Linked {
-    fn given_up(&self) -> Option<Place> {
-        self.0.given_up()
+    fn given_up(&self) -> Option<Endless> {
+        self.0.given_up().map(|(place, crashes)| Endless { place, crashes })
     }
 
     fn trouble(&self) -> Option<String> {

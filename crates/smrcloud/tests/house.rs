@@ -32,12 +32,13 @@ const FLOORS: &[(&str, u32)] = &[
     ("plan", 5),
     ("remote", 5),
     ("trial", 5),
-    ("bench", 6),
-    ("gateway", 6),
-    ("smr", 6),
-    ("cloud", 6),
-    ("smrcloud", 7),
-    ("xtask", 7),
+    ("fuzz", 6),
+    ("bench", 7),
+    ("gateway", 7),
+    ("smr", 7),
+    ("cloud", 7),
+    ("smrcloud", 8),
+    ("xtask", 8),
 ];
 
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later

@@ -21,6 +21,7 @@ mod endings;
 mod footprint;
 mod frozen;
 mod full_disk;
+mod fuzzing;
 mod gateway;
 mod homes;
 mod images;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::process::ExitStatus;
+use std::time::Duration;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -14,6 +15,21 @@ pub enum TrialError {
     /// The process of a replica has exited. A Rust program is that process.
     #[error("the process of the program ended ({0})")]
     Exited(ExitStatus),
+    /// With [`Fuzzing`](crate::Fuzzing): the application exits whenever it executes a certain command.
+    #[error("the command ends each process of the application")]
+    Crashes,
+    /// With `Fuzzing`: a service would stop a command.
+    #[error("the command computes or blocks for so long that a service would stop it")]
+    Hangs,
+    /// [`Limits::answer_timeout`](crate::Limits::answer_timeout) has passed.
+    #[error("the program has not answered for {0:?}")]
+    Silent(Duration),
+    /// A replica exceeds [`Limits::memory_bytes_max`](crate::Limits::memory_bytes_max).
+    #[error("the program takes more than {} MiB of memory", .0 >> 20)]
+    Memory(u64),
+    /// [`Limits::deadline`](crate::Limits::deadline) has passed.
+    #[error("the time is up")]
+    Deadline,
     /// The application has failed as a whole, not only at a command.
     #[error("{0}")]
     Failed(String),

@@ -9,10 +9,13 @@
 
 mod error;
 mod messages;
+mod processes;
+mod program;
 mod replica;
 pub mod server;
 mod trial;
 
 pub use error::{NotStarted, TrialError};
-pub use replica::{Printed, Program};
+pub use messages::{Endless, Failure};
+pub use program::{Fuzzing, Limits, Machine, Printed, Program};
 pub use trial::{Trial, Tried};

@@ -72,13 +72,29 @@ pub(crate) struct Executed {
     pub(crate) late: Vec<LateOutcome>,
     pub(crate) results: Vec<CommandResult>,
     pub(crate) started: Started,
+    pub(crate) failures: Vec<Failure>,
+    pub(crate) took_ms: u128,
     /// The time of the earliest delayed command or end of a wait.
     pub(crate) due: Option<Timestamp>,
 }
 
 /// A command that will never end.
 #[derive(BorshSerialize, BorshDeserialize)]
-pub(crate) struct Endless(pub(crate) Place);
+pub struct Endless {
+    /// The command.
+    pub place: Place,
+    /// Whether it ends each process of the application. Otherwise it hangs.
+    pub crashes: bool,
+}
+
+/// An exception or panic of a command.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Failure {
+    /// The first word of the command.
+    pub verb: String,
+    /// The reason, in one line.
+    pub why: String,
+}
 
 /// A chunk in a message.
 #[derive(BorshSerialize, BorshDeserialize)]

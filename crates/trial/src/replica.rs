@@ -1,11 +1,10 @@
 //! A replica as its trial sees it: a process that answers requests.
 
-use std::ffi::OsString;
-use std::io::{self, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use borsh::BorshDeserialize;
 use smr_app::state::Chunk;
@@ -15,24 +14,11 @@ use smr_wire::{Slot, Timestamp};
 
 use crate::error::{NotStarted, TrialError};
 use crate::messages::{Endless, Executed, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION};
+use crate::processes;
+use crate::program::{Limits, Machine, Printed, Program};
 
-/// How the replicas of a trial start.
-#[derive(Clone, Debug)]
-pub struct Program {
-    /// A program that [serves](crate::server::serve) a trial, and its arguments.
-    pub command: Vec<OsString>,
-    /// What becomes of the output of the first replica. That of the others is hidden.
-    pub printed: Printed,
-}
-
-/// What becomes of the output of a process.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Printed {
-    /// It goes to standard error.
-    Shown,
-    /// It is discarded.
-    Hidden,
-}
+/// Pause between two looks at the limits, while a process owes an answer.
+const LOOK: Duration = Duration::from_millis(100);
 
 /// The job of a replica in its trial.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,6 +36,7 @@ pub(crate) struct Replica {
     process: Child,
     socket: BufReader<UnixStream>,
     printed: Printed,
+    limits: Option<Limits>,
     known: KnownChunks,
     /// Whether the process owes an answer.
     is_busy: bool,
@@ -67,14 +54,18 @@ impl Replica {
     }
 
     fn spawn(program: &Program, role: Role) -> Result<Replica, NotStarted> {
-        let (name, arguments) =
-            program.command.split_first().ok_or(NotStarted::new("its command is empty"))?;
+        let machine =
+            program.fuzzing.as_ref().map(|it| it.machines[usize::from(role == Role::Second)].clone());
+        let Machine { wrapper, variables, dir } = machine.unwrap_or_default();
+        let mut arguments = wrapper.iter().chain(&program.command);
+        let name = arguments.next().ok_or(NotStarted::new("its command is empty"))?;
         let cannot_run = |error| NotStarted::new(format!("cannot run `{}`: {error}", name.display()));
         let (socket, other_end) = UnixStream::pair().map_err(cannot_run)?;
         let printed = if role == Role::First { program.printed } else { Printed::Hidden };
         let output = || if printed == Printed::Shown { io::stderr().into() } else { Stdio::null() };
         let mut command = Command::new(name);
         command.args(arguments).stdin(OwnedFd::from(other_end)).stdout(output()).stderr(output());
+        command.envs(variables).current_dir(dir.unwrap_or(".".into()));
         command.env(VARIABLE, if role == Role::Spare(Schedule::Sequential) { SEQUENTIAL } else { "auto" });
         Ok(Replica {
             hello: Hello::default(),
@@ -82,13 +73,18 @@ impl Replica {
             process: command.env_remove("SMRCLOUD_TOKEN").spawn().map_err(cannot_run)?,
             socket: BufReader::new(socket),
             printed,
+            limits: program.fuzzing.as_ref().map(|fuzzing| fuzzing.limits),
             known: KnownChunks::default(),
             is_busy: true,
         })
     }
 
     fn greeted(mut self) -> Result<Replica, TrialError> {
-        if self.read::<u32>().map_err(NotStarted::new)? != VERSION {
+        self.wait(Duration::MAX)?;
+        let exited = |error| {
+            NotStarted::new(format!("{error}. A Rust program must call `smr::main` of 0.3.0 or later"))
+        };
+        if self.read::<u32>().map_err(exited)? != VERSION {
             return Err(NotStarted::new("it is built with another release of the crate `smr`").into());
         }
         self.hello = match self.read::<Result<Hello, NotStarted>>()? {
@@ -142,9 +138,36 @@ impl Replica {
     }
 
     fn answer<T: BorshDeserialize>(&mut self) -> Result<T, TrialError> {
+        self.wait(self.limits.map_or(Duration::MAX, |limits| limits.answer_timeout))?;
         let answer: Result<T, String> = self.read()?;
         self.is_busy = false;
         answer.map_err(TrialError::Failed)
+    }
+
+    pub(crate) fn resident_bytes(&self) -> u64 {
+        processes::resident_bytes(self.process.id())
+    }
+
+    /// Waits until the process begins to answer or exits, unless it exceeds a limit first.
+    fn wait(&mut self, timeout: Duration) -> Result<(), TrialError> {
+        let Some(Limits { deadline, memory_bytes_max, .. }) = self.limits else { return Ok(()) };
+        let failed = |error: io::Error| TrialError::Failed(error.to_string());
+        self.socket.get_ref().set_read_timeout(Some(LOOK)).map_err(failed)?;
+        // Time counts in looks, so a machine that slept takes no process for silent.
+        let mut waited = Duration::ZERO;
+        let is_quiet =
+            |error: io::Error| matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted);
+        while self.socket.fill_buf().is_err_and(is_quiet) {
+            waited += LOOK;
+            if self.resident_bytes() > memory_bytes_max {
+                return Err(TrialError::Memory(memory_bytes_max));
+            } else if waited >= timeout {
+                return Err(TrialError::Silent(timeout));
+            } else if Instant::now() >= deadline {
+                return Err(TrialError::Deadline);
+            }
+        }
+        self.socket.get_ref().set_read_timeout(None).map_err(failed)
     }
 
     fn read<T: BorshDeserialize>(&mut self) -> Result<T, TrialError> {
@@ -153,6 +176,9 @@ impl Replica {
 
     /// Returns how the process exited. One that has closed its socket keeps its own status.
     fn kill(&mut self) -> TrialError {
+        if self.is_busy && matches!(self.process.try_wait(), Ok(None)) {
+            processes::kill_groups_of(self.process.id());
+        }
         let _ = self.process.kill();
         self.process.wait().map_or_else(|error| TrialError::Failed(error.to_string()), TrialError::Exited)
     }

@@ -11,12 +11,12 @@ use std::time::Duration;
 use std::{env, panic, thread};
 
 use borsh::BorshDeserialize;
-use smr_app::{AnyHost, Application, EventSink, Host, HostConfig, Place};
+use smr_app::{AnyHost, Application, EventSink, Host, HostConfig};
 use smr_replica::config::Config;
 use smr_replica::scheduling::Scheduling;
 
 use crate::error::NotStarted;
-use crate::messages::{Hello, Request, SEQUENTIAL, VARIABLE, VERSION};
+use crate::messages::{Endless, Hello, Request, SEQUENTIAL, VARIABLE, VERSION};
 use driven::DrivenHost;
 
 /// The exit code of a Rust program that a trial has started like the program of an SDK. Its command does not
@@ -39,7 +39,7 @@ pub struct Hosted {
 /// The process of an application in another language. Its host replaces it whenever it exits.
 pub trait Process {
     /// A command that ends every process, or hangs.
-    fn given_up(&self) -> Option<Place>;
+    fn given_up(&self) -> Option<Endless>;
 
     /// Why the last processes exited, if several in a row answered nothing.
     fn trouble(&self) -> Option<String>;

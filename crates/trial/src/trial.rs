@@ -5,6 +5,7 @@
 //! Further processes check the commands of a program that is not atomic for lost updates and deadlocks.
 
 mod differences;
+mod fuzzing;
 mod release;
 mod scratch;
 
@@ -13,14 +14,15 @@ use std::time::Duration;
 
 use smr_app::host::JsonNumbers;
 use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
+use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Write};
 use smr_crypto::Digest;
 use smr_serial::{Checker, Findings, Schedule, Started};
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::TrialError;
-use crate::messages::{Endless, Executed, Request};
-use crate::replica::{Program, Replica, Role};
+use crate::messages::{Endless, Executed, Failure, Request};
+use crate::program::Program;
+use crate::replica::{Replica, Role};
 use scratch::{Spares, SparesOf};
 
 /// Time for a process to notice that its host is gone, on a busy machine.
@@ -33,12 +35,14 @@ const GRACE: Duration = Duration::from_secs(2);
 const TIMED_SLOTS_MAX: u32 = 100_000;
 
 /// An application on two replicas, with the scheduler `auto` and the limits of a new service. Its agreed time
-/// starts at 0.
+/// starts at 0, unless it is [fuzzed](Program::fuzzing).
 pub struct Trial {
     program: Program,
     replicas: [Replica; 2],
     slot: Slot,
     now: Timestamp,
+    /// The time and the state before slot 1.
+    initial: (Timestamp, Vec<Chunk>),
     /// The last checkpoint of the first replica.
     checkpoint: (Slot, Vec<Chunk>),
     /// The slots after it.
@@ -68,6 +72,12 @@ pub struct Tried {
     pub differences: Vec<String>,
     /// The lost updates and deadlocks of the given, spawned and delayed commands.
     pub findings: Findings,
+    /// The writes of all these commands, each with the first word of its command.
+    pub writes: Vec<(String, Write)>,
+    /// Their exceptions and panics.
+    pub failures: Vec<Failure>,
+    /// The time of the last slot on the quicker replica.
+    pub took_ms: u128,
 }
 
 impl Tried {
@@ -77,7 +87,9 @@ impl Tried {
         self.differences.extend(later.differences);
         self.findings.anomalies.extend(later.findings.anomalies);
         self.findings.undecided.extend(later.findings.undecided);
-        Tried { outcomes: later.outcomes, ..self }
+        self.writes.extend(later.writes);
+        self.failures.extend(later.failures);
+        Tried { outcomes: later.outcomes, took_ms: later.took_ms, ..self }
     }
 }
 
@@ -88,13 +100,14 @@ impl Trial {
     /// [`TrialError`].
     pub fn start(program: Program) -> Result<Trial, TrialError> {
         let mut replicas = Replica::pair(&program)?;
-        let (slot, now) = (Slot(0), Timestamp(0));
+        let (slot, now) = (Slot(0), program.fuzzing.as_ref().map_or(Timestamp(0), |fuzzing| fuzzing.start));
         let checkpoint = (slot, replicas[0].checkpoint(slot)?);
         Ok(Trial {
             program,
             replicas,
             slot,
             now,
+            initial: (now, checkpoint.1.clone()),
             replayed: checkpoint.clone(),
             checkpoint,
             log: Vec::new(),
@@ -113,8 +126,7 @@ impl Trial {
     /// [`TrialError`].
     pub fn execute(&mut self, commands: Vec<HostCommand>) -> Result<Tried, TrialError> {
         let limited = if std::mem::take(&mut self.is_full) { commands.len() } else { 0 };
-        let is_due = self.replicas[0].due.is_some_and(|due| due <= self.now);
-        let timed = if is_due { self.execute_timed()? } else { Tried::default() };
+        let timed = self.execute_due(self.now, 1)?;
         Ok(timed.then(self.execute_slot(commands, (0..).take(limited).collect())?))
     }
 
@@ -128,7 +140,7 @@ impl Trial {
         commands: Vec<HostCommand>,
         over_limit: BTreeSet<u32>,
     ) -> Result<Tried, TrialError> {
-        if self.slot.0.is_power_of_two() {
+        if self.slot.0.is_power_of_two() && self.program.fuzzing.is_none() {
             self.kill(Role::Second, 0)?;
         }
         self.slot = self.slot.next();
@@ -147,11 +159,17 @@ impl Trial {
         self.has_diverged |= !differences.is_empty();
         let findings = self.check(&first.started);
         // A checkpoint starts waiting commands again, which would hide a missing notification.
-        if self.waiting == 0 {
+        // The writes of an atomic program are compared already, so a fuzzer saves the time.
+        let is_needless =
+            self.program.fuzzing.is_some() && self.replicas[0].hello.is_atomic && first.due == second.due;
+        if self.waiting == 0 && !is_needless {
             differences.extend(self.compare_states()?);
         }
         let woken = first.late.into_iter().map(|late| late.outcome).collect();
-        Ok(Tried { outcomes: first.outcomes, woken, differences, findings })
+        let writes =
+            first.results.into_iter().flat_map(|it| std::iter::repeat(it.word).zip(it.writes)).collect();
+        let (failures, took_ms) = (first.failures, first.took_ms.min(second.took_ms));
+        Ok(Tried { outcomes: first.outcomes, woken, differences, findings, writes, failures, took_ms })
     }
 
     /// Lets agreed time pass, with the delayed commands and the ends of waits in it.
@@ -159,16 +177,29 @@ impl Trial {
     /// # Errors
     /// [`TrialError`].
     pub fn pass(&mut self, time_ms: u64) -> Result<Tried, TrialError> {
-        let (end, mut all) = (self.now.plus_ms(time_ms), Tried::default());
-        for _ in 0..TIMED_SLOTS_MAX {
-            let Some(due) = self.replicas[0].due.filter(|due| *due <= end) else {
-                self.now = end;
-                return Ok(all);
-            };
+        let end = self.now.plus_ms(time_ms);
+        let all = self.execute_due(end, TIMED_SLOTS_MAX)?;
+        if self.due_by(end).is_some() {
+            return Err(TrialError::Failed(format!(
+                "commands are due more than {TIMED_SLOTS_MAX} times in {time_ms} ms"
+            )));
+        }
+        self.now = end;
+        Ok(all)
+    }
+
+    fn execute_due(&mut self, end: Timestamp, slots_max: u32) -> Result<Tried, TrialError> {
+        let mut all = Tried::default();
+        for _ in 0..slots_max {
+            let Some(due) = self.due_by(end) else { break };
             self.now = self.now.max(due);
             all = all.then(self.execute_timed()?);
         }
-        Err(TrialError::Failed(format!("commands are due more than {TIMED_SLOTS_MAX} times in {time_ms} ms")))
+        Ok(all)
+    }
+
+    fn due_by(&self, end: Timestamp) -> Option<Timestamp> {
+        self.replicas[0].due.filter(|due| *due <= end)
     }
 
     /// Checks each later command side by side with itself and with the last commands, on a copy of the state.
@@ -252,7 +283,12 @@ impl Trial {
                     self.log.push((work, rules));
                     return Ok([first, second]);
                 }
-                (Err(Endless(place)), _) | (_, Err(Endless(place))) => work.rulings.stops.push(place),
+                (Err(Endless { place, crashes }), _) | (_, Err(Endless { place, crashes })) => {
+                    if self.program.fuzzing.is_some() {
+                        return Err(if crashes { TrialError::Crashes } else { TrialError::Hangs });
+                    }
+                    work.rulings.stops.push(place);
+                }
             }
             self.begin_again()?;
         }
@@ -292,7 +328,9 @@ impl Trial {
 
 impl Drop for Trial {
     fn drop(&mut self) {
-        Replica::close(&mut self.replicas, GRACE);
+        if self.program.fuzzing.is_none() {
+            Replica::close(&mut self.replicas, GRACE);
+        }
     }
 }
 

@@ -290,7 +290,7 @@ async fn create(
         Some(known) => (known.clone(), asked.clone()),
         None => {
             let Answer { name, atomicity, warnings } = described.ask().await?;
-            *installed = warnings;
+            *installed = [warnings, described.fuzz(service.home(), asked, options).await?].concat();
             (name, if options.initial.is_none() { asked.for_new_service(atomicity) } else { asked.clone() })
         }
     };

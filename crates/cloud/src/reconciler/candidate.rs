@@ -19,7 +19,10 @@ impl Administrator<'_> {
                 let differences = vec![format!("application is {}, not {name}", genesis.application)];
                 Err(DeployError::Another { name: asked.name.clone(), differences })
             }
-            None => described.keep(&Programs::of(self.service), &name).await,
+            None => {
+                self.installed.extend(described.fuzz(self.service.home(), asked, self.options).await?);
+                described.keep(&Programs::of(self.service), &name).await
+            }
         }
     }
 }

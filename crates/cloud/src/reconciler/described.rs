@@ -26,19 +26,19 @@ const NAME_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Described {
     /// One for each build.
-    files: Vec<PathBuf>,
+    pub(super) files: Vec<PathBuf>,
     application: Application,
     /// The directory of the packs, if the application needs any.
-    packing: Option<Scratch>,
+    pub(super) packing: Option<Scratch>,
     /// Where the packs unpack their packages.
-    cache: PathBuf,
+    pub(super) cache: PathBuf,
     /// Whether the files have run the service before; see [`DeployOptions::application`].
     are_known: bool,
     /// For each build, the places of its replicas by their images. `None` stands for all other places. A
     /// build without an entry is asked on this machine.
     images: Vec<Images>,
     /// The files that the service runs now.
-    current: Vec<PathBuf>,
+    pub(super) current: Vec<PathBuf>,
     /// By build, for the packs that were written for a service.
     syncing: BTreeMap<usize, Syncing>,
     warnings: Vec<String>,
@@ -215,7 +215,7 @@ impl Described {
     }
 
     /// A build as its user knows it.
-    fn shown(&self, build: usize) -> String {
+    pub(super) fn shown(&self, build: usize) -> String {
         match &self.application {
             Application::Command(commands) if commands.builds.len() == self.files.len() => {
                 format!("`{}`", commands.builds[build].join(" "))

@@ -40,7 +40,7 @@ pub(super) enum Input {
 pub(super) struct Look {
     pub(super) at: Instant,
     pub(super) computing: BTreeMap<Place, u64>,
-    pub(super) given_up: Option<Place>,
+    pub(super) given_up: Option<(Place, bool)>,
     pub(super) trouble: Option<String>,
 }
 
@@ -226,7 +226,10 @@ impl Driver {
         self.looks.send_replace(Look {
             at: Instant::now(),
             computing: self.dispatcher.computing(),
-            given_up: self.dispatcher.given_up().cloned(),
+            given_up: self
+                .dispatcher
+                .given_up()
+                .map(|place| (place.clone(), self.dispatcher.given_up_crashes())),
             trouble: (*count > 2 * FRUITLESS_USUAL).then(|| why.clone()),
         });
     }

@@ -1,8 +1,10 @@
 //! `smrcloud try`: runs an application on two replicas without a network.
 
+mod fuzzed;
 mod script;
 mod session;
 
+use std::ffi::OsString;
 use std::io::{BufRead, IsTerminal, Read, stdin};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -15,10 +17,11 @@ use smr_plan::words::{WIDTH, wrap};
 use smr_serial::Anomaly;
 use smr_trial::{Printed, Program, Trial};
 
-use super::trial_replica::TrialReplica;
+use super::subject::Builds;
 use crate::arguments::size;
 use crate::input;
 use crate::output::{Output, Trouble};
+pub(super) use fuzzed::histories_in;
 use script::{Action, Line};
 use session::{Report, Session};
 
@@ -44,17 +47,27 @@ pub(crate) struct Try {
     /// The setting `command_bytes_max` of the service, if it is not the default.
     #[arg(long, value_name = "SIZE", value_parser = size(COMMAND_BYTES), allow_hyphen_values = true)]
     command_bytes_max: Option<usize>,
-    #[command(flatten)]
-    replica: TrialReplica,
+    /// Connect the application by TCP instead of a Unix socket.
+    #[arg(long)]
+    tcp: bool,
+    /// The command that starts the application, such as `python3 clinic.py`, or a service description.
+    #[arg(required = true, trailing_var_arg = true)]
+    command: Vec<OsString>,
 }
 
 impl Try {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let mut cases = Vec::new();
         for path in &self.script {
-            cases.extend(cases_in(path)?);
+            cases.extend(cases_of(scripts_in(path), path)?);
         }
-        let program = Program { command: self.replica.command_line(), printed: Printed::Shown };
+        let builds = Builds::of(&self.command, if self.tcp { &["--tcp"] } else { &[] })?;
+        if cases.first().is_some_and(|case| case.action == Action::Fuzz) {
+            let found = conclude(&fuzzed::check(&builds.all, &cases, output)?, output)?;
+            return Ok(if found.failure { ExitCode::FAILURE } else { ExitCode::SUCCESS });
+        }
+        let program =
+            Program { command: builds.all[0].command.clone(), printed: Printed::Shown, fuzzing: None };
         let mut trial = Trial::start(program.clone()).map_err(Trouble::new)?;
         if self.interleave {
             trial.interleave();
@@ -145,6 +158,9 @@ struct Verdict {
     failed: Vec<Failed>,
     anomalies: Vec<Located<Anomaly>>,
     undecided: Vec<Located<Undecided>>,
+    /// Of scripts that the fuzzer wrote.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    findings: Vec<smr_fuzz::Finding>,
 }
 
 /// A finding, with the file and line of its command.
@@ -197,7 +213,11 @@ fn check(session: &mut Session, mut cases: Vec<Case>, output: Output) -> Result<
         ))?;
         verdict.failed.push(Failed { at, expected, printed });
     }
-    output.result(&verdict, |it| {
+    conclude(&verdict, output)
+}
+
+fn conclude(verdict: &Verdict, output: Output) -> Result<Found, Trouble> {
+    output.result(verdict, |it| {
         let counts = format!("{} passed, {} failed", it.passed, it.failed.len());
         match it.anomalies.len() {
             0 => counts,
@@ -207,14 +227,19 @@ fn check(session: &mut Session, mut cases: Vec<Case>, output: Output) -> Result<
     Ok(Found { failure: !verdict.failed.is_empty(), anomaly: !verdict.anomalies.is_empty() })
 }
 
-/// The cases of a file, or of the files of a folder in the order of their names.
-fn cases_in(path: &Path) -> Result<Vec<Case>, Trouble> {
+/// A file, or the scripts of a folder in the order of their names.
+fn scripts_in(path: &Path) -> Vec<PathBuf> {
     let is_script = |file: &PathBuf| file.extension().is_some_and(|end| end.eq_ignore_ascii_case("txt"));
     let mut files = match path.read_dir() {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).filter(is_script).collect(),
         Err(_) => vec![path.to_owned()],
     };
     files.sort();
+    files
+}
+
+/// The cases of the `files` at `path`.
+fn cases_of(files: Vec<PathBuf>, path: &Path) -> Result<Vec<Case>, Trouble> {
     let mut cases: Vec<Case> = Vec::new();
     for file in files {
         for (number, line) in (1..).zip(input::text(&file, TEXT_BYTES_MAX).map_err(Trouble::new)?.lines()) {

@@ -1,14 +1,14 @@
-//! `smrcloud trial-replica`: the process of a replica in a trial of a command.
+//! `smrcloud trial-replica`: the process of a replica in a trial of a command or a built-in application.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 use clap::Args;
-use smr_node::program;
+use smr_app::builtin;
 use smr_remote::{Builds, Launch, Transport};
 use smr_trial::NotStarted;
-use smr_trial::server::{IS_RUST, serve};
+use smr_trial::server::{Hosted, IS_RUST, serve};
 
 use crate::output::{Output, Trouble};
 use crate::trial_host;
@@ -18,20 +18,22 @@ pub(crate) struct TrialReplica {
     /// Connect the application by TCP instead of a Unix socket.
     #[arg(long)]
     tcp: bool,
+    /// The command is the name of a built-in application.
+    #[arg(long)]
+    builtin: bool,
     /// The command that starts the application, such as `python3 clinic.py`.
     #[arg(required = true, trailing_var_arg = true)]
     command: Vec<OsString>,
 }
 
 impl TrialReplica {
-    /// The command that runs this verb with these arguments.
-    pub(super) fn command_line(&self) -> Vec<OsString> {
-        let words = ["trial-replica"].into_iter().chain(self.tcp.then_some("--tcp")).chain(["--"]);
-        [program::command_line(&program::this()), words.map(OsString::from).collect(), self.command.clone()]
-            .concat()
-    }
-
     pub(crate) fn run(self, _output: Output) -> Result<ExitCode, Trouble> {
+        if let Some(builtin) = self.command[0].to_str().filter(|_| self.builtin).and_then(builtin::find) {
+            let hosted = |host| Hosted { name: builtin.name.to_owned(), host, process: None };
+            return Ok(serve(|config, sink| {
+                builtin.start(config, sink).map(hosted).map_err(NotStarted::new)
+            }));
+        }
         let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
         let launch =
             Launch { command: self.command.clone(), dir: ".".into(), transport, builds: Builds::One };

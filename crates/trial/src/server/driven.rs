@@ -3,7 +3,7 @@
 use std::io;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use borsh::BorshSerialize;
 use smr_app::host::release::{self, Driven, StateCopy};
@@ -17,10 +17,12 @@ use smr_uds::Workers;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::{Hosted, Process};
-use crate::messages::{Endless, Executed, KnownChunks, Request, Sent, StateAt};
+use crate::messages::{Endless, Executed, Failure, KnownChunks, Request, Sent, StateAt};
 
 /// Pause between two looks whether the host can still report.
 const LOOK_MS: u64 = 50;
+
+const WORKERS_MAX: NonZeroUsize = NonZeroUsize::new(4).expect("it is not 0");
 
 /// Time in which a migration that was given up fails with a better reason.
 const MIGRATION_GRACE: Duration = Duration::from_secs(2);
@@ -37,7 +39,9 @@ pub(super) struct DrivenHost {
 impl DrivenHost {
     pub(super) fn new(hosted: Hosted, events: mpsc::Receiver<HostEvent>) -> io::Result<DrivenHost> {
         let Hosted { host, process, .. } = hosted;
-        let workers = Workers::start(host.scheduler(), NonZeroUsize::MIN)?;
+        // With several threads, Rust commands that share memory without a deterministic lock can race.
+        let cores = std::thread::available_parallelism().ok().filter(|_| process.is_none());
+        let workers = Workers::start(host.scheduler(), cores.unwrap_or(NonZeroUsize::MIN).min(WORKERS_MAX))?;
         let observer = Arc::new(Observer::default());
         host.measure(observer.clone());
         Ok(DrivenHost { host, process, events, observer, known: KnownChunks::default(), _workers: workers })
@@ -69,12 +73,21 @@ impl DrivenHost {
     fn execute(&self, work: SlotWork, rules: SlotRules) -> Result<Result<Executed, Endless>, String> {
         self.observer.started.take();
         self.observer.take_failures();
+        let began = Instant::now();
         self.host.execute_under(work, rules).map_err(|error| error.to_string())?;
         Ok(self.next_event()?.map(|event| {
             let HostEvent::Executed { slot, outcomes, late, .. } = event else { unreachable!("{event:?}") };
             let results =
                 (0..).map_while(|index| self.host.result(slot, &WhichCommand::Nth(index))).collect();
-            Executed { outcomes, late, results, started: self.observer.started.take(), due: self.host.due() }
+            Executed {
+                outcomes,
+                late,
+                results,
+                started: self.observer.started.take(),
+                failures: self.observer.take_failures(),
+                took_ms: began.elapsed().as_millis(),
+                due: self.host.due(),
+            }
         }))
     }
 
@@ -96,7 +109,8 @@ impl DrivenHost {
 
     fn rehearse(&mut self, state: StateAt) -> Result<(), String> {
         let rehearsed = release::rehearse(self, &copy_of(state));
-        let refusal = |why| Err(format!("it fails at a waiting or timed command: {why}"));
+        let refusal =
+            |Failure { why, .. }: &Failure| Err(format!("it fails at a waiting or timed command: {why}"));
         self.observer.take_failures().first().map_or(rehearsed, refusal)
     }
 
@@ -111,11 +125,14 @@ impl DrivenHost {
                 None => {
                     let before = std::mem::replace(&mut computing, self.host.computing());
                     unchanged_ms = if before == computing { unchanged_ms + LOOK_MS } else { 0 };
-                    computing.first().filter(|_| unchanged_ms >= ENDLESS_MS).map(|one| one.place.clone())
+                    computing
+                        .first()
+                        .filter(|_| unchanged_ms >= ENDLESS_MS)
+                        .map(|one| Endless { place: one.place.clone(), crashes: false })
                 }
             };
-            if let Some(place) = endless {
-                return Ok(Err(Endless(place)));
+            if let Some(endless) = endless {
+                return Ok(Err(endless));
             }
             if let Some(why) = self.process.as_ref().and_then(|process| process.trouble()) {
                 return Err(format!("no new process of the application continues: {why}"));
@@ -139,11 +156,11 @@ impl Driven for DrivenHost {
 #[derive(Debug, Default)]
 struct Observer {
     started: Recorder,
-    failures: Mutex<Vec<String>>,
+    failures: Mutex<Vec<Failure>>,
 }
 
 impl Observer {
-    fn take_failures(&self) -> Vec<String> {
+    fn take_failures(&self) -> Vec<Failure> {
         std::mem::take(&mut self.failures.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -160,7 +177,8 @@ impl Meter for Observer {
     }
 
     fn failed(&self, command: Failed<'_>) {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).push(command.traceback.to_owned());
+        let failure = Failure { verb: command.word.to_owned(), why: command.traceback.to_owned() };
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
     }
 }
 

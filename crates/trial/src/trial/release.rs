@@ -6,7 +6,8 @@ use super::scratch::Spares;
 use super::{GRACE, Trial, Tried};
 use crate::error::TrialError;
 use crate::messages::{Request, StateAt};
-use crate::replica::{Program, Replica, Role};
+use crate::program::Program;
+use crate::replica::{Replica, Role};
 
 impl Trial {
     /// Takes a checkpoint, and continues with `program` in new processes. The inner error says why the release

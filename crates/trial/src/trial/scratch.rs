@@ -7,7 +7,8 @@ use smr_serial::{Ran, Schedule, Scratch};
 
 use crate::error::TrialError;
 use crate::messages::Executed;
-use crate::replica::{Program, Replica, Role};
+use crate::program::Program;
+use crate::replica::{Replica, Role};
 
 /// A replica for each scheduler. Its process starts when a check first needs it.
 #[derive(Default)]

@@ -33,6 +33,10 @@ pub(super) enum Action {
     As(u8),
     KillAfter(u32),
     Restore,
+    Restart,
+    Reload,
+    /// Begins a script of the fuzzer.
+    Fuzz,
     /// Continues with the program that these further arguments start.
     Release(Vec<String>),
     Digest,
@@ -67,17 +71,24 @@ fn directive(text: &str) -> Result<Action, String> {
         }
         ("declarations", "") => Action::Command(form::CATALOG.to_vec()),
         ("hex", digits) => Action::Command(bytes(digits).ok_or("`!hex` takes pairs of hexadecimal digits")?),
+        ("beside", digits) => {
+            let command = bytes(digits).ok_or("`!beside` takes pairs of hexadecimal digits")?;
+            Action::Beside { command, times: 1 }
+        }
         ("full", command) => Action::Full(command.into()),
         ("pass", time) => Action::PassMs(PASS.read(time).map_err(|bad| format!("`!pass {time}`: {bad}"))?),
         ("as", client) => Action::As(number(client, None)?),
         ("kill", steps) => Action::KillAfter(number(steps, Some(0))?),
         ("restore", "") => Action::Restore,
+        ("restart", "") => Action::Restart,
+        ("reload", "") => Action::Reload,
+        ("fuzz", "") => Action::Fuzz,
         ("release", further) => Action::Release(further.split_whitespace().map(str::to_owned).collect()),
         ("digest", "") => Action::Digest,
         _ => {
             return Err(
                 "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !named VERB [OBJECT], \
-                 !declarations, !release [ARG...], !words and !hex".into()
+                 !declarations, !release [ARG...], !restart, !reload, !fuzz, !beside, !words and !hex".into()
             );
         }
     })

@@ -66,6 +66,13 @@ impl Session {
             Action::As(client) => self.client = client,
             Action::KillAfter(steps) => self.trial.kill_after(steps)?,
             Action::Restore => tried = self.trial.restore()?,
+            Action::Restart => tried = self.trial.restart()?,
+            Action::Reload => tried = self.trial.reload()?,
+            Action::Fuzz => {
+                return Err(TrialError::Failed(
+                    "`!fuzz` must be the first line of the first --script".into(),
+                ));
+            }
             Action::Release(further) => {
                 let mut program = self.program.clone();
                 program.command.extend(further.into_iter().map(Into::into));

@@ -5,9 +5,9 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 pub(crate) static PYTHON: Sdk = Sdk::new("python");
-pub(super) static GO: Sdk = Sdk::new("go");
-pub(super) static JAVA: Sdk = Sdk::new("java");
-pub(super) static TYPESCRIPT: Sdk = Sdk::new("typescript");
+pub(crate) static GO: Sdk = Sdk::new("go");
+pub(crate) static JAVA: Sdk = Sdk::new("java");
+pub(crate) static TYPESCRIPT: Sdk = Sdk::new("typescript");
 
 pub(crate) struct Sdk {
     language: &'static str,

@@ -1,0 +1,58 @@
+//! The program that `try` and `fuzz` run: a command, or the application of a description.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use smr_app::builtin;
+use smr_cloud::Subjects;
+use smr_fuzz::{Sources, Subject};
+use smr_plan::Application;
+use tempfile::TempDir;
+
+use super::plan;
+use crate::input::directory_of;
+use crate::output::Trouble;
+use crate::services;
+
+pub(super) struct Builds {
+    /// At least one.
+    pub(super) all: Vec<Subject>,
+    _packs: Option<(Subjects, TempDir)>,
+}
+
+impl Builds {
+    /// `flags` are those of `trial-replica`, for a command.
+    pub(super) fn of(words: &[OsString], flags: &[&str]) -> Result<Builds, Trouble> {
+        let Some(description) = description_in(words) else {
+            return Builds::served(flags, words, Sources::read(Path::new("."), words));
+        };
+        let blueprint = plan::blueprint(description)?;
+        if let Application::Builtin(name) = &blueprint.application {
+            let mut sources = Sources::default();
+            sources
+                .words
+                .extend(builtin::find(name).into_iter().flat_map(|it| it.usages).map(|it| it.verb.into()));
+            return Builds::served(&["--builtin"], &[name.into()], sources);
+        }
+        let scratch =
+            tempfile::tempdir().map_err(|error| Trouble::new(format!("no temporary directory: {error}")))?;
+        let (home, options) = (services::home()?, services::options(directory_of(description))?);
+        let packs = services::runtime()?.block_on(Subjects::of(&home, &blueprint, &options, scratch.path()));
+        let packs = packs.map_err(Trouble::new)?;
+        Ok(Builds { all: packs.all.clone(), _packs: Some((packs, scratch)) })
+    }
+
+    fn served(flags: &[&str], words: &[OsString], sources: Sources) -> Result<Builds, Trouble> {
+        let this = std::env::current_exe()
+            .map_err(|error| Trouble::new(format!("cannot find this program: {error}")))?;
+        let verb = [&["trial-replica"], flags, &["--"]].concat().into_iter().map(OsString::from);
+        let command = [this.into()].into_iter().chain(verb).chain(words.iter().cloned()).collect();
+        Ok(Builds { all: vec![Subject { command, sources }], _packs: None })
+    }
+}
+
+/// The only word, if it names a description.
+pub(super) fn description_in(words: &[OsString]) -> Option<&Path> {
+    let [word] = words else { return None };
+    Some(Path::new(word)).filter(|path| path.extension().is_some_and(|end| end.eq_ignore_ascii_case("toml")))
+}

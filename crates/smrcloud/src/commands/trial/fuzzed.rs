@@ -1,0 +1,62 @@
+//! Scripts as histories of the fuzzer: its examples, and its findings.
+
+use std::path::Path;
+
+use smr_fuzz::{Call, HEADER, History, Step, Subject};
+
+use super::script::Action;
+use super::{Case, Failed, Verdict, cases_of, scripts_in};
+use crate::output::{Output, Trouble, fitted};
+
+/// The examples in a script or a folder, without their expectations and the directives of other tests.
+pub(crate) fn histories_in(path: &Path) -> Result<Vec<History>, Trouble> {
+    scripts_in(path).into_iter().map(|file| Ok(history_of(&cases_of(vec![file.clone()], &file)?))).collect()
+}
+
+/// Runs each part of `cases` that begins with [`HEADER`] on a new service of each build.
+pub(super) fn check(builds: &[Subject], cases: &[Case], output: Output) -> Result<Verdict, Trouble> {
+    let is_foreign = |case: &&Case| {
+        !case.expected.is_empty()
+            || matches!(case.action, Action::Full(_) | Action::Release(_) | Action::Digest)
+    };
+    if let Some(Case { at, .. }) = cases.iter().find(is_foreign) {
+        return Err(Trouble::new(format!("{at}: `=`, !full, !release and !digest cannot follow {HEADER}"))
+            .help("run the scripts of the fuzzer apart from others"));
+    }
+    let mut verdict = Verdict::default();
+    for script in cases.chunk_by(|_, next| next.action != Action::Fuzz) {
+        let found = builds.iter().find_map(|build| smr_fuzz::repeat(build, &history_of(script)).transpose());
+        let Some(finding) = found.transpose().map_err(Trouble::new)? else {
+            verdict.passed += 1;
+            continue;
+        };
+        let at = script[0].at.clone();
+        output.progress(&format!("{at}\n{}", fitted(&finding.to_string())))?;
+        verdict.failed.push(Failed { at, expected: Vec::new(), printed: vec![finding.message.clone()] });
+        verdict.findings.push(finding);
+    }
+    Ok(verdict)
+}
+
+fn history_of(cases: &[Case]) -> History {
+    let (mut history, mut slot, mut client) = (Vec::new(), Vec::new(), 0);
+    for case in cases {
+        match &case.action {
+            Action::Beside { command, times } => {
+                slot.extend((0..*times).map(|_| Call::new(client, command.clone())))
+            }
+            Action::Command(command) => {
+                slot.push(Call::new(client, command.clone()));
+                history.push(Step::Slot(std::mem::take(&mut slot)));
+            }
+            Action::As(next) => client = *next,
+            Action::PassMs(time_ms) => history.push(Step::PassMs(*time_ms)),
+            Action::KillAfter(steps) => history.push(Step::KillAfter(*steps)),
+            Action::Restart | Action::Restore => history.push(Step::Restart),
+            Action::Reload => history.push(Step::Reload),
+            Action::Fuzz | Action::Flush | Action::Full(_) | Action::Release(_) | Action::Digest => {}
+        }
+    }
+    history.extend((!slot.is_empty()).then_some(Step::Slot(slot)));
+    history
+}

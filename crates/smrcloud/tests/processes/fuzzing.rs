@@ -1,0 +1,146 @@
+//! `smrcloud fuzz` finds the mistakes of `examples/mistakes`, and none in correct programs.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Instant;
+
+use serde_json::{Value, json};
+
+use super::deployed::{Deployed, PAXOS};
+use super::example;
+use super::languages::sdk::{GO, JAVA, PYTHON, TYPESCRIPT};
+
+/// The switch, the kinds of finding that it may give, and a part of the cause.
+type Mistake = (&'static str, &'static str, &'static str);
+
+/// The first ones are quick to find.
+const OF_BOTH: [Mistake; 8] = [
+    ("invariant", "invariant", ""),
+    ("lost-update", "lost_update", ""),
+    ("deadlock", "deadlock", ""),
+    ("global", "differs", "global variable"),
+    ("environment", "differs", "environment"),
+    ("hash-order", "differs", "hash"),
+    ("clock", "calendar differs", "clock"),
+    ("endless", "stall", ""),
+];
+
+const OF_RUST: [Mistake; 4] = [
+    ("directory", "differs", "directory"),
+    ("restore-fails", "restore", ""),
+    ("restore-forgets", "restore", ""),
+    ("recursion", "crash", ""),
+];
+
+const OF_PYTHON: [Mistake; 4] = [
+    ("random", "differs", "random"),
+    ("time-zone", "differs", "time zone"),
+    ("host-name", "differs", "host name"),
+    ("exit", "crash", ""),
+];
+
+fn examples() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../examples")
+}
+
+fn python(script: &str) -> Vec<PathBuf> {
+    vec![PYTHON.built("venv/bin/python"), examples().join(script)]
+}
+
+/// Runs in the folder `dir` of the examples. Returns the exit code and the result.
+fn smrcloud(dir: &str, words: &[&str], program: &[PathBuf]) -> (Option<i32>, Value) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_smrcloud"));
+    command.current_dir(examples().join(dir)).args(words).args(["--json", "--"]).args(program);
+    let output = command.output().expect("the program runs");
+    (output.status.code(), serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}")))
+}
+
+fn is_found(program: &[PathBuf], (switch, kinds, cause): Mistake) {
+    let (mistaken, out, began) =
+        ([program, &[switch.into()]].concat(), tempfile::tempdir().expect("a folder"), Instant::now());
+    let (code, report) =
+        smrcloud(".", &["fuzz", "--commands", "10000", "--out", &out.path().to_string_lossy()], &mistaken);
+    assert_eq!(code, Some(1), "{switch}: {report:#}");
+    let finding = &report["findings"][0];
+    let text = |field: &str| finding[field].as_str().expect("a text");
+    println!("{switch}: {:.0?}, {} commands in its script", began.elapsed(), finding["commands"]);
+    assert!(kinds.contains(text("kind")) && text("cause").contains(cause), "{switch}: {finding:#}");
+    assert!(finding["commands"].as_u64().expect("a number") <= 6, "{switch}: {finding:#}");
+    let tried = |program| smrcloud(".", &["try", "--script", text("file")], program).0;
+    assert_eq!([tried(&mistaken), tried(program)], [Some(1), Some(0)], "{switch}: {finding:#}");
+}
+
+fn passes(dir: &str, program: &[PathBuf], commands: u64, verbs: usize) {
+    let (out, began) = (tempfile::tempdir().expect("a folder"), Instant::now());
+    let words = ["fuzz", "--commands", &commands.to_string(), "--out", &out.path().to_string_lossy()];
+    let (code, report) = smrcloud(dir, &words, program);
+    println!("{program:?}: {:.0?}, warnings: {}", began.elapsed(), report["warnings"]);
+    assert_eq!((code, &report["never_succeeded"]), (Some(0), &json!([])), "{program:?}: {report:#}");
+    assert!(report["commands"].as_u64() >= Some(commands), "{program:?}: {report:#}");
+    assert_eq!(report["verbs"].as_object().expect("an object").len(), verbs, "{program:?}: {report:#}");
+}
+
+#[test]
+fn mistakes_of_a_rust_program_are_found_and_shrunk_to_scripts_that_repeat_them() {
+    OF_BOTH[..7].iter().chain(&OF_RUST).for_each(|mistake| is_found(&[example("wallets")], *mistake));
+}
+
+#[test]
+fn correct_programs_have_no_finding_and_all_their_verbs_succeed() {
+    passes(".", &["bank.toml".into()], 1000, 10);
+    passes(".", &[example("wallets")], 1500, 9);
+}
+
+#[test]
+#[ignore = "needs Python; .ci/run runs it"]
+fn up_refuses_or_warns_of_a_broken_invariant_and_remembers_its_verdict() {
+    let service = Deployed::described(PAXOS);
+    let (home, text) =
+        (service.home.path(), fs::read_to_string(service.description()).expect("a description"));
+    let source = fs::read_to_string(examples().join("mistakes/wallets.py")).expect("the example");
+    fs::write(home.join("wallets.py"), source.replace("minted.add(ctx, cents)", "pass")).expect("a file");
+    let up = |fuzz: &str| {
+        let lines =
+            format!("command = [{:?}, 'wallets.py']\nfuzz = '{fuzz}'", PYTHON.built("venv/bin/python"));
+        fs::write(service.description(), text.replace("builtin = \"kv\"", &lines)).expect("a file");
+        let output = service
+            .command(&["up", "--json", "--detach", "--no-supervisor"])
+            .arg(service.description())
+            .output();
+        let output = output.expect("the program runs");
+        assert!(format!("{output:?}").contains("an invariant is broken at `deposit`"), "{output:?}");
+        let stored = fs::read_dir(home.join("fuzzed")).expect("verdicts").flatten();
+        (output.status.code(), stored.filter_map(|file| file.metadata().ok()?.modified().ok()).max())
+    };
+    let (code, stored_at) = up("required");
+    assert!(code == Some(1) && !home.join("services/kv/service.json").exists());
+    assert_eq!(up("warn"), (Some(0), stored_at));
+}
+
+#[test]
+#[ignore = "takes minutes, and needs Python; .ci/full runs it"]
+fn extended_the_other_mistakes_are_found() {
+    is_found(&[example("wallets")], OF_BOTH[7]);
+    OF_BOTH.iter().chain(&OF_PYTHON).for_each(|mistake| is_found(&python("mistakes/wallets.py"), *mistake));
+}
+
+#[test]
+#[ignore = "takes minutes, and needs all SDKs; .ci/full runs it"]
+fn extended_all_examples_pass_20_000_commands() {
+    let built = |name| vec![PathBuf::from(env!("CARGO_BIN_EXE_smrcloud")).with_file_name(name)];
+    let programs = [
+        (".", vec!["kv.toml".into()], 8),
+        (".", vec!["bank.toml".into()], 10),
+        (".", vec![example("wallets")], 9),
+        ("counter", built("smr-example-counter"), 2),
+        ("clinic/rust", built("smr-example-clinic"), 5),
+        ("clinic/go", vec![GO.built("clinic")], 5),
+        ("clinic/java", vec![JAVA.built("clinic")], 5),
+        ("clinic/typescript", vec![TYPESCRIPT.built("clinic")], 5),
+        (".", python("clinic/python/clinic.py"), 5),
+        ("boxoffice", vec![PYTHON.built("venv/bin/python"), "-m".into(), "app".into()], 5),
+        (".", python("mistakes/wallets.py"), 10),
+    ];
+    programs.into_iter().for_each(|(dir, program, verbs)| passes(dir, &program, 20_000, verbs));
+}
