@@ -65,7 +65,7 @@ pub use admission::Fuzzing;
 pub(crate) use backups::KEEP_MAX;
 pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
-pub use command::{Commands, Env, Transport};
+pub use command::{Commands, Env, Transport, is_image_archive};
 pub use dev::Dev;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;

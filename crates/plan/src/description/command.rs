@@ -70,11 +70,18 @@ pub(super) fn commands(reader: &mut Reader<'_>) -> Option<Commands> {
     Some(Commands { builds: builds?, ..options })
 }
 
+/// Whether the `image` of a confined application is the path of a file.
+#[must_use]
+pub fn is_image_archive(name: &str) -> bool {
+    [".tar", ".tar.gz", ".tgz"].iter().any(|ending| name.ends_with(ending)) && is_below(name)
+}
+
 /// The name of a container image. It cannot be mistaken for an option of `docker`.
 pub(super) fn image(reader: &mut Reader<'_>, section: Section) -> Option<String> {
     let Found { value: name, span } = reader.text(section, "image")?;
     let fits = name.len() <= IMAGE_BYTES_MAX
-        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && (name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            || name.starts_with("./") && is_image_archive(name))
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
     if !fits {
         reader.problem(span, "this cannot be the name of an image", "for example: image = \"clinic:1.4\"");

@@ -177,7 +177,9 @@ fn a_value_of_any_wrong_type_is_refused_wherever_a_description_takes_one() {
     for section in Section::ALL {
         for key in section.keys() {
             for wrong in ["true", "1.5", "[1]", "1979-05-27"] {
-                if wrong == "1.5" && ["load", "price", "cores"].contains(key) {
+                if wrong == "1.5" && ["load", "price", "cores"].contains(key)
+                    || (*key, wrong) == ("confine", "true")
+                {
                     continue;
                 }
                 let begun = if section == Section::Root { "" } else { section.title() };

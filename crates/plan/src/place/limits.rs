@@ -1,5 +1,5 @@
-//! What `cores` and `memory` do at each kind of place. Only a container has limits; elsewhere `cores` is a
-//! number of threads.
+//! What `cores` and `memory` do at each kind of place. Unless the application is confined, only a container
+//! has limits; elsewhere `cores` is a number of threads.
 
 use super::{Cores, Place, PlaceKind, PlaceName};
 use crate::words::enumeration;

@@ -24,13 +24,16 @@ pub(super) fn application(blueprint: &Blueprint) -> Choice {
             (format!("image {}", quoted(name)), "you name it; every replica starts a container of it")
         }
     };
+    let is_one_confined = blueprint.is_confined && builds == 0;
+    let because =
+        if is_one_confined { "you name it; every replica runs a confined copy of it" } else { because };
     choice("application", value, because)
 }
 
 /// The container of a replica in a Docker place has only SMRCloud, the copied files and the place's image.
 pub(super) fn check_places(description: &Description) -> Result<(), Refusal> {
     let mut engines = description.places.iter().filter(|place| matches!(place.kind, PlaceKind::Docker(_)));
-    let misfit = engines.find_map(|place| Some((place, misfit(&description.application, place)?)));
+    let misfit = engines.find_map(|place| Some((place, misfit(description, place)?)));
     let Some(((place, (why, instead)), span)) = misfit.zip(description.spans.places.as_ref()) else {
         return Ok(());
     };
@@ -39,9 +42,13 @@ pub(super) fn check_places(description: &Description) -> Result<(), Refusal> {
 }
 
 /// Why a container at this place cannot run the application, and what to do instead.
-fn misfit(application: &Application, place: &Place) -> Option<(String, &'static str)> {
+fn misfit(description: &Description, place: &Place) -> Option<(String, &'static str)> {
     let is_installed = |program: &&String| program.starts_with('/') || !program.contains('/');
-    match (application, &place.image) {
+    match (&description.application, &place.image) {
+        _ if description.is_confined => Some((
+            "cannot confine its application".to_owned(),
+            "reach that machine by ssh = \"user@host\", or leave out `confine`",
+        )),
         (Application::Builtin(_), _)
         | (Application::Program(_), None)
         | (Application::Command(_), Some(_)) => None,

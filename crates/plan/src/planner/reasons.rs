@@ -233,7 +233,8 @@ pub(super) fn warnings(
     facts: &Facts,
 ) -> Vec<String> {
     let Blueprint { faults, replicas, .. } = *blueprint;
-    let mut warnings = Vec::from_iter(crate::place::unenforced_cores(&blueprint.places, &blueprint.spread));
+    let unenforced = crate::place::unenforced_cores(&blueprint.places, &blueprint.spread);
+    let mut warnings = Vec::from_iter(unenforced.filter(|_| !blueprint.is_confined));
     if faults == 0 && description.spans.faults.is_none() {
         let cure = "add survives = [\"machine\"] to [wish] before it holds data that counts.";
         warnings.push(format!("One replica survives nothing, and cannot get more while it runs: {cure}"));
