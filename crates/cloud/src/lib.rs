@@ -11,11 +11,14 @@
 //!   inventory     facts about machines and replicas, and their diagnosis
 //!   state         the record and the other files of a service
 //!   provider      starts and stops replicas; `pack` makes their executables
+//!   confinement   the sandbox of an application and its limits; `governor` decides a limit of cores
 //! ```
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod commands;
+pub mod confinement;
+mod governor;
 mod inventory;
 pub mod pack;
 mod planner;

@@ -56,6 +56,8 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["state"],
             &["provider"],
             &["pack", "words"],
+            &["confinement"],
+            &["governor"],
         ],
     ),
     (

@@ -3,8 +3,6 @@
 //! Each replica has a task of its own, so an engine that is slow or dead delays neither a repair nor another
 //! replica. The engine stores the limit, so a new supervisor continues from it.
 
-mod governor;
-
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -17,11 +15,11 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
+use crate::governor::{Governor, Sample};
 use crate::provider::docker::Limited;
 use crate::state::core_seconds::{CoreSeconds, WRITE_EVERY};
 use crate::state::record::Record;
 use crate::state::service::ServiceDir;
-use governor::{Governor, Sample};
 
 /// Pause after an engine has failed, or while a container does not run.
 const RETRY: Duration = Duration::from_secs(2);

@@ -29,23 +29,23 @@ const INTERVAL_MIN: Duration = Duration::from_millis(500);
 const INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sample {
+pub(crate) struct Sample {
     /// Since any fixed moment.
-    pub(super) at: Duration,
-    pub(super) time: ProcessorTime,
+    pub(crate) at: Duration,
+    pub(crate) time: ProcessorTime,
     /// The limit since the previous sample.
-    pub(super) limit: Millicores,
+    pub(crate) limit: Millicores,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) struct Decision {
-    pub(super) limit: Millicores,
+pub(crate) struct Decision {
+    pub(crate) limit: Millicores,
     /// Core-seconds since the previous decision. A gap counts for neither.
-    pub(super) used_s: f64,
-    pub(super) reserved_s: f64,
+    pub(crate) used_s: f64,
+    pub(crate) reserved_s: f64,
 }
 
-pub(super) struct Governor {
+pub(crate) struct Governor {
     cores: Cores,
     last: Option<Sample>,
     /// The cores in use in the latest intervals, none of them busy, each with its beginning.
@@ -53,11 +53,11 @@ pub(super) struct Governor {
 }
 
 impl Governor {
-    pub(super) fn new(cores: Cores) -> Governor {
+    pub(crate) fn new(cores: Cores) -> Governor {
         Governor { cores, last: None, quiet: VecDeque::new() }
     }
 
-    pub(super) fn step(&mut self, sample: Sample) -> Decision {
+    pub(crate) fn step(&mut self, sample: Sample) -> Decision {
         let (least, most) = self.cores.bounds();
         let kept = Decision { limit: sample.limit.clamp(least, most), used_s: 0.0, reserved_s: 0.0 };
         let last = *self.last.get_or_insert(sample);

@@ -1,0 +1,140 @@
+//! Creates, limits and removes control groups below that of this process.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, PipeWriter, Write};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::UNIX_EPOCH;
+
+use smr_plan::Millicores;
+
+use super::at;
+use super::hierarchy::{Group, Membership, Version};
+
+pub(super) const REPLICA: &str = "replica";
+
+pub(super) const APPLICATION: &str = "application";
+
+/// Processes and threads of an application. They are a small part of [`TASKS_MAX`], because a replica fails
+/// if it cannot start a thread.
+pub(super) const APPLICATION_TASKS_MAX: u32 = 512;
+
+const TASKS_MAX: u32 = 8192;
+
+const PREFIX: &str = "smrcloud-";
+
+/// Removes the groups in its arguments at the end of its input. A process cannot remove its own group, and
+/// may be killed.
+const REMOVE: &str = r#"read -r _
+for group; do
+    for _ in $(seq 300); do
+        kill -KILL $(cat "$group/application/cgroup.procs")
+        rmdir "$group/replica" "$group/application" "$group"
+        test -d "$group" || break
+        sleep 0.2
+    done
+done"#;
+
+impl Group {
+    pub(super) fn own() -> io::Result<Group> {
+        let (cgroup, mounts) = (fs::read_to_string("/proc/self/cgroup")?, fs::read("/proc/self/mountinfo")?);
+        let group = Membership { cgroup: &cgroup, mountinfo: &String::from_utf8_lossy(&mounts) }.group();
+        group.ok_or_else(|| io::Error::other("control groups are not mounted"))
+    }
+
+    /// The group of the application, if this is the group of its replica.
+    pub(super) fn application(&self) -> Option<Group> {
+        let is_replica = self.pids.ends_with(REPLICA) && self.pids.parent().and_then(creator).is_some();
+        is_replica.then(|| self.map(|dir| dir.with_file_name(APPLICATION)))
+    }
+
+    /// Creates a group with the parts [`REPLICA`] and [`APPLICATION`].
+    pub(super) fn create_child(&self) -> io::Result<Group> {
+        self.remove_abandoned();
+        let time = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        let group = self.child(&format!("{PREFIX}{}-{time:x}", std::process::id()));
+        let create =
+            |group: &Group| group.dirs().iter().try_for_each(|dir| fs::create_dir(dir).map_err(at(dir)));
+        create(&group)?;
+        write_if_present(&group.memory.join("memory.use_hierarchy"), "1")?;
+        [REPLICA, APPLICATION].iter().try_for_each(|part| create(&group.child(part)))?;
+        Ok(group)
+    }
+
+    /// Starts a process that removes the group when the returned pipe closes.
+    pub(super) fn remove_later(&self) -> io::Result<PipeWriter> {
+        let (reader, writer) = io::pipe()?;
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", REMOVE, "sh"]).args(self.dirs()).env_clear().current_dir("/").process_group(0);
+        let mut shell = shell.stdin(reader).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        std::thread::Builder::new().spawn(move || shell.wait())?;
+        Ok(writer)
+    }
+
+    /// Moves this process into the group, with all its threads.
+    pub(super) fn join(&self) -> io::Result<()> {
+        self.dirs().iter().try_for_each(|dir| write(&dir.join("cgroup.procs"), "0"))
+    }
+
+    /// Gives a new group its controllers, and limits its processes. In version 2, its parent must be the root
+    /// or have no process.
+    pub(super) fn enable(&self) -> io::Result<()> {
+        if self.version == Version::V2 {
+            for file in ["../cgroup.subtree_control", "cgroup.subtree_control"] {
+                write(&self.pids.join(file), "+cpu +memory +pids")?;
+            }
+        }
+        write(&self.pids.join("pids.max"), &TASKS_MAX.to_string())?;
+        write(&self.pids.join(APPLICATION).join("pids.max"), &APPLICATION_TASKS_MAX.to_string())
+    }
+
+    pub(super) fn limit_cores(&self, limit: Option<Millicores>) -> io::Result<()> {
+        let (file, text) = self.quota(limit);
+        match write(&file, &text) {
+            // Version 1 refuses a quota above that of a parent, which then is the limit.
+            Err(error) if error.kind() == ErrorKind::InvalidInput && self.version == Version::V1 => {
+                write(&file, &self.quota(None).1)
+            }
+            written => written,
+        }
+    }
+
+    /// A kernel that does not count swap lacks the files for it.
+    pub(super) fn limit_memory(&self, bytes: u64) -> io::Result<()> {
+        let (file, bytes) = (|name| self.memory.join(name), bytes.to_string());
+        if self.version == Version::V2 {
+            write(&file("memory.max"), &bytes)?;
+            return write_if_present(&file("memory.swap.max"), "0");
+        }
+        // The limit with swap is never below the other one. So it rises first, and falls last.
+        let with_swap = || write_if_present(&file("memory.memsw.limit_in_bytes"), &bytes);
+        let _ = with_swap();
+        write(&file("memory.limit_in_bytes"), &bytes)?;
+        with_swap()
+    }
+
+    /// Removes groups whose remover was killed, too. The kernel refuses that while one has a process.
+    fn remove_abandoned(&self) {
+        let groups = self.dirs().into_iter().flat_map(fs::read_dir).flatten().flatten();
+        for dir in groups.map(|group| group.path()) {
+            if creator(&dir).is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists()) {
+                let parts = [dir.join(REPLICA), dir.join(APPLICATION), dir];
+                let _ = parts.iter().filter(|part| part.exists()).try_for_each(fs::remove_dir);
+            }
+        }
+    }
+}
+
+fn creator(dir: &Path) -> Option<u32> {
+    dir.file_name()?.to_str()?.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok()
+}
+
+fn write(file: &Path, text: &str) -> io::Result<()> {
+    let opened = OpenOptions::new().write(true).open(file);
+    opened.and_then(|mut opened| opened.write_all(text.as_bytes())).map_err(at(file))
+}
+
+fn write_if_present(file: &Path, text: &str) -> io::Result<()> {
+    if file.exists() { write(file, text) } else { Ok(()) }
+}

@@ -1,0 +1,191 @@
+//! A process under bubblewrap; see bwrap(1).
+//!
+//! A user namespace only renames the user who made it, so root would stay root for the kernel. Root therefore
+//! runs `bwrap` twice: the first mounts the files where [`USER`] reaches them, and that user runs the second.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File};
+use std::io::{self, PipeReader, Read};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, lchown};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus, Stdio};
+
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::process::geteuid;
+use smr_transport::untrusted::one_line;
+
+use super::limits::limited_command;
+use super::{CannotConfine, View, output, system_calls};
+
+/// The user and group without rights.
+const USER: u32 = 65534;
+
+/// For `/tmp`, and again for `/dev/shm`.
+const TEMPORARY_BYTES: u64 = 64 << 20;
+
+/// The socket of the replica. Other folders may be those of a read-only image.
+const SOCKET: &str = "/dev/smrcloud.socket";
+
+/// Equal on all machines.
+const VARIABLES: [(&str, &str); 5] = [
+    ("HOME", "/tmp"),
+    ("LANG", "C.UTF-8"),
+    ("PATH", "/usr/local/bin:/usr/bin:/bin"),
+    ("PYTHONUNBUFFERED", "1"),
+    ("TZ", "UTC"),
+];
+
+const ANSWER_BYTES_MAX: u64 = 64 << 10;
+
+const ANSWER_TIMEOUT: [&str; 4] = ["timeout", "-s", "KILL", "30"];
+
+pub struct Sandbox {
+    view: View,
+    words: Vec<OsString>,
+    pub(crate) dir: PathBuf,
+    pub(crate) env: BTreeMap<String, String>,
+}
+
+impl Sandbox {
+    pub(crate) fn new(view: View, words: impl IntoIterator<Item = impl Into<OsString>>) -> Sandbox {
+        let env = VARIABLES.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        Sandbox { view, words: words.into_iter().map(Into::into).collect(), dir: "/".into(), env }
+    }
+
+    /// Runs the application for the host that has started this process. It ends with the calling thread.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn attach(mut self) -> io::Result<ExitStatus> {
+        let variable = |name| std::env::var(name).map_err(io::Error::other);
+        let socket = PathBuf::from(variable("SMRCLOUD_HOST")?.trim_start_matches("unix:"));
+        hand_over(&socket)?;
+        self.view.0.insert(SOCKET.into(), socket);
+        self.env.insert("SMRCLOUD_HOST".to_owned(), format!("unix:{SOCKET}"));
+        self.env.insert("SMRCLOUD_TOKEN".to_owned(), variable("SMRCLOUD_TOKEN")?);
+        let (command, _group) = limited_command()?;
+        self.run(command, |printed| output::forward(printed, io::stderr()))
+    }
+
+    /// What a short command prints.
+    pub(crate) fn answer(self) -> Result<String, CannotConfine> {
+        let ((mut command, _group), mut text) = (limited_command()?, String::new());
+        command.args(ANSWER_TIMEOUT).stdin(Stdio::null());
+        match self.run(command, |printed| printed.take(ANSWER_BYTES_MAX).read_to_string(&mut text).map(drop))
+        {
+            Ok(status) if status.success() => Ok(text),
+            Ok(status) if text.is_empty() => Err(CannotConfine::Sandbox(status.to_string())),
+            Ok(_) => Err(CannotConfine::Sandbox(one_line(text.trim()))),
+            Err(error) => Err(CannotConfine::Sandbox(error.to_string())),
+        }
+    }
+
+    fn run(
+        mut self,
+        mut command: Command,
+        read: impl FnOnce(PipeReader) -> io::Result<()>,
+    ) -> io::Result<ExitStatus> {
+        if geteuid().is_root() {
+            self.leave_root(&mut command)?;
+        } else {
+            command.arg("bwrap");
+        }
+        // Other users can read a command line, and `bwrap` itself would obey a variable like `LD_PRELOAD`.
+        let options = inherited(&self.options()?)?;
+        let filter = inherited(&system_calls::filter().map_err(io::Error::other)?)?;
+        for (flag, file) in [("--args", &options), ("--seccomp", &filter)] {
+            command.arg(flag).arg(file.as_raw_fd().to_string());
+        }
+        let (reader, writer) = io::pipe()?;
+        // `PATH` may name the current directory, which has the files of the application.
+        command.arg("--").args(&self.words).current_dir("/").stdout(writer.try_clone()?).stderr(writer);
+        let mut child = command.spawn()?;
+        drop((command, options, filter));
+        read(reader).and(child.wait())
+    }
+
+    /// Adds the words that run `bwrap` as [`USER`], and moves the view to where that user finds it.
+    fn leave_root(&mut self, command: &mut Command) -> io::Result<()> {
+        let mut outer = View::system();
+        let [bwrap, setpriv] = ["bwrap", "setpriv"].map(|name| {
+            let found = View::default().install(Path::new(name));
+            let found = found.ok_or_else(|| io::Error::other(format!("there is no `{name}` in PATH")))?;
+            outer.0.insert(Path::new("/").join(name), found.clone());
+            Ok::<_, io::Error>(found)
+        });
+        command.arg(setpriv.and(bwrap)?);
+        for (index, path) in self.view.0.values_mut().enumerate() {
+            let staged = PathBuf::from(format!("/{index}"));
+            outer.0.insert(staged.clone(), std::mem::replace(path, staged));
+        }
+        command.args("--die-with-parent --bind /proc /proc --dev /dev --dir /tmp --dir /etc".split(' '));
+        command.args(outer.0.iter().flat_map(mount));
+        command.args(format!("/setpriv --reuid {USER} --regid {USER} --clear-groups /bwrap").split(' '));
+        Ok(())
+    }
+
+    /// The options of `bwrap`, each with a zero byte behind it.
+    fn options(&self) -> io::Result<Vec<u8>> {
+        let own = format!(
+            "--unshare-all --unshare-user --disable-userns --uid {USER} --gid {USER} --cap-drop ALL \
+             --hostname smrcloud --die-with-parent --new-session --clearenv --proc /proc --dev /dev \
+             --size {TEMPORARY_BYTES} --tmpfs /tmp --size {TEMPORARY_BYTES} --tmpfs /dev/shm"
+        );
+        let (root, others): (Vec<_>, Vec<_>) = self.view.0.iter().partition(|(at, _)| at.parent().is_none());
+        let mut words: Vec<&OsStr> = root.into_iter().flat_map(mount).collect();
+        words.extend(own.split(' ').map(OsStr::new).chain(others.into_iter().flat_map(mount)));
+        words
+            .extend(["/proc", "/dev", "/"].into_iter().flat_map(|dir| ["--remount-ro", dir]).map(OsStr::new));
+        words.extend([OsStr::new("--chdir"), self.dir.as_os_str()]);
+        words.extend(self.env.iter().flat_map(|(name, value)| ["--setenv", name, value]).map(OsStr::new));
+        if words.iter().any(|word| word.as_encoded_bytes().contains(&0)) {
+            return Err(io::Error::other("a variable or the directory of the application has a zero byte"));
+        }
+        Ok(words.iter().flat_map(|word| word.as_encoded_bytes().iter().copied().chain([0])).collect())
+    }
+}
+
+/// Tries a sandbox with limits.
+///
+/// # Errors
+/// What this machine lacks.
+pub fn check() -> Result<(), CannotConfine> {
+    Sandbox::new(View::system(), ["true"]).answer().map(drop)
+}
+
+/// Lets the user of a sandbox read these private files. Links are not followed.
+pub(crate) fn hand_over(path: &Path) -> io::Result<()> {
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    if path.symlink_metadata()?.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| hand_over(&entry?.path()))?;
+    }
+    lchown(path, Some(USER), Some(USER))
+}
+
+fn mount<'a>((at, path): (&'a PathBuf, &'a PathBuf)) -> [&'a OsStr; 3] {
+    [OsStr::new("--ro-bind"), path.as_os_str(), at.as_os_str()]
+}
+
+/// A file in memory that stays open in a child process.
+fn inherited(bytes: &[u8]) -> io::Result<File> {
+    let file = File::from(memfd_create("sandbox", MemfdFlags::empty())?);
+    file.write_all_at(bytes, 0).map(|()| file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_cannot_add_an_option() {
+        let mut sandbox = Sandbox::new(View::default(), ["a"]);
+        sandbox.env.insert("TZ".to_owned(), "a b".to_owned());
+        assert!(sandbox.options().unwrap().ends_with(b"--setenv\0TZ\0a b\0"));
+        sandbox.env.insert("TZ".to_owned(), "a\0--share-net".to_owned());
+        assert!(sandbox.options().is_err());
+    }
+}
