@@ -14,6 +14,7 @@
 mod archive;
 mod cache;
 mod command;
+mod confined;
 mod draft;
 mod image;
 mod importable;
@@ -23,8 +24,10 @@ mod java;
 mod manifest;
 mod node;
 mod python;
+mod rootfs;
 mod scratch;
 mod sources;
+mod spool;
 mod unpacked;
 
 use std::fs::File;
@@ -36,6 +39,7 @@ use std::path::{Path, PathBuf};
 use smr_crypto::Digest;
 use smr_node::files::FileError;
 
+use crate::confinement::CannotConfine;
 use archive::{BYTES_MAX, ENTRIES_MAX};
 pub(crate) use draft::{Draft, Packer};
 pub use image::Image;
@@ -118,6 +122,11 @@ impl Pack {
     }
 }
 
+/// Whether this file is a pack whose application runs in a sandbox.
+pub(crate) fn is_confined(pack: &Path) -> bool {
+    Pack::open(pack).is_ok_and(|pack| pack.manifest.is_confined())
+}
+
 /// Where the pack in this file unpacks its packages. `None` unless it is a program of a service or an agent.
 #[must_use]
 pub fn packages_of(pack: &Path) -> Option<PathBuf> {
@@ -147,6 +156,15 @@ pub enum PackError {
         "cannot use the image {name}: {why}. `docker image inspect {name}` has to find it on this machine"
     )]
     Image { name: String, why: String },
+    #[error("cannot use the image archive {name}: {why}")]
+    ImageArchive { name: String, why: String },
+    #[error(transparent)]
+    CannotConfine(#[from] CannotConfine),
+    #[error(
+        "the application has to be confined, but this release of it is not: release its source with \
+         `confine = true`, or do without that key"
+    )]
+    Unconfined,
     #[error("cannot copy the application: {0}")]
     File(#[from] FileError),
 }

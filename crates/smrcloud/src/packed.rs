@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use smr_cloud::pack::{Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
+use smr_cloud::confinement::{self, CannotConfine, Purpose};
+use smr_cloud::pack::{CommandLine, Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
 use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, entry, program, rehearsal, replay};
@@ -60,6 +61,9 @@ impl Packed {
     fn run(self) -> Result<ExitCode, String> {
         let mut arguments = std::env::args_os().skip(1).peekable();
         let verb = arguments.next().unwrap_or_default();
+        if self.pack.manifest.is_confined() {
+            limit(&verb.to_string_lossy()).map_err(|error| error.to_string())?;
+        }
         let start = |dir: &Path| self.start(dir.join(FILES_DIR));
         match (verb.to_str(), arguments.peek().map(PathBuf::from)) {
             (Some("replica"), _) => Ok(self.replica(arguments)),
@@ -135,9 +139,12 @@ impl Packed {
         Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))
     }
 
-    /// Turns this process into the application. Returns only with an error.
+    /// Turns this process into the application, or runs that in its sandbox.
     fn launch(&self) -> Result<ExitCode, String> {
         let mut command = match &self.pack.manifest {
+            Manifest::Command(line) if self.pack.manifest.is_confined() => {
+                return confine(line).map_err(|error| format!("cannot confine the application: {error}"));
+            }
             Manifest::Command(line) => {
                 line.command(&std::env::current_dir().map_err(|error| error.to_string())?)
             }
@@ -146,6 +153,28 @@ impl Packed {
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))
     }
+}
+
+/// Limits this process if its verb starts an application.
+fn limit(verb: &str) -> Result<(), CannotConfine> {
+    let mut arguments = std::env::args_os().skip(2);
+    let (dir, purpose) = match verb {
+        // They are within the limits of their parent.
+        LAUNCH | inside::VERB => return Ok(()),
+        "replica" => (arguments.skip_while(|word| word != "--dir").nth(1), Purpose::Replica),
+        replay::VERB => (arguments.next(), Purpose::Replay),
+        _ => (arguments.next(), Purpose::Trial),
+    };
+    close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
+    dir.map_or(Ok(()), |dir| confinement::limit_this_process(Path::new(&dir), purpose))?;
+    // The failure of a sandbox would look like one of the application.
+    if verb == "name" { confinement::check() } else { Ok(()) }
+}
+
+fn confine(line: &CommandLine) -> std::io::Result<ExitCode> {
+    close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
+    let code = line.sandbox(&std::env::current_dir()?)?.attach()?.code();
+    Ok(code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
 fn warn(why: &str) {

@@ -9,6 +9,7 @@ use smr_wire::Timestamp;
 use super::locked;
 use crate::inventory::collection::{ASK_TIMEOUT, look};
 use crate::inventory::diagnosis::statuses;
+use crate::pack::is_confined;
 use crate::planner::news::Progress;
 use crate::provider::Provider;
 use crate::provider::rehearsal::Rehearsal;
@@ -84,7 +85,8 @@ impl Rollback {
         let mut blueprint = record.wanted_blueprint().clone();
         blueprint.application.clone_from(&target.code.application);
         blueprint.programs.clone_from(&target.code.programs);
-        let packs = target.code.builds.all().map(|build| programs.path(build.digest)).collect();
+        let packs: Vec<_> = target.code.builds.all().map(|build| programs.path(build.digest)).collect();
+        blueprint.is_confined |= packs.iter().any(|pack| is_confined(pack));
         let rollback_to = Some(target.number);
         let options =
             DeployOptions { packs, rollback_to, reverses_migrations: true, may_run: true, ..options };

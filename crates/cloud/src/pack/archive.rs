@@ -18,6 +18,7 @@ use tar::{Builder, EntryType, Header};
 use super::PackError;
 use super::manifest::Tar;
 use super::node::MODULES;
+use super::spool::Part;
 
 /// For the files of an application, and again for its packages. Each release copies both.
 pub(super) const BYTES_MAX: u64 = 1 << 30;
@@ -80,15 +81,22 @@ impl Origin {
 }
 
 #[derive(Clone)]
-enum Entry {
+pub(super) enum Entry {
     Folder,
     /// With the facts that change at each write.
     File(PathBuf, [u64; 4]),
     Text(String),
     Link(PathBuf),
+    /// A file of an image, with its mode.
+    Part(Part, u32),
+    HardLink(PathBuf),
 }
 
 impl Archive {
+    pub(super) fn of(entries: impl Iterator<Item = (PathBuf, Entry)>) -> Archive {
+        Archive { entries: entries.collect(), ..Archive::default() }
+    }
+
     /// Skips this path, whose parent is a real path, and links to it.
     pub(super) fn leave_out(&mut self, path: PathBuf) {
         self.left_out.insert(path.into());
@@ -161,6 +169,7 @@ impl Archive {
                 Entry::File(_, facts) => (1, &facts.map(u64::to_le_bytes).concat()[..]),
                 Entry::Text(text) => (2, text.as_bytes()),
                 Entry::Link(target) => (3, target.as_os_str().as_encoded_bytes()),
+                Entry::Part(..) | Entry::HardLink(_) => unreachable!("the stamp of an image is its digest"),
             };
             for part in [name.as_os_str().as_encoded_bytes(), &[0, kind], &bytes.len().to_le_bytes(), bytes] {
                 all.extend_from_slice(part);
@@ -175,6 +184,10 @@ impl Archive {
             let written = match entry {
                 Entry::Folder => tar.append_data(&mut header(EntryType::Directory), name, io::empty()),
                 Entry::Link(target) => tar.append_link(&mut header(EntryType::Symlink), name, target),
+                Entry::HardLink(first) => tar.append_link(&mut header(EntryType::Link), name, first),
+                Entry::Part(part, mode) => {
+                    tar.append_data(&mut regular(*mode, part.bytes), name, part.reader(u64::MAX))
+                }
                 Entry::File(path, _) => File::open(path).and_then(|file| append_file(&mut tar, name, file)),
                 Entry::Text(text) => {
                     tar.append_data(&mut regular(0, text.len() as u64), name, text.as_bytes())

@@ -24,7 +24,7 @@ pub(super) fn resolve(
     let home = if packer.home.exists() { real(packer.home)? } else { packer.home.to_owned() };
     let mut packages = Archive::default();
     packages.leave_out(home.clone());
-    let line = line(commands, build, &base, search)?;
+    let line = CommandLine { is_confined: packer.is_confined, ..line(commands, build, &base, search)? };
     let files = commands.files.iter().map(|file| below(file)).collect::<Result<BTreeSet<_>, _>>()?;
     let mut named = Sources {
         base,
@@ -70,6 +70,7 @@ fn line(
         transport,
         env,
         has_siblings: commands.builds.len() > 1,
+        is_confined: false,
         packages: None,
         stamp: None,
         runtime: None,

@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 use smr_crypto::Digest;
 use smr_node::files::FileError;
 use smr_plan::Commands;
+use smr_transport::untrusted::one_line;
 
 use super::archive::Archive;
 use super::manifest::Tar;
-use super::{MAGIC, Manifest, Pack, PackError, Pinned, command, image};
+use super::{MAGIC, Manifest, Pack, PackError, Pinned, command, image, rootfs};
 
 /// Finds what belongs into the packs of one description.
 pub(crate) struct Packer<'a> {
@@ -22,6 +23,7 @@ pub(crate) struct Packer<'a> {
     pub(crate) home: &'a Path,
     /// The value of a variable in the shell of the user.
     pub(crate) variable: &'a (dyn Fn(&str) -> Option<String> + Sync),
+    pub(crate) is_confined: bool,
 }
 
 impl Packer<'_> {
@@ -33,6 +35,22 @@ impl Packer<'_> {
         search: Option<&OsStr>,
     ) -> Result<Draft, PackError> {
         command::resolve(self, commands, build, search)
+    }
+
+    /// `name` is that of an archive, or of an image in the engine of this machine.
+    pub(crate) async fn image(&self, name: &str) -> Result<Draft, PackError> {
+        let refused = |why: &str| PackError::ImageArchive { name: name.to_owned(), why: one_line(why) };
+        let is_archive = smr_plan::description::is_image_archive(name);
+        if self.is_confined {
+            let archive =
+                if is_archive { File::open(self.base.join(name)) } else { Ok(image::save(name).await?) };
+            return archive.and_then(rootfs::draft).map_err(|error| refused(&error.to_string()));
+        }
+        let manifest = match image::contents(name).await {
+            Err(_) if is_archive => return Err(refused("it needs `confine = true` in [application]")),
+            contents => Manifest::Image(Pinned::Contents(contents?)),
+        };
+        Ok(Draft { manifest, files: Archive::default(), packages: Archive::default(), warnings: Vec::new() })
     }
 }
 
@@ -46,11 +64,6 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    pub(crate) async fn of_image(name: &str) -> Result<Draft, PackError> {
-        let manifest = Manifest::Image(Pinned::Contents(image::contents(name).await?));
-        Ok(Draft { manifest, files: Archive::default(), packages: Archive::default(), warnings: Vec::new() })
-    }
-
     /// Whether the file `pack` runs this application with this `binary`. The cheapest comparison is first.
     pub(crate) fn is_in(&self, pack: &Path, binary: &Path) -> bool {
         let compare = || {

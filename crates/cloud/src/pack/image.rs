@@ -4,6 +4,8 @@
 //! in the containerd store. So an image is known here by its contents, which both stores report alike.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Seek};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -16,6 +18,8 @@ use tokio::time::timeout;
 use super::PackError;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+const SAVE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The parts of an image that determine what its container runs.
 const CONTENTS: [&str; 9] = [
@@ -77,6 +81,22 @@ pub(super) async fn contents(name: &str) -> Result<Digest, PackError> {
         Err(_) => format!("the engine does not answer within {TIMEOUT:?}"),
     };
     Err(PackError::Image { name: name.to_owned(), why })
+}
+
+/// A temporary archive of the image that has this name now.
+pub(super) async fn save(name: &str) -> Result<File, PackError> {
+    let saved = async {
+        let (mut file, mut docker) = (tempfile::tempfile()?, Command::new("docker"));
+        docker.args(["save", "--", name]).stdin(Stdio::null()).stdout(file.try_clone()?);
+        let docker = docker.stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
+        let output = timeout(SAVE_TIMEOUT, docker.wait_with_output()).await??;
+        if !output.status.success() {
+            return Err(io::Error::other(one_line(&String::from_utf8_lossy(&output.stderr))));
+        }
+        file.rewind().map(|()| file)
+    };
+    let failed = |error| PackError::Image { name: name.to_owned(), why: format!("`docker save`: {error}") };
+    saved.await.map_err(failed)
 }
 
 #[cfg(test)]

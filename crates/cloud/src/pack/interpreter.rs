@@ -1,10 +1,14 @@
-//! Asks an interpreter which native code it can load.
+//! Asks an interpreter which native code it can load. An application may bring its own interpreter, so that
+//! of a confined command is asked in a sandbox.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde::{Deserialize, Serialize};
+
+use super::CommandLine;
+use crate::confinement::{Sandbox, View};
 
 /// Prints the fields of [`Python`], one a line.
 const PYTHON: &str = "\
@@ -30,8 +34,8 @@ pub(super) struct Abi {
 }
 
 impl Abi {
-    pub(super) fn of_node(node: &Path) -> Option<Abi> {
-        Abi::read(&mut printed(node, ["-p", NODE])?.lines())
+    pub(super) fn of_node(line: &CommandLine, node: &Path) -> Option<Abi> {
+        Abi::read(&mut printed(line, node, ["-p", NODE])?.lines())
     }
 
     pub(super) fn loads(&self, needed: &Abi) -> bool {
@@ -72,15 +76,22 @@ pub(super) enum Sites {
 
 impl Python {
     /// `None` if `program` does not run.
-    pub(super) fn ask(program: &Path, sites: Sites) -> Option<Python> {
-        let printed = printed(program, [if sites == Sites::Wanted { "-c" } else { "-ISc" }, PYTHON])?;
+    pub(super) fn ask(line: &CommandLine, program: &Path, sites: Sites) -> Option<Python> {
+        let printed = printed(line, program, [if sites == Sites::Wanted { "-c" } else { "-ISc" }, PYTHON])?;
         let mut lines = printed.lines();
         let (abi, library, base) = (Abi::read(&mut lines)?, lines.next()?.to_owned(), lines.next()?.into());
-        Some(Python { abi, library, base, sites: lines.map(str::to_owned).collect() })
+        // It becomes the name of a folder outside of any sandbox.
+        let is_name = Path::new(&library).file_name().is_some_and(|name| *name == *library);
+        is_name.then(|| Python { abi, library, base, sites: lines.map(str::to_owned).collect() })
     }
 }
 
-fn printed(program: &Path, arguments: [&str; 2]) -> Option<String> {
+fn printed(line: &CommandLine, program: &Path, arguments: [&str; 2]) -> Option<String> {
+    if line.is_confined {
+        let mut view = View::system();
+        let words = [view.install(program)?].into_iter().chain(arguments.map(PathBuf::from));
+        return Sandbox::new(view, words).answer().ok();
+    }
     let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().ok()?;
     String::from_utf8(output.stdout).ok().filter(|_| output.status.success())
 }

@@ -37,6 +37,8 @@ pub struct CommandLine {
     pub(super) env: Env,
     #[serde(default)]
     pub(super) has_siblings: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_confined: bool,
     pub(super) packages: Option<Tar>,
     /// While the installed packages have this stamp, the next pack copies their archive from this one.
     pub(super) stamp: Option<Digest>,
@@ -55,6 +57,10 @@ pub(super) struct Tar {
 pub(super) enum Runtime {
     Python(Venv),
     Node(Modules),
+    /// The packages are the files of an image, and the application starts in this directory of it.
+    Image {
+        dir: PathBuf,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -87,6 +93,11 @@ impl Manifest {
     #[must_use]
     pub fn has_siblings(&self) -> bool {
         self.line().is_some_and(|line| line.has_siblings)
+    }
+
+    #[must_use]
+    pub fn is_confined(&self) -> bool {
+        self.line().is_some_and(|line| line.is_confined)
     }
 
     /// A warning if a rollback from `current` to this application leaves it with installed packages. Node.js
@@ -129,6 +140,13 @@ impl Manifest {
     /// Identifies an application, given the digest of its files. Facts about a machine are no part of it.
     pub(super) fn contents(&self, files: Digest) -> Digest {
         let start = match self {
+            Manifest::Command(line) if line.is_confined => {
+                let (program, dir) = match &line.runtime {
+                    Some(Runtime::Image { dir }) => (&*line.program, Some(dir)),
+                    _ => (line.name(), None),
+                };
+                serde_json::to_vec(&("confined", program, dir, &line.arguments, &line.env, line.packages))
+            }
             Manifest::Command(line) => {
                 serde_json::to_vec(&(line.name(), &line.arguments, line.transport, &line.env, line.packages))
             }
@@ -154,8 +172,9 @@ impl CommandLine {
     }
 
     pub(super) fn native(&self) -> Option<&Abi> {
-        let (Runtime::Python(Venv { native, .. }) | Runtime::Node(Modules { native, .. })) =
-            self.runtime.as_ref()?;
-        native.as_ref()
+        match self.runtime.as_ref()? {
+            Runtime::Python(Venv { native, .. }) | Runtime::Node(Modules { native, .. }) => native.as_ref(),
+            Runtime::Image { .. } => None,
+        }
     }
 }

@@ -71,7 +71,7 @@ pub(super) fn add(sources: &mut Sources, program: &Path) -> Result<(), PackError
     let covers = |file: &PathBuf| folders.iter().any(|it| it.starts_with(file) || file.starts_with(it));
     let is_listed = sources.files.iter().any(covers) || words.iter().any(|word| word == ".");
     let node = if program.ends_with("node") { program } else { Path::new("node") };
-    let native = sources.packages.has_extension("node").then(|| Abi::of_node(node)).flatten();
+    let native = sources.packages.has_extension("node").then(|| Abi::of_node(&sources.line, node)).flatten();
     // Prebuilt addons are made for old versions of glibc.
     let native = native.map(|abi| Abi { glibc: abi.glibc.min(17), ..abi });
     let folders = folders.into_iter().collect();

@@ -36,7 +36,7 @@ pub(super) fn environment_of(program: &Path) -> Option<PathBuf> {
 pub(super) fn add(sources: &mut Sources, root: &Path, program: &Path) -> Result<(), PackError> {
     let config = fs::read_to_string(root.join("pyvenv.cfg")).unwrap_or_default();
     let site = |python: &Python| root.join("lib").join(&python.library).join("site-packages");
-    let python = base(root, &config).and_then(|base| Python::ask(&base, Sites::Skipped));
+    let python = base(root, &config).and_then(|base| Python::ask(&sources.line, &base, Sites::Skipped));
     let Some(python) = python.filter(|python| site(python).is_dir()) else {
         let what = format!("the packages of {}, whose interpreter is gone", root.display());
         sources.stays_installed(&what, "Create that virtual environment again");

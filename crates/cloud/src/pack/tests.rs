@@ -39,7 +39,11 @@ impl Project {
         // The interpreters of these tests need not be installed.
         let search =
             std::env::var_os("PATH").filter(|_| !line.starts_with("node") && !line.starts_with("java"));
-        Packer { base: &base, home: &home, variable: &|_| None }.command(&commands, 0, search.as_deref())
+        Packer { base: &base, home: &home, variable: &|_| None, is_confined: false }.command(
+            &commands,
+            0,
+            search.as_deref(),
+        )
     }
 
     fn pack(&self, line: &str, files: &[&str]) -> Result<Vec<u8>, PackError> {

@@ -3,10 +3,11 @@
 use std::fs;
 use std::io::{self, BufReader};
 use std::ops::Range;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use smr_crypto::Digest;
 use smr_docker::is_in_base_image;
 use smr_node::files::{FileError, Secrecy, private_dir, write_atomically};
 
@@ -18,9 +19,10 @@ use super::node::MODULES;
 use super::python::SITE;
 use super::sources::{OWN_DIR, PACKAGES};
 use super::{CommandLine, Pack, Scratch};
+use crate::confinement::hand_over;
 
 /// The interpreter of the copy's virtual environment.
-const PYTHON: &str = ".smrcloud/bin/python";
+pub(super) const PYTHON: &str = ".smrcloud/bin/python";
 
 #[derive(Debug)]
 pub struct Unpacked {
@@ -37,6 +39,14 @@ impl Pack {
     /// # Errors
     /// An IO error.
     pub fn unpack(&self, dir: PathBuf, cache: Option<&Path>) -> Result<Unpacked, FileError> {
+        let copy = self.copy(dir, cache)?;
+        if let Some(line) = self.manifest.line().filter(|line| line.is_confined) {
+            line.prepare_sandbox(copy.dir.path()).map_err(|error| FileError::io(copy.dir.path(), error))?;
+        }
+        Ok(copy)
+    }
+
+    fn copy(&self, dir: PathBuf, cache: Option<&Path>) -> Result<Unpacked, FileError> {
         let dir = Scratch::create(dir)?;
         let failed = |error| FileError::io(dir.path(), error);
         self.extract(&self.files, dir.path()).map_err(failed)?;
@@ -46,13 +56,20 @@ impl Pack {
         let own = dir.path().join(OWN_DIR);
         let cache = cache.unwrap_or(&own);
         [&own, cache].into_iter().try_for_each(private_dir)?;
-        let packages = Cached::open(cache, tar.digest, |path| self.extract(&self.packages, path));
+        let extract = |path: &Path| self.extract(&self.packages, path);
+        let packages = if line.is_confined {
+            // They may get another owner, so an unconfined release does not share them.
+            let name = Digest::of("SMRCLOUD-CONFINED-PACKAGES-V1", &[&tar.digest.0]);
+            Cached::open(cache, name, |path| extract(path).and_then(|()| hand_over(path)))
+        } else {
+            Cached::open(cache, tar.digest, extract)
+        };
         let packages = packages.map_err(|error| FileError::io(cache, error))?;
         symlink(&packages.path, dir.path().join(PACKAGES)).map_err(failed)?;
         let warning = match &line.runtime {
             Some(Runtime::Python(venv)) => line.create_venv(venv, dir.path()),
             Some(Runtime::Node(modules)) => line.link_modules(modules, dir.path()),
-            None => Ok(None),
+            Some(Runtime::Image { .. }) | None => Ok(None),
         };
         Ok(Unpacked { warning: warning.map_err(failed)?, dir, _packages: Some(packages) })
     }
@@ -82,7 +99,7 @@ impl CommandLine {
     }
 
     /// Another machine may have the interpreter elsewhere. An image may have a second one there.
-    fn installed(&self) -> &Path {
+    pub(super) fn installed(&self) -> &Path {
         self.found_at.as_ref().filter(|path| path.exists() && !is_in_base_image()).unwrap_or(&self.program)
     }
 
@@ -98,7 +115,7 @@ impl CommandLine {
             .into_iter()
             .chain(named)
             .chain([Path::new("python3")])
-            .filter_map(|program| Python::ask(program, sites))
+            .filter_map(|program| Python::ask(self, program, sites))
         {
             if venv.native.as_ref().is_none_or(|needed| python.abi.loads(needed)) {
                 return write_venv(&python, dir).map(|()| None);
@@ -114,11 +131,12 @@ impl CommandLine {
     /// Most addons work with several versions of Node.js. So they give way only to installed packages.
     fn link_modules(&self, modules: &Modules, dir: &Path) -> io::Result<Option<String>> {
         let node = if self.program.ends_with("node") { self.installed() } else { Path::new("node") };
-        let unfit = modules.native.as_ref().and_then(|needed| Some((needed, Abi::of_node(node)?)));
+        let unfit = modules.native.as_ref().and_then(|needed| Some((needed, Abi::of_node(self, node)?)));
         let unfit = unfit.filter(|(needed, found)| !found.loads(needed));
         let are_installed = std::env::var_os("NODE_PATH").is_some()
             || dir.ancestors().skip(1).any(|parent| parent.join(MODULES).is_dir());
-        if let Some((needed, found)) = unfit.as_ref().filter(|_| are_installed && !modules.is_listed) {
+        let gives_way = are_installed && !modules.is_listed && !self.is_confined;
+        if let Some((needed, found)) = unfit.as_ref().filter(|_| gives_way) {
             return Ok(Some(misfit(needed, found, INSTALLED)));
         }
         for folder in &modules.folders {
@@ -153,6 +171,8 @@ fn write_venv(python: &Python, dir: &Path) -> io::Result<()> {
         let lock = fs::File::open(&site)?;
         lock.lock()?;
         write_atomically(&installed, lines.as_bytes(), Secrecy::Public).map_err(io::Error::other)?;
+        // The user of a sandbox reads it, whatever the umask is.
+        fs::set_permissions(&installed, PermissionsExt::from_mode(0o644))?;
     }
     symlink(&python.base, dir.join(PYTHON))
 }

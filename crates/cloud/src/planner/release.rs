@@ -210,6 +210,7 @@ impl Round<'_> {
         (up.candidate, up.shortfalls.unchanged) = (None, None);
         self.record.blueprint.application = up.asked.application.clone();
         self.record.blueprint.programs.clone_from(&up.asked.programs);
+        self.record.blueprint.is_confined = up.asked.is_confined;
     }
 
     /// Selects the previous program, unless the new one may have answered a command: only that one can give

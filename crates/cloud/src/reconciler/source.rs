@@ -11,7 +11,8 @@ use smr_node::files::FileError;
 use smr_node::program::digest;
 use smr_plan::{Application, Blueprint, Place};
 
-use crate::pack::{Draft, Pack, PackError, Packer};
+use crate::confinement;
+use crate::pack::{Draft, Pack, PackError, Packer, is_confined};
 use crate::state::blueprint::is_on_disk;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -31,12 +32,23 @@ impl Source {
         blueprint: &Blueprint,
         options: &DeployOptions,
     ) -> Result<Vec<Source>, PackError> {
+        if blueprint.is_confined {
+            confinement::check()?;
+            if !options.packs.iter().all(|pack| is_confined(pack)) {
+                return Err(PackError::Unconfined);
+            }
+        }
         if !options.packs.is_empty() {
             let is_repacked = options.rollback_to.is_some() && blueprint.application.is_separate();
             let source = if is_repacked { Source::Earlier } else { Source::File };
             return Ok(options.packs.iter().cloned().map(source).collect());
         }
-        let packer = Packer { base: &options.base, home, variable: &|name| std::env::var(name).ok() };
+        let packer = Packer {
+            base: &options.base,
+            home,
+            variable: &|name| std::env::var(name).ok(),
+            is_confined: blueprint.is_confined,
+        };
         let mut sources = Vec::new();
         for build in 0..blueprint.builds().len().max(1) {
             sources.push(match blueprint.program_of(build) {
@@ -52,7 +64,7 @@ impl Source {
                         draft => draft?,
                     }))
                 }
-                Application::Image(name) => Source::Draft(Box::new(Draft::of_image(&name).await?)),
+                Application::Image(name) => Source::Draft(Box::new(packer.image(&name).await?)),
             });
         }
         Ok(sources)
