@@ -1,9 +1,11 @@
 //! Starts the application of a pack once, on this machine or at a place, and reads what it reports.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use smr_docker::DATA;
 use smr_node::atomicity::{self, Declared};
 use smr_plan::{Blueprint, Place, PlaceKind};
@@ -11,7 +13,7 @@ use smr_transport::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::pack::{PACKAGES_FLAG, Scratch, WARNING};
+use crate::pack::{PACKAGES_FLAG, Pack, Scratch, WARNING, is_confined};
 use crate::provider::docker::run_once;
 use crate::provider::{ProviderError, ssh};
 use crate::state::error::DeployError;
@@ -53,6 +55,27 @@ pub(super) async fn warning_of(place: &Place, pack: &Path) -> Option<String> {
     let PlaceKind::Ssh(target) = &place.kind else { return None };
     let output = ssh::ask_name(place, target, pack).await.ok()?;
     warning(&output.stderr).map(|warning| at(place, &warning))
+}
+
+/// Checks that each `ssh` place can start a pack, if that is the first confined one of its service.
+pub(super) async fn check_confinement(
+    places: &[Place],
+    pack: &Path,
+    before: Option<&Pack>,
+) -> Result<(), DeployError> {
+    if !is_confined(pack) || before.is_some_and(|before| before.manifest.is_confined()) {
+        return Ok(());
+    }
+    let check = async |place: &Place| {
+        let PlaceKind::Ssh(target) = &place.kind else { return Ok(()) };
+        answer_of(&ssh::ask_name(place, target, pack).await?).map(drop).map_err(|why| DeployError::NotStarted {
+            application: format!("the confined application at the place `{}`", place.name),
+            why,
+            advice: "Each place needs bubblewrap, control groups, and the interpreter of the application.",
+        })
+    };
+    let places = BTreeMap::from_iter(places.iter().map(|place| (&place.name, place)));
+    join_all(places.into_values().map(check)).await.into_iter().collect()
 }
 
 fn at(place: &Place, warning: &str) -> String {

@@ -13,7 +13,7 @@ use smr_node::files::FileError;
 use smr_plan::{Application, Atomicity, Blueprint};
 use tokio::time::timeout;
 
-use super::asking::{Started, ask_at, ask_pack, asking, printed_name, warning_of};
+use super::asking::{Started, ask_at, ask_pack, asking, check_confinement, printed_name, warning_of};
 use super::source::{Images, Source, Syncing, images};
 use crate::pack::{PACKAGES_DIR, Pack, PackError, Scratch};
 use crate::state::builds::Builds;
@@ -202,6 +202,7 @@ impl Described {
             warnings.extend(started.warning.clone());
             answer = Some(started);
             let before = self.current.get(build).and_then(|file| Pack::open(file).ok());
+            check_confinement(places, pack, before.as_ref()).await?;
             if Pack::open(pack).is_ok_and(|pack| pack.has_new_native_code(before.as_ref())) {
                 let places = BTreeMap::from_iter(places.iter().map(|place| (&place.name, place)));
                 let asked = join_all(places.into_values().map(|place| warning_of(place, pack))).await;
