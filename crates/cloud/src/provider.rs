@@ -34,6 +34,7 @@ use smr_replica::programs::Right;
 use smr_transport::tls::ChannelKey;
 use tokio::time::{Instant, sleep};
 
+use crate::confinement::Limits;
 use crate::provider::agent::AgentError;
 use crate::provider::machine::{Reply, Request};
 
@@ -179,6 +180,7 @@ pub struct Launch {
     pub workers: NonZeroUsize,
     /// Threads that execute commands. Programs of earlier releases take `workers` instead.
     pub command_threads: NonZeroUsize,
+    pub limits: Limits,
     pub lifetime: Lifetime,
     /// Where the trusted core runs.
     pub core: BackingName,

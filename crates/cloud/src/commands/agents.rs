@@ -8,6 +8,7 @@ use futures_util::stream::FuturesUnordered;
 use smr_plan::{Blueprint, Place, PlaceKind};
 use smr_wire::ReplicaId;
 
+use crate::confinement::Limits;
 use crate::planner::news::Progress;
 use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot};
 use crate::reconciler::asking::check_image;
@@ -74,6 +75,7 @@ pub(super) async fn outdated(
         };
         let is_outdated = away.image != place.image
             || !away.place.has_limits_of(place)
+            || record.blueprint.is_confined && Limits::of(&away.place) != Limits::of(place)
             || provider.is_outdated(handle).await.unwrap_or(false);
         is_outdated.then_some(replica)
     };

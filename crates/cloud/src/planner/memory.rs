@@ -38,11 +38,11 @@ pub(crate) fn check_memory(
     }
 }
 
-/// The container with the lowest limit.
+/// The place with the lowest limit.
 fn tightest(blueprint: &Blueprint) -> Option<(&Place, u64)> {
     let places = (0..blueprint.replicas.into()).filter_map(|replica| blueprint.place_of(replica));
-    let containers = places.filter(|place| matches!(place.kind, PlaceKind::Docker(_)));
-    containers.filter_map(|place| Some((place, place.memory_bytes?))).min_by_key(|(_, bytes)| *bytes)
+    let limited = places.filter(|place| blueprint.is_confined || matches!(place.kind, PlaceKind::Docker(_)));
+    limited.filter_map(|place| Some((place, place.memory_bytes?))).min_by_key(|(_, bytes)| *bytes)
 }
 
 #[cfg(test)]

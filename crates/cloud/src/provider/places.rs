@@ -393,6 +393,7 @@ impl Places {
             program,
             address: spot.place.address.with_port(port + 1),
             workers: spot.place.cores.map(Cores::threads),
+            limits: launch.limits,
             core: launch.core,
             tpm: launch.tpm.as_ref().map(ToString::to_string),
             local: launch.local.clone(),

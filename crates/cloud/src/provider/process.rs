@@ -23,6 +23,7 @@ use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
 
 use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
+use crate::pack::is_confined;
 use crate::provider::machine::out_of_memory::Kills;
 use crate::provider::machine::{Reply, Request, perform};
 
@@ -96,6 +97,9 @@ impl Processes {
             smr_node::threads::reset(&launch.dir)?;
         }
         private_dir(&launch.dir).map_err(|error| started(io::Error::other(error.to_string())))?;
+        if is_confined(&launch.program) {
+            launch.limits.write(&launch.dir)?;
+        }
         let log = append(&launch.dir.join(LOG_FILE));
         let log = log.map_err(|error| started(io::Error::other(error.to_string())))?;
         let mut command = smr_docker::command(&absolute(&launch.program).map_err(started)?);
@@ -288,6 +292,7 @@ pub(crate) mod tests {
             metrics: None,
             workers: std::num::NonZeroUsize::MIN,
             command_threads: std::num::NonZeroUsize::new(3).unwrap(),
+            limits: crate::confinement::Limits::default(),
             lifetime,
             core: BackingName::InProcess,
             tpm: None,

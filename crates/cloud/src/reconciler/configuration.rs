@@ -9,6 +9,7 @@ use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::start::{command_threads, cores_here};
+use crate::confinement::Limits;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, running};
 use crate::provider::machine::Request;
 use crate::state::blueprint::{is_away, is_on_disk};
@@ -27,7 +28,7 @@ impl Administrator<'_> {
     ) -> Result<Vec<NotConfigured>, DeployError> {
         let (before, asked) = (record.clone(), replicas & &running(self.provider, record).await);
         for replica in asked.iter().filter(|replica| before.unconfigured.contains(replica)) {
-            self.state_threads(record, *replica)?;
+            self.state_limits(record, *replica)?;
         }
         let (values, addresses) = (local(record), record.addresses());
         let send = move |mut client: Client| async move {
@@ -86,13 +87,16 @@ impl Administrator<'_> {
         Ok(())
     }
 
-    /// Has a replica at a place of this machine follow the `cores` of that place without a restart.
-    fn state_threads(&self, record: &Record, replica: ReplicaId) -> Result<(), DeployError> {
+    /// Has a replica at a place of this machine follow the limits of that place without a restart.
+    fn state_limits(&self, record: &Record, replica: ReplicaId) -> Result<(), DeployError> {
         let (blueprint, dir) = (&record.blueprint, self.service.replica(replica.index()));
         if let Some(place) =
             blueprint.place_of(replica.index()).filter(|_| !is_away(blueprint, replica) && dir.exists())
         {
             threads::state(&dir, command_threads(blueprint, Some(place), cores_here()))?;
+            if blueprint.is_confined {
+                Limits::of(place).write(&dir)?;
+            }
         }
         Ok(())
     }

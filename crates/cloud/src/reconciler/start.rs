@@ -15,6 +15,7 @@ use super::administrator::Administrator;
 use super::asking::{check_image, check_machine};
 use super::delivery::unrecorded_at;
 use super::ports::{listen, metrics};
+use crate::confinement::Limits;
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;
 use crate::provider::machine::Request;
@@ -173,6 +174,7 @@ impl Administrator<'_> {
             metrics: MonitoringAddress::from_env().ok().map(|asked| metrics(asked, place, port)),
             workers: share(blueprint, cores),
             command_threads: command_threads(blueprint, place, cores),
+            limits: place.map(Limits::of).unwrap_or_default(),
             lifetime: self.options.lifetime,
             // Trusted cores run in processes of their own if the protocol relies on them.
             core: if kind == CoreKind::InProcess { BackingName::InProcess } else { BackingName::Process },

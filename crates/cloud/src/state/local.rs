@@ -9,6 +9,7 @@ use smr_plan::description::CheckpointStrategy;
 use smr_plan::{Blueprint, Clients, Place};
 use smr_replica::settings::{LOCAL, of_kind};
 
+use crate::confinement::Limits;
 use crate::provider::Handle;
 use crate::state::blueprint::is_away;
 use crate::state::record::Record;
@@ -69,7 +70,10 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     }
     for replica in record.replica_ids().filter(|replica| !is_away(&record.blueprint, *replica)) {
         let places = record.blueprint.place_of(replica.index()).zip(asked.place_of(replica.index()));
-        if places.is_some_and(|(before, asked)| !before.has_limits_of(asked)) {
+        if places.is_some_and(|(before, asked)| {
+            !before.has_limits_of(asked)
+                || record.blueprint.is_confined && Limits::of(before) != Limits::of(asked)
+        }) {
             record.unconfigured.insert(replica);
         }
     }

@@ -10,6 +10,7 @@ use smr_replica::ZoneGrant;
 use smr_replica::programs::Right;
 
 use super::transfer::{AboutFiles, FileName};
+use crate::confinement::Limits;
 use crate::provider::Handle;
 use crate::provider::machine::{Reply, Request};
 
@@ -84,6 +85,8 @@ pub(crate) struct Start {
     pub(crate) address: String,
     /// `None`: a thread for each processor core there.
     pub(crate) workers: Option<NonZeroUsize>,
+    #[serde(default)]
+    pub(crate) limits: Limits,
     pub(crate) core: BackingName,
     /// As text, in the form of [`smr_node::trusted::tpm::Device`].
     pub(crate) tpm: Option<String>,

@@ -373,6 +373,7 @@ impl Shared {
             }),
             workers,
             command_threads: workers,
+            limits: start.limits,
             lifetime: Lifetime::WithParent,
             core: start.core,
             tpm: start.tpm.as_deref().map(Device::from_str).transpose()?,
