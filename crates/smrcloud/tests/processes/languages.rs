@@ -1,5 +1,6 @@
 //! Services whose application is written with an SDK.
 
+pub(super) mod confined;
 mod containers;
 mod releases;
 pub(super) mod sdk;

@@ -2,6 +2,7 @@
 //! types on a host of its own.
 
 mod calibration;
+mod confined;
 mod cores;
 mod distance;
 mod drill;
