@@ -5,11 +5,12 @@ use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Instant;
 
 use super::sdk::{GO, JAVA, PYTHON, TYPESCRIPT, clinic};
 use super::service::{Counting, Service, text};
 use crate::processes::deployed::{MINBFT, PAXOS, PBFT};
-use crate::processes::until;
+use crate::processes::{DEADLINE, until};
 
 pub(crate) const CONFINED: &str = "confine = true\nfuzz = 'off'";
 
@@ -90,9 +91,13 @@ async fn a_confined_program_reaches_nothing_and_exhausts_nothing_while_another_s
         ("write /tmp/file 1", "done"),
         ("fork", "EAGAIN"),
         ("fill", "-9"),
-        ("flood", "ok"),
+        ("flood", "done"),
     ] {
-        assert_eq!(service.call(command).await, reply, "{command}");
+        let (began, mut answer) = (Instant::now(), service.call(command).await);
+        while answer == "running" && began.elapsed() < DEADLINE {
+            answer = service.call(command).await;
+        }
+        assert_eq!(answer, reply, "{command}");
     }
     let log = || fs::read_to_string(service.path("services/kv/replicas/0/replica.log")).expect("a log");
     until("the flood is reported", || log().contains("too much output")).await;

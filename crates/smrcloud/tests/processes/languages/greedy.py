@@ -6,11 +6,21 @@ import signal
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from smrcloud import Application, Context
 
 app = Application("greedy")
+worker = ThreadPoolExecutor(1)
+running = []
+
+
+def polled(work) -> str:
+    """On a busy machine, the work takes longer than a command may. So the caller repeats the command."""
+    if not running:
+        running.append(worker.submit(work))
+    return running.pop().result() if wait(running, 0.1).done else "running"
 
 
 def outcome(attempt) -> str:
@@ -28,7 +38,7 @@ def read(ctx: Context, path: str) -> str:
 
 @app.command
 def write(ctx: Context, path: str, mib: int) -> str:
-    return outcome(lambda: Path(path).write_bytes(bytes(mib << 20)))
+    return polled(lambda: outcome(lambda: Path(path).write_bytes(bytes(mib << 20))))
 
 
 @app.command
@@ -43,8 +53,12 @@ def variable(ctx: Context, name: str) -> str:
 
 @app.command
 def fork(ctx: Context) -> str:
+    return polled(start_children)
+
+
+def start_children() -> str:
     children = []
-    ended = outcome(lambda: children.extend(os.posix_spawnp("sleep", ["sleep", "60"], {}) for _ in range(600)))
+    ended = outcome(lambda: children.extend(os.posix_spawnp("sleep", ["sleep", "180"], {}) for _ in range(600)))
     for child in children:
         os.kill(child, signal.SIGKILL)
     for child in children:
@@ -54,12 +68,12 @@ def fork(ctx: Context) -> str:
 
 @app.command
 def fill(ctx: Context) -> str:
-    return str(subprocess.call([sys.executable, "-c", "b'x' * (600 << 20)"]))
+    return polled(lambda: str(subprocess.call([sys.executable, "-c", "b'x' * (600 << 20)"])))
 
 
 @app.command
-def flood(ctx: Context) -> None:
-    print("flood\n" * 1_000_000)
+def flood(ctx: Context) -> str:
+    return polled(lambda: outcome(lambda: print("flood\n" * 1_000_000)))
 
 
 app.run()
