@@ -70,9 +70,9 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     }
     for replica in record.replica_ids().filter(|replica| !is_away(&record.blueprint, *replica)) {
         let places = record.blueprint.place_of(replica.index()).zip(asked.place_of(replica.index()));
-        if places.is_some_and(|(before, asked)| {
-            !before.has_limits_of(asked)
-                || record.blueprint.is_confined && Limits::of(before) != Limits::of(asked)
+        if places.is_some_and(|(previous, asked)| {
+            !previous.has_limits_of(asked)
+                || record.blueprint.is_confined && Limits::of(previous) != Limits::of(asked)
         }) {
             record.unconfigured.insert(replica);
         }

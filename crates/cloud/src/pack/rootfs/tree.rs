@@ -107,8 +107,8 @@ impl Tree {
         path.parent().zip(path.file_name()).map(|(dir, name)| Ok(self.resolve(dir)?.join(name))).transpose()
     }
 
-    /// Applies the entry at `path` if it is a whiteout. A link on its way is one that this layer replaces by a
-    /// folder, so it is not followed.
+    /// Applies the entry at `path` if it is a whiteout. A link on its way is one that this layer replaces by
+    /// a folder, so it is not followed.
     fn white_out(&mut self, path: &Path) -> io::Result<bool> {
         let Some(name) = path.file_name().and_then(|name| name.as_bytes().strip_prefix(b".wh.")) else {
             return Ok(false);
