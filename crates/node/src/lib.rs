@@ -42,7 +42,9 @@ pub use dir::{
 };
 pub use metrics::{command_times, memory, slot_times};
 pub use net::{budget, handshakes, inbox, limits, outbox};
-pub use process::{atomicity, entry, exit_report, log, rehearsal, replay, running, serve, survivor};
+pub use process::{
+    atomicity, comparison, entry, exit_report, log, rehearsal, replay, running, serve, survivor,
+};
 #[cfg(feature = "misbehave")]
 pub use run::misbehave;
 pub use run::{applications, node, threads};

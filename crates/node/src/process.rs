@@ -2,6 +2,7 @@
 //! stopped replica.
 
 pub mod atomicity;
+pub mod comparison;
 pub(crate) mod core_dumps;
 pub mod entry;
 pub mod exit_report;

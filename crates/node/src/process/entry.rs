@@ -29,6 +29,7 @@ use tracing::{info, warn};
 use crate::admin::monitoring::MonitoringAddress;
 use crate::alarm;
 use crate::process::atomicity::{self, Declared};
+use crate::process::comparison;
 use crate::process::core_dumps;
 use crate::process::exit_report::{self, ExitReport};
 use crate::process::log::{self, LOG_FILE};
@@ -60,6 +61,7 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
         Some(inside::VERB) => inside::run(arguments),
         Some(rehearsal::VERB) => rehearsal::run(arguments, &Applications::of(name, make)),
         Some(replay::VERB) => replay::run(arguments, &Applications::of(name, make)),
+        Some(comparison::VERB) => comparison::run(arguments, &Applications::of(name, make)),
         Some("name") => {
             let is_asked = arguments.next().is_some_and(|flag| flag == atomicity::FLAG);
             println!("{}", if is_asked { Declared::of(&make()).answer(name) } else { name.to_owned() });

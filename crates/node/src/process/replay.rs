@@ -59,9 +59,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Room in the host for all slots between two checkpoints. Nothing limits their number here, because the
 /// replica has all of them at once.
-const QUEUE_SLOTS_MAX: u32 = 1 << 16;
+pub(super) const QUEUE_SLOTS_MAX: u32 = 1 << 16;
 
-const SIGNATURES_REMEMBERED: usize = 1 << 10;
+pub(super) const SIGNATURES_REMEMBERED: usize = 1 << 10;
 
 /// The log that a program executes, from the state after a checkpoint on.
 #[derive(Debug)]
