@@ -3,6 +3,7 @@
 pub mod adopt;
 mod agents;
 pub mod apply;
+pub mod compare;
 pub mod deploy;
 pub mod key_shares;
 pub(crate) mod leave;

@@ -34,7 +34,7 @@ pub mod words;
 pub use commands::deploy::{self, Deployed, deploy};
 pub use commands::leave::{Departure, leave};
 pub use commands::remove::{RemoveError, Removed, abandon, remove, remove_unfinished};
-pub use commands::{adopt, apply, key_shares, rekey, releases, scheduler};
+pub use commands::{adopt, apply, compare, key_shares, rekey, releases, scheduler};
 pub use inventory::backups::BackupStatus;
 pub use inventory::collection::{health, needs_help, running, watch_of};
 pub use inventory::core_use::CoreUse;

@@ -2,6 +2,7 @@
 
 pub mod agent;
 pub(crate) mod back_off;
+pub(crate) mod comparison;
 pub(crate) mod docker;
 pub(crate) mod enrolment;
 pub mod machine;

@@ -18,6 +18,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use smr_crypto::boot::Evidence;
 use smr_crypto::{Digest, PublicKey};
+use smr_node::comparison::Comparison;
 use smr_node::local::Local;
 use smr_node::sealing::SealingKey;
 use smr_node::serve::PublicFile;
@@ -27,6 +28,7 @@ use smr_replica::Reconfiguration;
 use smr_replica::initial_state::InitialState;
 use smr_wire::Slot;
 
+use crate::provider::comparison::{Compare, NotCompared};
 use crate::provider::rehearsal::{Rehearsal, Stage};
 use crate::provider::{Handle, Provider, ProviderError};
 
@@ -55,6 +57,8 @@ pub enum Request {
         #[serde(default)]
         stage: Stage,
     },
+    /// Has two programs run the recent commands on copies of the state.
+    Compare(Compare),
     /// The last lines of the log after this position.
     Log {
         after: Position,
@@ -85,6 +89,7 @@ pub enum Reply {
     Seen(Box<Seen>),
     Store(Store),
     Rehearsed(Rehearsal),
+    Compared(Result<Comparison, NotCompared>),
     Keys(Vec<u8>),
     Deposited(Option<String>),
     RoundTrip(Duration),

@@ -283,6 +283,12 @@ impl Provider for Places {
                         let program = self.send_program(away, &program).await?;
                         Request::Rehearse { program: program.to_string().into(), patience_ms, stage }
                     }
+                    Request::Compare(mut compare) => {
+                        for program in &mut compare.programs {
+                            *program = self.send_program(away, program).await?.to_string().into();
+                        }
+                        Request::Compare(compare)
+                    }
                     request => request,
                 };
                 self.ask_away(away, request).await

@@ -112,6 +112,11 @@ impl Described {
         })
     }
 
+    /// The executable of each build.
+    pub(crate) fn files(&self) -> &[PathBuf] {
+        &self.files
+    }
+
     /// Asks all builds for their application. They must agree.
     pub(crate) async fn ask(&self) -> Result<Answer, DeployError> {
         let mut answers: Vec<Answer> = Vec::new();

@@ -21,6 +21,7 @@ use super::protocol::{ALPN, Answer, Ask, FRAME_BYTES_MAX, InZone, PROGRAM_BYTES_
 use super::token::Token;
 use super::transfer::{AboutFiles, FILES_MAX, Incoming, OnPart, Outgoing, PART_TIMEOUT, TransferError, list};
 use crate::provider::Handle;
+use crate::provider::comparison::COMPARISON_TIMEOUT;
 use crate::provider::machine::measuring::{MEASURE_TIMEOUT, ROUND_TRIP_TIMEOUT};
 use crate::provider::machine::{Reply, Request, Seen};
 use crate::provider::rehearsal::MIGRATIONS_TIMEOUT;
@@ -197,6 +198,7 @@ impl Client {
             Request::Rehearse { patience_ms, .. } => {
                 Duration::from_millis(*patience_ms) + MIGRATIONS_TIMEOUT + PART_TIMEOUT
             }
+            Request::Compare(_) => COMPARISON_TIMEOUT + PART_TIMEOUT,
             Request::Measure(_) => MEASURE_TIMEOUT + TIMEOUT,
             Request::RoundTrip(_) => ROUND_TRIP_TIMEOUT + TIMEOUT,
             _ => TIMEOUT,

@@ -64,6 +64,13 @@ impl Programs {
         fs::rename(&part, self.path(program)).map_err(|error| FileError::io(&part, error).into())
     }
 
+    /// Deletes a program that was received. After a failure, the next start of the replica deletes it.
+    pub(super) fn remove(&self, program: &Path) {
+        if program != self.own.1 {
+            let _ = fs::remove_file(program);
+        }
+    }
+
     /// Deletes all programs but one. The administrator has the others.
     pub(super) fn keep_only(&self, program: Digest) -> io::Result<()> {
         for entry in fs::read_dir(&self.dir)? {

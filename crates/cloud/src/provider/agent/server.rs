@@ -34,6 +34,7 @@ use super::restarts::{Exit, Restarts};
 use super::token::Token;
 use super::{transfer, zone};
 use crate::provider::any;
+use crate::provider::comparison::Compare;
 use crate::provider::machine::{Reply, Request, perform};
 use crate::provider::process::{Processes, no_process};
 use crate::provider::{Handle, Launch, Lifetime, ProviderError, stop_all};
@@ -404,9 +405,24 @@ impl Shared {
                 let program = self.programs.named(&program).ok_or("the program has no digest for a name")?;
                 Request::Rehearse { program, patience_ms, stage }
             }
+            Request::Compare(compare) => return self.compare(compare).await,
             request => request,
         };
         Ok(perform(&self.processes, &handle, &self.replica(), request).await?)
+    }
+
+    /// Deletes the programs afterwards, except that of the replica.
+    async fn compare(&self, mut compare: Compare) -> Result<Reply, Failure> {
+        for program in &mut compare.programs {
+            *program = self.programs.named(program).ok_or("the program has no digest for a name")?;
+        }
+        let compared = compare.perform(&self.replica()).await;
+        let last = self.last.lock().await;
+        let runs = last.as_ref().map(|last| self.programs.path(last.start.program));
+        for program in compare.programs.iter().filter(|program| runs.as_ref() != Some(program)) {
+            self.programs.remove(program);
+        }
+        Ok(Reply::Compared(compared))
     }
 
     pub(super) fn replica(&self) -> PathBuf {

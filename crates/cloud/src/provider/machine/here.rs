@@ -48,6 +48,7 @@ pub(crate) async fn perform(
             let time_limit = Duration::from_millis(patience_ms);
             return Ok(Reply::Rehearsed(rehearse_in(dir, &program, &stage, time_limit).await));
         }
+        Request::Compare(compare) => return Ok(Reply::Compared(compare.perform(dir).await)),
         Request::Keys(key) => return Ok(Reply::Keys(sealed_seeds(dir, key)?)),
         Request::Log { after: mut position, lines_max } => {
             let entries = position.read(&dir.join(LOG_FILE), lines_max)?;
