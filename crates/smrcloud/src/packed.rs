@@ -15,7 +15,7 @@ use smr_cloud::confinement::{self, CannotConfine, Purpose};
 use smr_cloud::pack::{CommandLine, Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
 use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
-use smr_node::{Applications, NodeError, entry, program, rehearsal, replay};
+use smr_node::{Applications, NodeError, comparison, entry, program, rehearsal, replay};
 use smr_remote::{Builds, Launch, Remote, Transport};
 use smr_trial::NotStarted;
 
@@ -71,6 +71,9 @@ impl Packed {
             (Some(rehearsal::VERB), _) => self.rehearse(arguments),
             (Some(replay::VERB), Some(dir)) => {
                 Ok(replay::run(arguments, &start(&dir).map_err(|error| error.to_string())?))
+            }
+            (Some(comparison::VERB), Some(dir)) => {
+                Ok(comparison::run(arguments, &start(&dir).map_err(|error| error.to_string())?))
             }
             (Some(TRIAL_VERB), Some(dir)) => Ok(self.serve_trial(&dir)),
             (Some("name"), Some(dir)) => {
@@ -162,7 +165,7 @@ fn limit(verb: &str) -> Result<(), CannotConfine> {
         // They are within the limits of their parent.
         LAUNCH | inside::VERB => return Ok(()),
         "replica" => (arguments.skip_while(|word| word != "--dir").nth(1), Purpose::Replica),
-        replay::VERB => (arguments.next(), Purpose::Replay),
+        replay::VERB | comparison::VERB => (arguments.next(), Purpose::Replay),
         _ => (arguments.next(), Purpose::Trial),
     };
     close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
