@@ -249,6 +249,9 @@ verbs! {
         /// Try this program on the state of a service; `up` does this.
         #[command(hide = true)]
         Rehearse: entry_points;
+        /// Run the recent commands of a service; `fuzz --against` does this.
+        #[command(hide = true)]
+        Compare: entry_points;
         /// Execute the log of a stopped service; `rescue` does this.
         #[command(hide = true)]
         Replay: entry_points;

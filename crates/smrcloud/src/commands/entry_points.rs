@@ -43,6 +43,11 @@ entry_point! {
     Replay: |arguments| smr_node::replay::run(arguments, &Applications::builtin())
 }
 
+entry_point! {
+    /// Passed on, so that `fuzz --against` calls a customer's program with the same arguments.
+    Compare: |arguments| smr_node::comparison::run(arguments, &Applications::builtin())
+}
+
 // The replica starts it with one end of a socket pair as standard input.
 entry_point! {
     /// Empty, except in builds for tests.

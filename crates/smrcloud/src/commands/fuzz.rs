@@ -1,5 +1,7 @@
 //! `smrcloud fuzz`: generates commands for a program, and reports the mistakes that would hit its service.
 
+mod against;
+
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -47,10 +49,17 @@ pub(crate) struct Fuzz {
     /// The folder for the script of each finding.
     #[arg(long, value_name = "FOLDER", default_value = ".")]
     out: PathBuf,
+    /// Generate nothing, but list the replies to recent commands of this service that the program changes.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["seconds", "commands", "seed", "script", "out"])]
+    against: Option<String>,
 }
 
 impl Fuzz {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        if let Some(name) = &self.against {
+            let no_description = || Trouble::new("--against needs a description, whose name ends in .toml");
+            return against::run(description_in(&self.program).ok_or_else(no_description)?, name, output);
+        }
         let examples: Vec<_> = self.script.iter().map(|path| histories_in(path)).collect::<Result<_, _>>()?;
         let (builds, mut report) = (Builds::of(&self.program, &[])?, Report::default());
         for (number, build) in (1..).zip(&builds.all) {

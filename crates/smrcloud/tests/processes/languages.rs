@@ -1,6 +1,7 @@
 //! Services whose application is written with an SDK.
 
 pub(super) mod confined;
+mod comparison;
 mod containers;
 mod releases;
 pub(super) mod sdk;

@@ -3,6 +3,7 @@
 
 mod calibration;
 mod confined;
+mod comparison;
 mod cores;
 mod distance;
 mod drill;
