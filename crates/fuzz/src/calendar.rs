@@ -26,7 +26,8 @@ pub(crate) enum Sighting {
     Time(u64),
     /// A date in a common form.
     Date(String),
-    /// The year, or the days, hours or minutes since 1970. Commands with large arguments compute such numbers.
+    /// The year, or the days, hours or minutes since 1970. Commands with large arguments compute such
+    /// numbers.
     Number(u64),
 }
 

@@ -250,7 +250,8 @@ mod tests {
 
     use super::*;
 
-    /// Fuzzes a program whose `redeem` needs an id from a reply and a word from its source. Returns its commands.
+    /// Fuzzes a program whose `redeem` needs an id from a reply and a word from its source. Returns its
+    /// commands.
     fn fuzzed(seed: u64) -> (Generator, Vec<Vec<u8>>) {
         let sources = Sources::of(r#""issue" "redeem" "GOLD" "tickets""#);
         let verbs = Verbs::new(None, b"", b"error: unknown".into(), &sources.words);

@@ -80,8 +80,8 @@ impl Lab<'_> {
         Ok(Verdict::Found(finding, last.into_iter().flatten().map(|call| call.verb()).collect()))
     }
 
-    /// Runs the history at another real and another agreed time. A random number disappears then, and a computed
-    /// one does not follow the clock.
+    /// Runs the history at another real and another agreed time. A random number disappears then, and a
+    /// computed one does not follow the clock.
     fn is_coincidence(&mut self, symptom: &Symptom) -> Result<bool, TrialError> {
         let Some(first) = &symptom.sighting else { return Ok(false) };
         let mut last = first.clone();

@@ -148,8 +148,8 @@ fn zone(name: &'static str, posix: &'static str) -> &'static str {
     if Path::new("/usr/share/zoneinfo").join(name).exists() { name } else { posix }
 }
 
-/// Runs `setup` in a new namespace, with `argument` as `$0`. An ordinary user is root for that, and has the own
-/// ids again afterwards; see unshare(1).
+/// Runs `setup` in a new namespace, with `argument` as `$0`. An ordinary user is root for that, and has the
+/// own ids again afterwards; see unshare(1).
 fn in_namespace(kind: &str, setup: &str, argument: OsString) -> Vec<OsString> {
     let (user, group, is_ordinary) = (geteuid().as_raw(), getegid().as_raw(), !geteuid().is_root());
     let back =

@@ -1,5 +1,6 @@
-//! Wallets, with a switch for mistakes that authors make: `wallets MISTAKE`. `examples/mistakes/README.md` lists
-//! them. The program parses its commands itself and has its own snapshot, so the fuzzer knows little about it.
+//! Wallets, with a switch for mistakes that authors make: `wallets MISTAKE`. `examples/mistakes/README.md`
+//! lists them. The program parses its commands itself and has its own snapshot, so the fuzzer knows little
+//! about it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::process::ExitCode;

@@ -1,6 +1,7 @@
 //! A replica as its trial sees it: a process that answers requests.
 
 use std::io::{self, BufRead, BufReader, Write};
+use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
@@ -28,7 +29,7 @@ pub(crate) enum Role {
     Spare(Schedule),
 }
 
-/// Dropping it kills its process.
+/// Dropping it ends its process.
 pub(crate) struct Replica {
     pub(crate) hello: Hello,
     /// The time of the earliest delayed command or end of a wait.
@@ -187,6 +188,10 @@ impl Replica {
 impl Drop for Replica {
     fn drop(&mut self) {
         Replica::close(std::slice::from_mut(self), Duration::ZERO);
+        // An idle process removes its files, and exits within a second.
+        if !self.is_busy && self.socket.get_ref().shutdown(Shutdown::Write).is_ok() {
+            let _ = self.process.wait();
+        }
         self.kill();
     }
 }

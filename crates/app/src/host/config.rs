@@ -12,10 +12,12 @@ pub struct HostConfig {
     /// Maximum number of operations without a report; the host refuses more. At least 1. A larger value needs
     /// memory for the commands of more slots.
     pub queue_slots_max: u32,
-    /// Maximum bytes of a reply. A longer one becomes [`CommandFault::ReplyTooLong`](super::CommandFault::ReplyTooLong).
+    /// Maximum bytes of a reply. A longer one becomes
+    /// [`CommandFault::ReplyTooLong`](super::CommandFault::ReplyTooLong).
     pub reply_bytes_max: u32,
     /// Maximum bytes of all replies of a slot. Beyond it, the largest ones become
-    /// [`CommandFault::CrowdedOut`](super::CommandFault::CrowdedOut). Each slot without a report may need this much memory.
+    /// [`CommandFault::CrowdedOut`](super::CommandFault::CrowdedOut). Each slot without a report may need
+    /// this much memory.
     pub slot_reply_bytes_max: u32,
 }
 

@@ -20,7 +20,8 @@ pub struct SlotWork {
     /// Whether due delayed commands start before these commands.
     pub timers: bool,
     /// Whether a fill marker follows the commands. It ends the scheduler's round, so that earlier commands do
-    /// not wait for later slots. A replica orders one when [`Scheduler::is_starving`](smr_uds::Scheduler::is_starving) has held for a while.
+    /// not wait for later slots. A replica orders one when
+    /// [`Scheduler::is_starving`](smr_uds::Scheduler::is_starving) has held for a while.
     pub fill: bool,
     /// What the log has decided about single commands.
     pub rulings: Rulings,

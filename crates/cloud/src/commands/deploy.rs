@@ -62,9 +62,9 @@ pub struct Deployed {
     pub descriptor: Descriptor,
     /// The number of the release that runs.
     pub release: Option<u32>,
-    /// A sentence for each part of the application's code that is installed, and no part of the release.
+    /// A sentence for each part of the code that stays installed, and for each objection of the fuzzer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub installed: Vec<String>,
+    pub program_warnings: Vec<String>,
     /// The containers with entries that the newly released program does not declare.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub undeclared: BTreeSet<String>,
@@ -101,7 +101,7 @@ impl Deployed {
             descriptor_file: service.descriptor(),
             descriptor: descriptor.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?,
             release: Programs::of(service).releases(&blueprint)?.kept.last().map(|last| last.number),
-            installed: Vec::new(),
+            program_warnings: Vec::new(),
             undeclared: BTreeSet::new(),
             left_out: BTreeSet::new(),
             unchanged: None,
@@ -126,7 +126,7 @@ impl Deployed {
                 one_line(container)
             )
         });
-        self.installed.iter().cloned().chain(undeclared).chain(disks).chain(endpoints).collect()
+        self.program_warnings.iter().cloned().chain(undeclared).chain(disks).chain(endpoints).collect()
     }
 
     /// A sentence for each part of the description that is not in force.
@@ -186,8 +186,15 @@ pub async fn deploy(
                 resume(&service, record, blueprint, options, &mut on_progress).await.renewing(outdated)
             }
             None => {
-                create(&service, blueprint, options, provider, &mut executor.installed, &mut on_progress)
-                    .await?
+                create(
+                    &service,
+                    blueprint,
+                    options,
+                    provider,
+                    &mut executor.program_warnings,
+                    &mut on_progress,
+                )
+                .await?
             }
         };
         let mut planner = Planner::new(Goal::Up(Box::new(startup)));
@@ -204,7 +211,7 @@ pub async fn deploy(
         deployed = deploying => deployed,
         () = interrupted => Err(DeployError::Interrupted),
     };
-    let Administrator { began, started, installed, mut undeclared, .. } = executor;
+    let Administrator { began, started, program_warnings, mut undeclared, .. } = executor;
     let error = match deployed {
         Ok(Shortfalls { left_out, unchanged, not_configured, pending }) => {
             // A full disk does not prevent a service from coming up.
@@ -220,7 +227,7 @@ pub async fn deploy(
             }
             let started = started.len();
             return Ok(Deployed {
-                installed,
+                program_warnings,
                 undeclared,
                 left_out,
                 unchanged,
@@ -273,13 +280,13 @@ async fn lock_in_turn(service: &ServiceDir, options: &DeployOptions) -> Result<L
     }
 }
 
-/// Stores the record, the administrator's key and the program of a new service. Adds warnings to `installed`.
+/// Stores the record, the administrator's key and the program of a new service. Fills `program_warnings`.
 async fn create(
     service: &ServiceDir,
     asked: &Blueprint,
     options: &DeployOptions,
     provider: &dyn Provider,
-    installed: &mut Vec<String>,
+    program_warnings: &mut Vec<String>,
     on_progress: &mut dyn FnMut(Progress),
 ) -> Result<Startup, DeployError> {
     protocol_of(&asked.protocol)?;
@@ -290,7 +297,7 @@ async fn create(
         Some(known) => (known.clone(), asked.clone()),
         None => {
             let Answer { name, atomicity, warnings } = described.ask().await?;
-            *installed = [warnings, described.fuzz(service.home(), asked, options).await?].concat();
+            *program_warnings = [warnings, described.fuzz(service.home(), asked, options).await?].concat();
             (name, if options.initial.is_none() { asked.for_new_service(atomicity) } else { asked.clone() })
         }
     };

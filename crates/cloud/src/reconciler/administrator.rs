@@ -53,8 +53,8 @@ pub(crate) struct Administrator<'a> {
     /// Time limit for each report of a replica.
     pub(crate) ask_timeout: Duration,
     pub(crate) started: Vec<Handle>,
-    /// A warning for each part of the described application that stays installed.
-    pub(crate) installed: Vec<String>,
+    /// The warnings of packing and fuzzing the described application.
+    pub(crate) program_warnings: Vec<String>,
     /// The containers with entries that the program of the last rehearsal does not declare.
     pub(crate) undeclared: BTreeSet<String>,
     /// The ports that new replicas of this machine got.
@@ -187,7 +187,7 @@ impl<'a> Administrator<'a> {
             began,
             ask_timeout: ASK_TIMEOUT,
             started,
-            installed: Vec::new(),
+            program_warnings: Vec::new(),
             undeclared: BTreeSet::new(),
             ports: BTreeMap::new(),
             is_releasing,

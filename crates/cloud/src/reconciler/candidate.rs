@@ -13,14 +13,14 @@ impl Administrator<'_> {
     pub(crate) async fn copy_program(&mut self, asked: &Blueprint) -> Result<Builds, DeployError> {
         let described = Described::of(self.service, asked, self.options).await?;
         let Answer { name, warnings, .. } = described.ask().await?;
-        self.installed = warnings;
+        self.program_warnings = warnings;
         match self.service.genesis().filter(|genesis| genesis.application != name) {
             Some(genesis) => {
                 let differences = vec![format!("application is {}, not {name}", genesis.application)];
                 Err(DeployError::Another { name: asked.name.clone(), differences })
             }
             None => {
-                self.installed.extend(described.fuzz(self.service.home(), asked, self.options).await?);
+                self.program_warnings.extend(described.fuzz(self.service.home(), asked, self.options).await?);
                 described.keep(&Programs::of(self.service), &name).await
             }
         }

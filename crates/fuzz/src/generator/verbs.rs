@@ -1,5 +1,5 @@
-//! The verbs of a program. Most are declared. If a program parses commands itself, they come from the usages in
-//! its help, and from probing the words of its help and its files.
+//! The verbs of a program. Most are declared. If a program parses commands itself, they come from the usages
+//! in its help, and from probing the words of its help and its files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,7 +110,8 @@ impl Verbs {
         Some(command_of(&word, &vec![b"1".to_vec(); count]))
     }
 
-    /// Counts a command with this many arguments. Returns its parameters, unless the program has no such verb.
+    /// Counts a command with this many arguments. Returns its parameters, unless the program has no such
+    /// verb.
     pub(super) fn observe(
         &mut self,
         name: &str,

@@ -1,5 +1,5 @@
-//! The stub of the conformance kit, with the arguments `typed` and `releases`. `sdk/conformance/README.md` says
-//! what each command does.
+//! The stub of the conformance kit, with the arguments `typed` and `releases`. `sdk/conformance/README.md`
+//! says what each command does.
 
 mod releases;
 mod typed;

@@ -1,7 +1,7 @@
 //! Services whose application is written with an SDK.
 
-pub(super) mod confined;
 mod comparison;
+pub(super) mod confined;
 mod containers;
 mod releases;
 pub(super) mod sdk;

@@ -2,8 +2,8 @@
 //! types on a host of its own.
 
 mod calibration;
-mod confined;
 mod comparison;
+mod confined;
 mod cores;
 mod distance;
 mod drill;

@@ -1,4 +1,5 @@
-//! Continues a trial with another version of its program, by the [steps](smr_app::host::release) of a service.
+//! Continues a trial with another version of its program, by the [steps](smr_app::host::release) of a
+//! service.
 
 use smr_app::state::Chunk;
 
@@ -10,8 +11,8 @@ use crate::program::Program;
 use crate::replica::{Replica, Role};
 
 impl Trial {
-    /// Takes a checkpoint, and continues with `program` in new processes. The inner error says why the release
-    /// is refused; the current program stays then.
+    /// Takes a checkpoint, and continues with `program` in new processes. The inner error says why the
+    /// release is refused; the current program stays then.
     ///
     /// # Errors
     /// [`TrialError`].

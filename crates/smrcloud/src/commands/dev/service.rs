@@ -124,7 +124,7 @@ impl Service {
                 events.show(&Event::Repair { text: &deployment_words::of_event(&event) });
             }
         };
-        // A supervision also ends when another command has replaced the replica, as `rollback` does.
+        // A supervision also ends when other commands have stopped the service and started it again.
         while self.record().is_some_and(|record| !record.stopped) {
             Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new()).run(&mut on_event).await;
         }
