@@ -173,11 +173,4 @@ mod tests {
         assert_eq!(counts("1", &now).drifted(&recorded), ["gain", "loss", "new", "gone"]);
         assert_eq!(counts("2", &now).drifted(&recorded), ["gain", "new", "gone"]);
     }
-
-    /// `.ci/run` uses this, because `cargo xtask` would build its dependencies with other features.
-    #[test]
-    #[ignore = "needs valgrind; .ci/run runs it"]
-    fn hot_paths_take_the_recorded_instructions() {
-        assert_eq!(run(), ExitCode::SUCCESS);
-    }
 }
