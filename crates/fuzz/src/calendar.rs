@@ -11,12 +11,16 @@ pub(crate) const DAY_MS: u64 = 86_400_000;
 /// A program may add a period to the time, such as a month until an expiry.
 const NEAR_DAYS: u64 = 400;
 
+/// Today, and the days that programs commonly compute from it. Other dates may be constants.
+const PERIODS_DAYS: [i64; 8] = [0, -1, 1, 7, 14, 30, 90, 365];
+
 /// Bytes of a reply or value that are searched.
 const SEARCHED_BYTES_MAX: usize = 1024;
 
 pub(crate) struct Calendar {
     now_s: u64,
-    year: u64,
+    /// Year, month and day for each of [`PERIODS_DAYS`].
+    dates: [[u64; 3]; 8],
 }
 
 /// A value that may stem from the machine's clock.
@@ -26,15 +30,17 @@ pub(crate) enum Sighting {
     Time(u64),
     /// A date in a common form.
     Date(String),
-    /// The year, or the days, hours or minutes since 1970. Commands with large arguments compute such
-    /// numbers.
+    /// The year, or the time in whole days, hours or minutes.
     Number(u64),
 }
 
 impl Calendar {
     pub(crate) fn at(now_s: u64) -> Calendar {
-        let today = humantime::format_rfc3339(UNIX_EPOCH + Duration::from_secs(now_s)).to_string();
-        Calendar { now_s, year: today[..4].parse().expect("a date begins with its year") }
+        let date = |days: i64| {
+            let time = UNIX_EPOCH + Duration::from_secs(now_s.saturating_add_signed(days * 86_400));
+            date_in(&humantime::format_rfc3339(time).to_string()[..10]).expect("the text begins with a date")
+        };
+        Calendar { now_s, dates: PERIODS_DAYS.map(date) }
     }
 
     pub(crate) fn search(&self, bytes: &[u8]) -> Option<Sighting> {
@@ -42,7 +48,11 @@ impl Calendar {
         let runs = bytes.split(|byte| !(byte.is_ascii_digit() || b"-./".contains(byte)));
         let runs: Vec<&str> =
             runs.filter(|run| run.len() >= 4).filter_map(|run| str::from_utf8(run).ok()).collect();
-        let mut numbers: Vec<u64> = runs.iter().flat_map(|run| parts(run)).collect();
+        let mut numbers: Vec<u64> = runs
+            .iter()
+            .filter(|run| run.len() == 8 || date_in(run).is_none())
+            .flat_map(|run| parts(run))
+            .collect();
         // Rust programs store numbers in binary.
         if bytes.contains(&0) {
             numbers.extend(
@@ -51,18 +61,18 @@ impl Calendar {
         }
         let is_near = |seconds: u64| seconds.abs_diff(self.now_s) < NEAR_DAYS * DAY_MS / 1000;
         let time = numbers.iter().find(|number| is_near(**number) || is_near(**number / 1000));
-        let date = runs.iter().find(|run| self.is_date(run)).map(|run| Sighting::Date((*run).to_owned()));
-        let coarse = [self.year, self.now_s / 86_400, self.now_s / 3600, self.now_s / 60];
-        let number = coarse.into_iter().find(|it| numbers.contains(it) && !numbers.contains(&(it - 1)));
+        let is_listed = |[year, one, other]: [u64; 3]| {
+            self.dates.contains(&[year, one, other]) || self.dates.contains(&[year, other, one])
+        };
+        let date = runs
+            .iter()
+            .find(|run| date_in(run).is_some_and(is_listed))
+            .map(|run| Sighting::Date((*run).to_owned()));
+        let rounded =
+            [86_400, 3600, 60].into_iter().flat_map(|unit| [self.now_s / unit, self.now_s / unit * unit]);
+        let number =
+            rounded.chain([self.dates[0][0]]).find(|it| numbers.contains(it) && !numbers.contains(&(it - 1)));
         date.or(number.map(Sighting::Number)).or(time.copied().map(Sighting::Time))
-    }
-
-    fn is_date(&self, run: &str) -> bool {
-        match parts(run).collect::<Vec<_>>()[..] {
-            [year, 1..=12, 1..=31, ..] | [1..=31, 1..=31, year] => year.abs_diff(self.year) <= 1,
-            [packed, ..] => packed / 10_000 == self.year && (101..=1231).contains(&(packed % 10_000)),
-            [] => false,
-        }
     }
 }
 
@@ -72,6 +82,17 @@ impl Sighting {
             Sighting::Date(date) => date.clone(),
             Sighting::Time(number) | Sighting::Number(number) => number.to_string(),
         }
+    }
+}
+
+/// The year, and then month and day in either order.
+fn date_in(run: &str) -> Option<[u64; 3]> {
+    match parts(run).collect::<Vec<_>>()[..] {
+        [year @ 1000..=9999, one @ 1..=12, other @ 1..=31, ..] | [one @ 1..=31, other @ 1..=31, year] => {
+            Some([year, one, other])
+        }
+        [packed @ 10_000_000..=99_999_999, ..] => Some([packed / 10_000, packed / 100 % 100, packed % 100]),
+        _ => None,
     }
 }
 
@@ -90,7 +111,7 @@ mod tests {
         assert_eq!(seen(b"until 1800003600.5").unwrap(), "1800003600");
         assert_eq!(seen(b"INV-2027-1").unwrap(), "2027");
         assert_eq!(seen(&1_800_000_001_u64.to_le_bytes()).unwrap(), "1800000001");
-        for other in ["2091-03-04", "[2026,2027,2028]", "2147483647", &START_MS.to_string()] {
+        for other in ["2091-03-04", "2027-12-24", "[2026,2027,2028]", "2147483647", &START_MS.to_string()] {
             assert_eq!(seen(other.as_bytes()), None, "{other}");
         }
     }

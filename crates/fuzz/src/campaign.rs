@@ -187,8 +187,11 @@ impl Campaign<'_> {
     }
 
     fn cut_short(mut self) -> Report {
-        if let Some(call) = self.lab.history.last().and_then(|step| step.calls().last()) {
-            let message = format!("the time was up at {}", shown(&call.command));
+        let waited_s = self.lab.step_began.elapsed().as_secs();
+        if let Some(call) =
+            self.lab.history.last().and_then(|step| step.calls().last()).filter(|_| waited_s > 0)
+        {
+            let message = format!("{} had run for {waited_s} s when the time was up", shown(&call.command));
             self.warnings.add(WarningKind::Incomplete, &call.verb(), &message);
         }
         Report { is_cut_short: true, ..self.finish() }

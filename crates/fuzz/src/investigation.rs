@@ -1,5 +1,6 @@
 //! Turns a symptom into a finding: repeats it in new processes, shrinks its history, and names a cause.
 
+use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use smr_trial::{Printed, TrialError};
@@ -69,12 +70,13 @@ impl Lab<'_> {
         if self.is_coincidence(&symptom)? {
             return Ok(Verdict::Coincidence);
         }
-        // Other symptoms may stem from memory of earlier histories, which no service has.
-        let is_certain = symptom.kind == Kind::Differs && self.are_peers;
         let finding = match self.reduce(&mut symptom, earlier) {
             Ok(true) => self.confirmed(&symptom),
-            Ok(false) if !is_certain => return Ok(Verdict::Unrepeated),
-            Ok(false) | Err(_) => finding(&symptom),
+            // Other symptoms may stem from memory of earlier histories, or from a busy machine.
+            Ok(false) if symptom.kind != Kind::Differs => return Ok(Verdict::Unrepeated),
+            Ok(false) => finding(&symptom),
+            Err(TrialError::Deadline) if !self.subject.is_cancelled() => finding(&symptom),
+            Err(error) => return Err(error),
         };
         let last = symptom.history.iter().map(Step::calls).rfind(|calls| !calls.is_empty());
         Ok(Verdict::Found(finding, last.into_iter().flatten().map(|call| call.verb()).collect()))
@@ -99,10 +101,14 @@ impl Lab<'_> {
                 (Sighting::Time(before), Sighting::Time(now)) => {
                     now > before && now - before < before / 1_000_000
                 }
+                (Sighting::Number(before), Sighting::Number(now) | Sighting::Time(now))
+                | (Sighting::Time(before), Sighting::Number(now)) => now >= before,
                 _ => next == first,
             };
             let Some(next) = again.and_then(|again| again.sighting).filter(follows) else {
-                self.timeless.extend(calls(&symptom.history).next_back().map(|call| call.verb()));
+                self.timeless.extend(
+                    calls(&symptom.history).next_back().map(|call| (call.verb(), discriminant(first))),
+                );
                 return Ok(true);
             };
             last = next;

@@ -1,7 +1,9 @@
 //! Runs histories on a trial, and checks each step.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::mem::{Discriminant, discriminant};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use smr_app::declared::fault_in;
@@ -27,6 +29,9 @@ const MEMORY_BYTES_MAX: u64 = 2 << 30;
 /// A verb that no program has.
 pub(crate) const NO_VERB: &str = "xyzzy";
 
+/// The refusal of a host whose program has only declared commands.
+pub(crate) const ONLY_DECLARED: &str = "error: unknown command; there are: ";
+
 /// A program to fuzz.
 #[derive(Clone, Debug)]
 pub struct Subject {
@@ -34,6 +39,26 @@ pub struct Subject {
     pub command: Vec<OsString>,
     /// What its files reveal.
     pub sources: Sources,
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl Subject {
+    /// A program that is not cancelled.
+    #[must_use]
+    pub fn new(command: Vec<OsString>, sources: Sources) -> Subject {
+        Subject { command, sources, is_cancelled: Arc::default() }
+    }
+
+    /// Cuts the run on this value or a clone of it short, at its next step.
+    pub fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether [`Subject::cancel`] was called.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
 }
 
 /// A sign of a mistake, with the history that has led to it.
@@ -60,11 +85,11 @@ pub(crate) struct Lab<'a> {
     pub(crate) limits: Limits,
     pub(crate) printed: Printed,
     /// The verbs whose output has only looked like the real time.
-    pub(crate) timeless: BTreeSet<String>,
+    pub(crate) timeless: Vec<(String, Discriminant<Sighting>)>,
     /// The steps since [`Lab::begin`].
     pub(crate) history: History,
-    /// Whether both processes have executed the same commands since their start.
-    pub(crate) are_peers: bool,
+    /// When the last of them began.
+    pub(crate) step_began: Instant,
     /// As [`Trial::has_process`].
     pub(crate) starts_slowly: bool,
     trial: Option<Trial>,
@@ -86,9 +111,9 @@ impl Lab<'_> {
             varied: Condition::ALL.into_iter().filter(|condition| machines.can_vary(*condition)).collect(),
             limits: Limits { deadline, answer_timeout: ANSWER_TIMEOUT, memory_bytes_max: MEMORY_BYTES_MAX },
             printed,
-            timeless: BTreeSet::new(),
+            timeless: Vec::new(),
             history: Vec::new(),
-            are_peers: true,
+            step_began: Instant::now(),
             starts_slowly: false,
             trial: None,
             machines,
@@ -117,13 +142,21 @@ impl Lab<'_> {
 
     fn find_invariants(&mut self) -> Result<Vec<String>, TrialError> {
         let listed = self.ask(CHECKER, invariants::LIST)?;
-        if !is_error(&listed) {
-            return Ok(String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect());
-        }
-        let mut found = Vec::new();
-        for verb in self.subject.sources.words.iter().filter(|word| word.starts_with(invariants::PREFIX)) {
-            let reply = self.ask(CHECKER, verb.as_bytes())?;
-            found.extend((!is_error(&reply)).then(|| verb.clone()));
+        let is_one = |verb: &&str| verb.starts_with(invariants::PREFIX);
+        let mut found: Vec<String> =
+            String::from_utf8_lossy(&listed).lines().filter(is_one).map(str::to_owned).collect();
+        // A program that parses commands itself answers an invariant otherwise than an unknown verb.
+        for verb in self.subject.sources.words.iter().map(String::as_str).filter(is_one) {
+            let mut reply = |verb: &str| {
+                self.ask(CHECKER, verb.as_bytes()).map(|it| String::from_utf8_lossy(&it).replace(verb, ""))
+            };
+            let unknown = reply(NO_VERB)?.replace(verb, "");
+            if !found.iter().any(|known| known == verb)
+                && !unknown.starts_with(ONLY_DECLARED)
+                && reply(verb)? != unknown
+            {
+                found.push(verb.to_owned());
+            }
         }
         Ok(found)
     }
@@ -158,7 +191,7 @@ impl Lab<'_> {
                 printed: self.printed,
                 fuzzing,
             })?;
-            (self.starts_slowly, self.are_peers, self.trial) = (trial.has_process(), true, Some(trial));
+            (self.starts_slowly, self.trial) = (trial.has_process(), Some(trial));
         }
         Ok(())
     }
@@ -176,7 +209,7 @@ impl Lab<'_> {
     /// Adds a step to the history.
     pub(crate) fn step(&mut self, step: Step) -> Result<Tried, Stop> {
         self.check_deadline().map_err(Stop::Trial)?;
-        self.are_peers &= !step.replaces_a_process();
+        self.step_began = Instant::now();
         let snapshot = self.trial().own_snapshot().map(<[_]>::to_vec);
         let tried = perform(self.trial(), &step);
         self.history.push(step);
@@ -214,7 +247,11 @@ impl Lab<'_> {
     }
 
     fn check_deadline(&self) -> Result<(), TrialError> {
-        if Instant::now() < self.limits.deadline { Ok(()) } else { Err(TrialError::Deadline) }
+        if Instant::now() < self.limits.deadline && !self.subject.is_cancelled() {
+            Ok(())
+        } else {
+            Err(TrialError::Deadline)
+        }
     }
 
     fn check_invariants(&mut self) -> Result<(), Stop> {
@@ -263,26 +300,32 @@ impl Lab<'_> {
 
     /// The real time in the output of the last step, unless the commands or the program's files explain it.
     fn sighting(&self, tried: &Tried) -> Option<Sighting> {
-        calls(&self.history).next_back().filter(|call| !self.timeless.contains(&call.verb()))?;
+        let verb = calls(&self.history).next_back()?.verb();
         let calendar = Calendar::at(UNIX_EPOCH.elapsed().ok()?.as_secs());
         let replies = tried.outcomes.iter().flatten().chain(&tried.woken).filter_map(answer);
         let written =
             tried.writes.iter().flat_map(|(_, it)| [&it.key[..], it.value.as_deref().unwrap_or_default()]);
         let snapshot = self.trial.as_ref()?.own_snapshot().into_iter().flatten().map(AsRef::as_ref);
         let mut sightings = replies.chain(written).chain(snapshot).filter_map(|bytes| calendar.search(bytes));
-        let sighting = sightings.next()?;
-        let numbers = &self.subject.sources.numbers;
-        let is_given = |call: &Call| {
-            call.command.windows(3).any(|bytes| bytes.iter().all(u8::is_ascii_digit))
-                || call.command.len() > 100
+        sightings.find(|it| !self.timeless.contains(&(verb.clone(), discriminant(it))) && !self.explains(it))
+    }
+
+    fn explains(&self, sighting: &Sighting) -> bool {
+        let (Sources { numbers, text, .. }, mut calls) = (&self.subject.sources, calls(&self.history));
+        let is_large = |call: &Call| {
+            call.command.len() > 100
+                || call.command.windows(3).any(|bytes| bytes.iter().all(u8::is_ascii_digit))
         };
-        let is_constant = |number: &i64| *number > 999 && sighting.text().contains(&number.to_string());
-        let is_explained = match sighting {
-            Sighting::Time(_) => false,
-            Sighting::Number(_) if numbers.is_empty() => true,
-            _ => calls(&self.history).any(is_given) || numbers.iter().any(is_constant),
-        };
-        (!is_explained).then_some(sighting)
+        match sighting {
+            Sighting::Time(_) | Sighting::Number(10_000_000..) => false,
+            Sighting::Date(date) => {
+                text.contains(date) || calls.any(|call| String::from_utf8_lossy(&call.command).contains(date))
+            }
+            // Commands with large arguments compute such numbers.
+            Sighting::Number(number) => {
+                text.is_empty() || numbers.contains(&number.cast_signed()) || calls.any(is_large)
+            }
+        }
     }
 }
 

@@ -134,7 +134,7 @@ impl Shrinker<'_> {
             let plain: [&[u8]; 6] = [b"a", b"b", b"c", b"1", b"2", &word[..word.len() / 2]];
             for simpler in plain.into_iter().take_while(|simpler| *simpler != word && !simpler.is_empty()) {
                 let replace = |words: &mut Vec<Vec<u8>>| {
-                    words.iter_mut().filter(|it| **it == word).for_each(|it| *it = simpler.into())
+                    words.iter_mut().filter(|it| **it == word).for_each(|it| *it = simpler.into());
                 };
                 if self.try_changing(|call| call.change_arguments(replace)) {
                     break;

@@ -33,7 +33,7 @@ pub struct Sources {
     pub(crate) numbers: Vec<i64>,
     /// The environment variables that it seems to read.
     pub(crate) variables: Vec<String>,
-    text: String,
+    pub(crate) text: String,
 }
 
 impl Sources {
@@ -66,6 +66,7 @@ impl Sources {
             word.starts_with(char::is_uppercase)
                 && word.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
         };
+        let code = text.lines().filter(|line| !line.trim_start().starts_with(['#', '/', '*']));
         let after_env =
             text.lines().filter_map(|line| Some(line.split_once("env").or(line.split_once("Env"))?.1));
         Sources {
@@ -73,7 +74,7 @@ impl Sources {
             words: distinct(
                 text.lines().flat_map(literals).map(str::trim).filter(is_word).map(str::to_owned),
             ),
-            numbers: distinct(names(text).filter_map(|name| name.replace('_', "").parse().ok())),
+            numbers: distinct(code.flat_map(names).filter_map(|name| name.replace('_', "").parse().ok())),
             variables: distinct(
                 after_env.filter_map(|rest| names(rest).find(is_variable)).map(str::to_owned),
             ),

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
-use smr_fuzz::{Budget, Campaign, Report, Sources, Subject};
+use smr_fuzz::{Budget, Campaign, Report, Sources, Subject, WarningKind};
+use smr_node::program::digest;
 use smr_plan::{Application, Blueprint, Fuzzing};
 
 use super::described::Described;
@@ -53,7 +54,7 @@ impl Subjects {
 }
 
 impl Described {
-    /// Returns the warnings. A program that has run the service before is not fuzzed.
+    /// Returns the warnings. Only a required run covers the program that the service has already.
     pub(crate) async fn fuzz(
         &self,
         home: &Path,
@@ -69,12 +70,15 @@ impl Described {
         let (mut warnings, wanted) = (Vec::new(), blueprint.fuzz);
         let time =
             if wanted == Fuzzing::Required { REQUIRED_TIME } else { TIME.div_f64(self.files.len() as f64) };
-        for (build, file) in self.files.iter().enumerate().filter(|(_, file)| !self.current.contains(file)) {
+        let is_wanted = |(_, file): &(_, &PathBuf)| wanted == Fuzzing::Required || !self.is_current(file);
+        for (build, file) in self.files.iter().enumerate().filter(is_wanted) {
             let subject = self.subject(build, blueprint, &options.base);
-            let run = Run { subject, file: file.clone(), dir: home.join(VERDICTS_DIR), wanted, time };
+            let _cancels = CancelOnDrop(subject.clone());
+            let run = Run { subject, file: file.clone(), dir: home.join(VERDICTS_DIR), time };
             let report = tokio::task::spawn_blocking(move || run.report()).await;
             warnings.extend(objections(
                 &self.shown(build),
+                wanted,
                 report.unwrap_or_else(|panic| Err(panic.to_string())),
             ));
         }
@@ -84,6 +88,15 @@ impl Described {
             }
             _ => Ok(warnings),
         }
+    }
+
+    /// A pack is not written again, and the copy of another program is named by its digest.
+    fn is_current(&self, file: &PathBuf) -> bool {
+        let is_copied = || {
+            digest(file)
+                .is_ok_and(|digest| self.current.iter().any(|copy| copy.ends_with(digest.to_string())))
+        };
+        self.current.contains(file) || (self.packing.is_none() && !self.current.is_empty() && is_copied())
     }
 
     fn subject(&self, build: usize, blueprint: &Blueprint, base: &Path) -> Subject {
@@ -99,7 +112,16 @@ impl Described {
             Application::Program(path) => Sources::read(base, [path]),
             _ => Sources::read(base, ["."]),
         };
-        Subject { command, sources }
+        Subject::new(command, sources)
+    }
+}
+
+/// An interrupted command would wait for the thread of its run.
+struct CancelOnDrop(Subject);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
     }
 }
 
@@ -107,20 +129,17 @@ struct Run {
     subject: Subject,
     file: PathBuf,
     dir: PathBuf,
-    wanted: Fuzzing,
     time: Duration,
 }
 
 impl Run {
     /// A verdict that cannot be stored only costs the next command its time again.
     fn report(self) -> Result<Report, String> {
-        let digest = Pack::open(&self.file)
-            .and_then(|pack| pack.contents())
-            .or_else(|_| smr_node::program::digest(&self.file));
+        let digest = Pack::open(&self.file).and_then(|pack| pack.contents()).or_else(|_| digest(&self.file));
         let digest = digest.map_err(|error| error.to_string())?;
         let verdict = self.dir.join(format!("{digest}-{}.json", env!("CARGO_PKG_VERSION")));
         let stored = fs::read(&verdict).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        if let Some(report) = stored.filter(|report| self.wanted != Fuzzing::Required || is_final(report)) {
+        if let Some(report) = stored {
             return Ok(report);
         }
         let budget = Budget { commands: COMMANDS, time: self.time, grace: Duration::ZERO };
@@ -128,7 +147,10 @@ impl Run {
             Campaign::start(&self.subject, 1, budget).and_then(|campaign| campaign.run(&[], &mut |_| ()));
         let mut report = report.map_err(|error| error.to_string())?;
         report.findings.iter_mut().for_each(|finding| drop(finding.save(&self.dir)));
-        let _ = fs::create_dir_all(&self.dir).and_then(|()| fs::write(verdict, serde_json::to_vec(&report)?));
+        if is_final(&report) && !self.subject.is_cancelled() {
+            let _ =
+                fs::create_dir_all(&self.dir).and_then(|()| fs::write(verdict, serde_json::to_vec(&report)?));
+        }
         Ok(report)
     }
 }
@@ -142,38 +164,58 @@ fn is_final(report: &Report) -> bool {
 }
 
 /// A text for each reason not to ship `program`.
-fn objections(program: &str, report: Result<Report, String>) -> Vec<String> {
+fn objections(program: &str, wanted: Fuzzing, report: Result<Report, String>) -> Vec<String> {
+    let report = match report {
+        Ok(report) => report,
+        Err(why) => return vec![format!("{program} could not be fuzzed on this machine: {why}")],
+    };
     let more = "`smrcloud fuzz DESCRIPTION` takes more time";
-    match report {
-        Err(why) => vec![format!("{program} could not be fuzzed on this machine: {why}")],
-        Ok(report) if report.findings.is_empty() && !is_final(&report) => {
-            vec![format!(
-                "fuzzing {program} ran out of time at command {} of {COMMANDS}; {more}",
-                report.commands
-            )]
-        }
-        Ok(report) => Vec::from_iter(report.findings.iter().map(|finding| {
-            let next = match finding.file.as_ref().filter(|_| finding.repeats) {
-                Some(file) => format!("`smrcloud try --script {} DESCRIPTION` repeats it", file.display()),
-                None => format!("{more}, and writes a script for it"),
-            };
-            format!("fuzzing {program}: {finding}\n{next}.")
-        })),
+    if report.findings.is_empty() {
+        return Vec::from_iter(gap(&report, wanted).map(|gap| format!("fuzzing {program}: {gap}; {more}")));
+    }
+    Vec::from_iter(report.findings.iter().map(|finding| {
+        let next = match finding.file.as_ref().filter(|_| finding.repeats) {
+            Some(file) => format!("`smrcloud try --script {} DESCRIPTION` repeats it", file.display()),
+            None => format!("{more}, and writes a script for it"),
+        };
+        format!("fuzzing {program}: {finding}\n{next}.")
+    }))
+}
+
+/// Why a run without a finding has shown too little.
+fn gap(report: &Report, wanted: Fuzzing) -> Option<String> {
+    let unfinished =
+        report.warnings.iter().find(|it| it.kind == WarningKind::Incomplete && !it.verb.is_empty());
+    if let Some(command) = unfinished {
+        Some(command.message.clone())
+    } else if report.verbs.values().all(|tally| tally.succeeded == 0) {
+        Some(format!("none of {} commands succeeded", report.commands))
+    } else {
+        (wanted == Fuzzing::Required && !is_final(report))
+            .then(|| format!("the time was up at command {} of {COMMANDS}", report.commands))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use smr_fuzz::Tally;
+
     use super::*;
 
     #[test]
-    fn only_a_run_that_has_finished_has_no_objection() {
-        let count = |commands, is_cut_short| {
-            objections("p", Ok(Report { commands, is_cut_short, ..Report::default() })).len()
+    fn a_run_needs_a_command_that_succeeds_and_a_required_one_has_to_finish() {
+        let passes = |commands, succeeded| {
+            let verbs = [("put".to_owned(), Tally { commands, succeeded })].into();
+            let report = Report { commands, verbs, ..Report::default() };
+            [Fuzzing::Warn, Fuzzing::Required]
+                .map(|wanted| objections("p", wanted, Ok(report.clone())).is_empty())
         };
-        assert_eq!([count(COMMANDS, false), count(COMMANDS, true), count(7, false)], [0, 1, 1]);
         assert_eq!(
-            objections("p", Err("no python".into())),
+            [passes(COMMANDS, 1), passes(7, 1), passes(COMMANDS, 0)],
+            [[true, true], [true, false], [false, false]]
+        );
+        assert_eq!(
+            objections("p", Fuzzing::Warn, Err("no python".into())),
             ["p could not be fuzzed on this machine: no python"]
         );
     }

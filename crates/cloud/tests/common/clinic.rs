@@ -165,7 +165,7 @@ impl Site {
 /// The plan for a service whose description has this line in `[application]`.
 pub(crate) fn blueprint(against: &str, application: &str) -> Blueprint {
     let text = format!(
-        "name = \"clinic\"\n[application]\n{application}\n[wish]\nfaults = 1\nagainst = \"{against}\"\n\
+        "name = \"clinic\"\n[application]\n{application}\nfuzz = 'off'\n[wish]\nfaults = 1\nagainst = \"{against}\"\n\
          durability = \"disk\"\n"
     );
     let fact = |name, model, per_fault| Profile {

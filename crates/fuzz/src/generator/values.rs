@@ -410,7 +410,7 @@ fn collect(name: &str, value: &Value, named: &mut Named) {
     match value {
         _ if named.len() >= REMEMBERED_MAX => {}
         Value::Object(fields) => {
-            fields.iter().for_each(|(field, value)| collect(&field.to_lowercase(), value, named))
+            fields.iter().for_each(|(field, value)| collect(&field.to_lowercase(), value, named));
         }
         Value::Array(items) => items.iter().take(6).for_each(|item| collect(name, item, named)),
         Value::String(text) => named.push((name.to_owned(), text.clone())),

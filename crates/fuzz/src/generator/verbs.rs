@@ -9,7 +9,7 @@ use smr_app::CommandOutcome;
 use smr_commands::{Argument, Catalog, Listed, arguments_of};
 
 use crate::history::{command_of, tokens};
-use crate::lab::{NO_VERB, answer, success};
+use crate::lab::{NO_VERB, ONLY_DECLARED, answer, success};
 use crate::report::Tally;
 use crate::sources::distinct;
 
@@ -20,9 +20,6 @@ const PROBED_MAX: usize = 200;
 
 /// Most arguments of a probe.
 const ARGUMENTS_MAX: usize = 4;
-
-/// The refusal of a host whose program has only declared commands.
-const ONLY_DECLARED: &[u8] = b"error: unknown command; there are: ";
 
 pub(crate) struct Verbs {
     pub(super) known: BTreeMap<String, Verb>,
@@ -58,7 +55,7 @@ pub(super) struct Parameter {
 impl Verbs {
     /// `help` and `unknown` are the replies to `help` and to [`NO_VERB`].
     pub(crate) fn new(catalog: Option<Catalog>, help: &[u8], unknown: Vec<u8>, words: &[String]) -> Verbs {
-        let takes_others = catalog.is_none() || !unknown.starts_with(ONLY_DECLARED);
+        let takes_others = catalog.is_none() || !unknown.starts_with(ONLY_DECLARED.as_bytes());
         let Catalog { commands, schemas } = catalog.unwrap_or_default();
         let known =
             commands.into_iter().map(|(name, listed)| (name, Verb::with(declared(&listed)))).collect();
@@ -88,9 +85,9 @@ impl Verbs {
         candidates.extend(words.iter().map(String::as_str).chain(COMMON.split(' ')));
         let new =
             distinct(candidates.into_iter().filter(|word| is_verb(word) && !self.known.contains_key(*word)));
-        for count in (0..=ARGUMENTS_MAX).rev() {
-            self.probes.extend(new.iter().take(PROBED_MAX).rev().map(|word| ((*word).to_owned(), count)));
-        }
+        let probes = |word: &&str| std::iter::repeat((*word).to_owned()).zip(0..=ARGUMENTS_MAX);
+        self.probes = new.iter().take(PROBED_MAX).flat_map(probes).collect();
+        self.probes.reverse();
         self.candidates = new.into_iter().map(str::to_owned).collect();
     }
 

@@ -62,6 +62,7 @@ impl Fuzz {
         }
         let examples: Vec<_> = self.script.iter().map(|path| histories_in(path)).collect::<Result<_, _>>()?;
         let (builds, mut report) = (Builds::of(&self.program, &[])?, Report::default());
+        builds.cancel_at_signals();
         for (number, build) in (1..).zip(&builds.all) {
             if builds.all.len() > 1 {
                 output.progress(&format!("build {number} of {}", builds.all.len()))?;
@@ -101,6 +102,9 @@ impl Fuzz {
         let report =
             Campaign::start(subject, self.seed, budget).and_then(|it| it.run(examples, &mut on_news));
         bar.finish_and_clear();
+        if subject.is_cancelled() && report.iter().all(|report| report.findings.is_empty()) {
+            return Err(Trouble::new(format!("interrupted after {} commands", bar.position())));
+        }
         report.map_err(Trouble::new)
     }
 

@@ -42,12 +42,23 @@ impl Builds {
         Ok(Builds { all: packs.all.clone(), _packs: Some((packs, scratch)) })
     }
 
+    /// Ctrl-C ends the fuzzer's runs instead of this process, which can then remove the packs.
+    pub(super) fn cancel_at_signals(&self) {
+        let all = self.all.clone();
+        std::thread::spawn(move || {
+            if let Ok(runtime) = services::runtime() {
+                runtime.block_on(async { services::Stop::listen().asked().await });
+                all.iter().for_each(Subject::cancel);
+            }
+        });
+    }
+
     fn served(flags: &[&str], words: &[OsString], sources: Sources) -> Result<Builds, Trouble> {
         let this = std::env::current_exe()
             .map_err(|error| Trouble::new(format!("cannot find this program: {error}")))?;
         let verb = [&["trial-replica"], flags, &["--"]].concat().into_iter().map(OsString::from);
         let command = [this.into()].into_iter().chain(verb).chain(words.iter().cloned()).collect();
-        Ok(Builds { all: vec![Subject { command, sources }], _packs: None })
+        Ok(Builds { all: vec![Subject::new(command, sources)], _packs: None })
     }
 }
 

@@ -17,7 +17,7 @@ use smr_plan::words::{WIDTH, wrap};
 use smr_serial::Anomaly;
 use smr_trial::{Printed, Program, Trial};
 
-use super::subject::Builds;
+use super::subject::{Builds, description_in};
 use crate::arguments::size;
 use crate::input;
 use crate::output::{Output, Trouble};
@@ -57,14 +57,24 @@ pub(crate) struct Try {
 
 impl Try {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let mut cases = Vec::new();
+        let mut scripts = Vec::new();
         for path in &self.script {
-            cases.extend(cases_of(scripts_in(path), path)?);
+            scripts.extend(scripts_in(path)?);
+        }
+        let fuzzed: Vec<_> = scripts.extract_if(.., |script| script[0].action == Action::Fuzz).collect();
+        let cases: Vec<Case> = scripts.into_iter().flatten().collect();
+        let is_described = description_in(&self.command).is_some();
+        if is_described && self.tcp {
+            return Err(Trouble::new("--tcp is for a command; a description has the key `transport`"));
         }
         let builds = Builds::of(&self.command, if self.tcp { &["--tcp"] } else { &[] })?;
-        if cases.first().is_some_and(|case| case.action == Action::Fuzz) {
-            let found = conclude(&fuzzed::check(&builds.all, &cases, output)?, output)?;
-            return Ok(if found.failure { ExitCode::FAILURE } else { ExitCode::SUCCESS });
+        let verdict = fuzzed::check(&builds.all, &fuzzed, output)?;
+        if cases.is_empty() && !fuzzed.is_empty() {
+            return Ok(if conclude(&verdict, output)?.failure {
+                ExitCode::FAILURE
+            } else {
+                ExitCode::SUCCESS
+            });
         }
         let program =
             Program { command: builds.all[0].command.clone(), printed: Printed::Shown, fuzzing: None };
@@ -72,11 +82,14 @@ impl Try {
         if self.interleave {
             trial.interleave();
         }
-        let mut session =
-            Session::new(trial, program, self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize));
+        let mut session = Session::new(
+            trial,
+            (!is_described).then_some(program),
+            self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize),
+        );
         let found = match cases.is_empty() {
             true => converse(&mut session, output)?,
-            false => check(&mut session, cases, output)?,
+            false => check(&mut session, cases, verdict, output)?,
         };
         let is_good = !(found.failure || self.interleave && found.anomaly);
         Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -183,13 +196,17 @@ struct Failed {
     printed: Vec<String>,
 }
 
-fn check(session: &mut Session, mut cases: Vec<Case>, output: Output) -> Result<Found, Trouble> {
+fn check(
+    session: &mut Session,
+    mut cases: Vec<Case>,
+    mut verdict: Verdict,
+    output: Output,
+) -> Result<Found, Trouble> {
     if let Some(Case { at, action, expected }) = cases.last_mut() {
         let is_beside = matches!(action, Action::Beside { .. });
         let (at, expected) = (at.clone(), if is_beside { std::mem::take(expected) } else { Vec::new() });
         cases.push(Case { at, action: Action::Flush, expected });
     }
-    let mut verdict = Verdict::default();
     for Case { at, action, expected } in cases {
         let report = session.act(action).map_err(|error| Trouble::new(format!("{at}: {error}")))?;
         let printed = report.lines();
@@ -227,34 +244,38 @@ fn conclude(verdict: &Verdict, output: Output) -> Result<Found, Trouble> {
     Ok(Found { failure: !verdict.failed.is_empty(), anomaly: !verdict.anomalies.is_empty() })
 }
 
-/// A file, or the scripts of a folder in the order of their names.
-fn scripts_in(path: &Path) -> Vec<PathBuf> {
+/// The cases of a file, or of each file of a folder in the order of their names.
+fn scripts_in(path: &Path) -> Result<Vec<Vec<Case>>, Trouble> {
     let is_script = |file: &PathBuf| file.extension().is_some_and(|end| end.eq_ignore_ascii_case("txt"));
     let mut files = match path.read_dir() {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).filter(is_script).collect(),
         Err(_) => vec![path.to_owned()],
     };
     files.sort();
-    files
-}
-
-/// The cases of the `files` at `path`.
-fn cases_of(files: Vec<PathBuf>, path: &Path) -> Result<Vec<Case>, Trouble> {
-    let mut cases: Vec<Case> = Vec::new();
+    let mut scripts: Vec<Vec<Case>> = Vec::new();
     for file in files {
+        scripts.push(Vec::new());
         for (number, line) in (1..).zip(input::text(&file, TEXT_BYTES_MAX).map_err(Trouble::new)?.lines()) {
             let at = format!("{}:{number}", file.display());
-            match (line.parse().map_err(|why| Trouble::new(format!("{at}: {why}")))?, cases.last_mut()) {
+            match (
+                line.parse().map_err(|why| Trouble::new(format!("{at}: {why}")))?,
+                scripts.iter_mut().flatten().next_back(),
+            ) {
                 (Line::Nothing, _) => {}
-                (Line::Act(action), _) => cases.push(Case { at, action, expected: Vec::new() }),
+                (Line::Act(action), _) => scripts.last_mut().expect("one for each file").push(Case {
+                    at,
+                    action,
+                    expected: Vec::new(),
+                }),
                 (Line::Expect(text), Some(case)) => case.expected.push(text),
                 (Line::Expect(_), None) => return Err(Trouble::new(format!("{at}: `=` follows no command"))),
             }
         }
     }
-    if cases.is_empty() {
+    scripts.retain(|cases| !cases.is_empty());
+    if scripts.is_empty() {
         Err(Trouble::new(format!("{} has no commands", path.display())))
     } else {
-        Ok(cases)
+        Ok(scripts)
     }
 }

@@ -5,26 +5,26 @@ use std::path::Path;
 use smr_fuzz::{Call, HEADER, History, Step, Subject};
 
 use super::script::Action;
-use super::{Case, Failed, Verdict, cases_of, scripts_in};
+use super::{Case, Failed, Verdict, scripts_in};
 use crate::output::{Output, Trouble, fitted};
 
 /// The examples in a script or a folder, without their expectations and the directives of other tests.
 pub(crate) fn histories_in(path: &Path) -> Result<Vec<History>, Trouble> {
-    scripts_in(path).into_iter().map(|file| Ok(history_of(&cases_of(vec![file.clone()], &file)?))).collect()
+    Ok(scripts_in(path)?.iter().map(|script| history_of(script)).collect())
 }
 
-/// Runs each part of `cases` that begins with [`HEADER`] on a new service of each build.
-pub(super) fn check(builds: &[Subject], cases: &[Case], output: Output) -> Result<Verdict, Trouble> {
+/// Runs scripts that begin with [`HEADER`], each on a new service of each build.
+pub(super) fn check(builds: &[Subject], scripts: &[Vec<Case>], output: Output) -> Result<Verdict, Trouble> {
     let is_foreign = |case: &&Case| {
         !case.expected.is_empty()
             || matches!(case.action, Action::Full(_) | Action::Release(_) | Action::Digest)
     };
-    if let Some(Case { at, .. }) = cases.iter().find(is_foreign) {
+    if let Some(Case { at, .. }) = scripts.iter().flatten().find(is_foreign) {
         return Err(Trouble::new(format!("{at}: `=`, !full, !release and !digest cannot follow {HEADER}"))
-            .help("run the scripts of the fuzzer apart from others"));
+            .help("put them into another file"));
     }
     let mut verdict = Verdict::default();
-    for script in cases.chunk_by(|_, next| next.action != Action::Fuzz) {
+    for script in scripts {
         let found = builds.iter().find_map(|build| smr_fuzz::repeat(build, &history_of(script)).transpose());
         let Some(finding) = found.transpose().map_err(Trouble::new)? else {
             verdict.passed += 1;
@@ -43,7 +43,7 @@ fn history_of(cases: &[Case]) -> History {
     for case in cases {
         match &case.action {
             Action::Beside { command, times } => {
-                slot.extend((0..*times).map(|_| Call::new(client, command.clone())))
+                slot.extend((0..*times).map(|_| Call::new(client, command.clone())));
             }
             Action::Command(command) => {
                 slot.push(Call::new(client, command.clone()));

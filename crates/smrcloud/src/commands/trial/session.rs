@@ -16,8 +16,8 @@ const BESIDE_MAX: usize = 4096;
 
 pub(super) struct Session {
     trial: Trial,
-    /// The first version.
-    program: Program,
+    /// The first version, if further arguments reach it.
+    program: Option<Program>,
     command_bytes_max: usize,
     client: u8,
     beside: Vec<HostCommand>,
@@ -44,7 +44,7 @@ struct Reply {
 }
 
 impl Session {
-    pub(super) fn new(trial: Trial, program: Program, command_bytes_max: usize) -> Session {
+    pub(super) fn new(trial: Trial, program: Option<Program>, command_bytes_max: usize) -> Session {
         Session { trial, program, command_bytes_max, client: 0, beside: Vec::new() }
     }
 
@@ -69,12 +69,12 @@ impl Session {
             Action::Restart => tried = self.trial.restart()?,
             Action::Reload => tried = self.trial.reload()?,
             Action::Fuzz => {
-                return Err(TrialError::Failed(
-                    "`!fuzz` must be the first line of the first --script".into(),
-                ));
+                return Err(TrialError::Failed("`!fuzz` must be the first line of a --script".into()));
             }
             Action::Release(further) => {
-                let mut program = self.program.clone();
+                let no_command =
+                    || TrialError::Failed("`!release` needs a command, not a description".into());
+                let mut program = self.program.clone().ok_or_else(no_command)?;
                 program.command.extend(further.into_iter().map(Into::into));
                 let released = self.trial.release(program)?;
                 let reply = released.as_ref().map_or_else(|why| format!("error: {why}"), |_| "ok".to_owned());

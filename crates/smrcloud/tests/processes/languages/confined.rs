@@ -12,7 +12,7 @@ use super::service::{Counting, Service, text};
 use crate::processes::deployed::{MINBFT, PAXOS, PBFT};
 use crate::processes::{DEADLINE, until};
 
-pub(crate) const CONFINED: &str = "confine = true\nfuzz = 'off'";
+pub(crate) const CONFINED: &str = "confine = true";
 
 /// The control group that a replica shares with its application.
 pub(crate) struct Group(String);

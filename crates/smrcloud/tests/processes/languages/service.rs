@@ -20,10 +20,10 @@ const TIMEOUT_MS: u64 = 150_000;
 pub(super) struct Service(Deployed);
 
 impl Service {
-    /// Describes a service with these lines in `[application]`.
+    /// Describes a service with these lines in `[application]`. Fuzzing would take 5 s at each release.
     pub(super) fn described(kind: Kind, application: &str) -> Service {
         let service = Service(Deployed::described(kind.on_disk()));
-        service.redescribe("builtin = \"kv\"", application);
+        service.redescribe("builtin = \"kv\"", &format!("fuzz = 'off'\n{application}"));
         service
     }
 

@@ -22,7 +22,7 @@ async fn extended_a_place_confines_within_its_range_of_cores_or_says_that_it_can
     let up = |memory_mib: u64| {
         let path = site.home.path().join("kv.toml");
         let description = format!(
-            "name = 'kv'\n[application]\ncommand = ['./stub']\n{CONFINED}\n[wish]\nfaults = 1\n\
+            "name = 'kv'\n[application]\ncommand = ['./stub']\n{CONFINED}\nfuzz = 'off'\n[wish]\nfaults = 1\n\
              [[place]]\nname = 'oslo'\nssh = 'root@oslo'\ncores = '0.25-1'\nmemory = '{memory_mib} MiB'\n"
         );
         fs::write(&path, description).expect("a description");
