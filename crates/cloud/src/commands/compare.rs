@@ -42,6 +42,8 @@ pub struct Compared {
 pub enum CompareError {
     #[error("it keeps its state in memory, so no replica has stored its commands")]
     InMemory,
+    #[error("it is confined, so the description needs confine = true: its program would run beside the keys")]
+    Unconfined,
     #[error("no replica in reach has a command in its log")]
     NoCommands,
     #[error("it runs the application `{runs}`, and the description names `{described}`")]
@@ -91,6 +93,7 @@ pub async fn compare(
 fn check(service: &ServiceDir, record: &Record, described: &Blueprint) -> Result<(), CompareError> {
     match (&described.application, service.genesis()) {
         _ if !is_on_disk(&record.blueprint) => Err(CompareError::InMemory),
+        _ if record.blueprint.is_confined && !described.is_confined => Err(CompareError::Unconfined),
         // One program has all built-in applications, so it would not notice.
         (Application::Builtin(name), Some(genesis)) if genesis.application != *name => {
             Err(CompareError::OtherApplication { runs: genesis.application.clone(), described: name.clone() })
@@ -169,8 +172,12 @@ impl Replicas<'_> {
 impl CompareError {
     /// Whether no other replica is asked. Its success must not hide a failure of the new program.
     fn is_final(&self) -> bool {
-        use NotCompared::{Fails, Outdated};
-        matches!(self, Self::Interrupted | Self::NotCompared(Outdated(_) | Fails { side: Side::Next, .. }))
+        use NotCompared::{Fails, Killed, Late, Outdated};
+        matches!(
+            self,
+            Self::Interrupted
+                | Self::NotCompared(Outdated(_) | Late | Killed(_) | Fails { side: Side::Next, .. })
+        )
     }
 }
 

@@ -107,6 +107,8 @@ impl Group {
             write(&file("memory.max"), &bytes)?;
             return write_if_present(&file("memory.swap.max"), "0");
         }
+        // Version 1 counts the buffers of TCP apart, and only in a group that limits them.
+        write_if_present(&file(APPLICATION).join("memory.kmem.tcp.limit_in_bytes"), "64M")?;
         // The limit with swap is never below the other one. So it rises first, and falls last.
         let with_swap = || write_if_present(&file("memory.memsw.limit_in_bytes"), &bytes);
         let _ = with_swap();

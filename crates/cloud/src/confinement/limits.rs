@@ -65,7 +65,7 @@ impl Limits {
         write_atomically(&dir.join(FILE), &serde_json::to_vec(&self).expect("plain data"), Secrecy::Secret)
     }
 
-    fn read(dir: &Path) -> io::Result<Limits> {
+    pub(crate) fn read(dir: &Path) -> io::Result<Limits> {
         Ok(read_json(&dir.join(FILE), FILE_BYTES_MAX).map_err(io::Error::other)?.unwrap_or_default())
     }
 

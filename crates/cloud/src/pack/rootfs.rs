@@ -13,7 +13,7 @@ use smr_plan::{Env, Transport};
 
 use super::archive::{Archive, Entry};
 use super::manifest::Runtime;
-use super::spool::Spool;
+use super::spool::{BYTES_MAX, Spool};
 use super::{CommandLine, Draft, Manifest};
 use tree::Tree;
 
@@ -36,8 +36,20 @@ pub(super) fn draft(archive: impl Read) -> io::Result<Draft> {
     if layers.len() > LAYERS_MAX {
         return Err(io::Error::other(format!("it has more than {LAYERS_MAX} layers")));
     }
+    // A layer may be listed many times, and decompress to nothing.
+    let sizes = layers.iter().map(|layer| files.file(layer).map(|part| part.bytes));
+    if sizes.sum::<io::Result<u64>>()? > BYTES_MAX {
+        return Err(io::Error::other(format!("its layers have more than {BYTES_MAX} bytes")));
+    }
     let image = json(&files, &config)?;
     let dir = Path::new("/").join(text(&image["config"]["WorkingDir"]));
+    if let Some(point) =
+        MOUNT_POINTS.iter().find(|it| dir.parent().is_some_and(|up| up.starts_with(format!("/{it}"))))
+    {
+        return Err(io::Error::other(format!(
+            "its working directory is below /{point}, which the sandbox replaces"
+        )));
+    }
     let mut line = line(&image, dir.clone())?;
     line.stamp = Some(Digest::of_stream(archive.reader(u64::MAX))?);
     let (spool, mut root) = (Spool::new()?, Tree::default());

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use flate2::bufread::MultiGzDecoder;
 
 /// For an image archive, and again for all its layers, after decompression.
-const BYTES_MAX: u64 = 2 << 30;
+pub(super) const BYTES_MAX: u64 = 2 << 30;
 
 pub(super) struct Spool {
     file: Arc<File>,

@@ -210,6 +210,7 @@ impl Round<'_> {
         (up.candidate, up.shortfalls.unchanged) = (None, None);
         self.record.blueprint.application = up.asked.application.clone();
         self.record.blueprint.programs.clone_from(&up.asked.programs);
+        up.was_confined.get_or_insert(self.record.blueprint.is_confined);
         self.record.blueprint.is_confined = up.asked.is_confined;
     }
 
@@ -229,6 +230,7 @@ impl Round<'_> {
             return Err(error.into());
         }
         self.push(Step::Select(Runs::only(before.program.clone())));
+        self.record.blueprint.is_confined = up.was_confined.unwrap_or(self.record.blueprint.is_confined);
         (up.shortfalls.unchanged, up.selection) = (Some(error.to_string()), Some(Progress::GoingBack));
         up.enter(Phase::Start)
     }

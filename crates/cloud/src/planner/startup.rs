@@ -40,6 +40,8 @@ pub(crate) struct Startup {
     pub(super) phase: Phase,
     /// The described program, until it is selected or refused.
     pub(super) candidate: Option<Candidate>,
+    /// Whether the previous program was confined, once another one is selected.
+    pub(super) was_confined: Option<bool>,
     /// What follows if the last plan fails.
     pub(super) fallback: Fallback,
     /// To report once a program is selected.
@@ -139,6 +141,7 @@ impl Startup {
             options: options.clone(),
             phase: Phase::Note,
             candidate: None,
+            was_confined: None,
             fallback: Fallback::Fail,
             selection: None,
             holds_back_auto: false,

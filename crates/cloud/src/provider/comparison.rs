@@ -2,11 +2,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
 use rustix::fs::statvfs;
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use smr_node::comparison::{Comparison, PLAY, RECORD, VERB};
 use smr_node::store::stored_bytes;
@@ -17,6 +19,7 @@ use tokio::process::{ChildStderr, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::confinement::Limits;
 use crate::pack::{PACKAGES_DIR, PACKAGES_FLAG, Scratch};
 
 /// For both programs together. Each one gives up much earlier if it makes no progress.
@@ -60,6 +63,10 @@ pub enum NotCompared {
     Fails { side: Side, why: String },
     #[error("{}", one_line(.0))]
     Machine(String),
+    #[error("the programs took more than {COMPARISON_TIMEOUT:?}")]
+    Late,
+    #[error("the {0} was killed, probably for lack of memory")]
+    Killed(Side),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
@@ -74,9 +81,7 @@ pub enum Side {
 impl Compare {
     /// Performs the request for the replica in `dir`.
     pub(crate) async fn perform(&self, dir: &Path) -> Result<Comparison, NotCompared> {
-        let late =
-            |_| Err(NotCompared::Machine(format!("the programs took more than {COMPARISON_TIMEOUT:?}")));
-        timeout(COMPARISON_TIMEOUT, self.run_both(dir)).await.unwrap_or_else(late)
+        timeout(COMPARISON_TIMEOUT, self.run_both(dir)).await.unwrap_or(Err(NotCompared::Late))
     }
 
     async fn run_both(&self, dir: &Path) -> Result<Comparison, NotCompared> {
@@ -103,6 +108,7 @@ fn prepare(dir: &Path) -> io::Result<(Scratch, File)> {
         return Err(io::Error::other(format!("a comparison needs {} MiB of free disk space", needed >> 20)));
     }
     let scratch = Scratch::create(dir.join(SCRATCH_DIR)).map_err(io::Error::other)?;
+    Limits::read(dir)?.write(scratch.path()).map_err(io::Error::other)?;
     let path = scratch.path().join("recordings");
     let file = File::create_new(&path)?;
     fs::remove_file(path).map(|()| (scratch, file))
@@ -112,6 +118,8 @@ async fn run(side: Side, command: &mut Command) -> Result<(), NotCompared> {
     let fails = |why| NotCompared::Fails { side, why };
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn();
     let mut child = child.map_err(|error| fails(format!("it does not start: {error}")))?;
+    // For lack of memory, Linux must kill this process and not the replica.
+    let _ = child.id().map(|id| fs::write(format!("/proc/{id}/oom_score_adj"), "1000"));
     let said = last_line(child.stderr.take().expect("it is piped")).await;
     let status = child.wait().await.map_err(|error| fails(error.to_string()))?;
     match status.code() {
@@ -120,6 +128,7 @@ async fn run(side: Side, command: &mut Command) -> Result<(), NotCompared> {
             Err(NotCompared::Outdated(side))
         }
         Some(_) if !said.is_empty() => Err(fails(said)),
+        None if status.signal() == Some(Signal::KILL.as_raw()) => Err(NotCompared::Killed(side)),
         _ => Err(fails(format!("it ended with {status}"))),
     }
 }
@@ -146,6 +155,7 @@ mod tests {
         for script in ["exit 2", &format!("echo '{UNKNOWN_TO_PACK}' >&2; exit 1")] {
             assert_eq!(ran(script).await, Err(NotCompared::Outdated(Side::Next)));
         }
+        assert_eq!(ran("kill -KILL $$").await, Err(NotCompared::Killed(Side::Next)));
         let failed = ran("echo noise >&2; echo why >&2; exit 1").await.unwrap_err();
         assert_eq!(failed.to_string(), "the new program fails: why");
     }

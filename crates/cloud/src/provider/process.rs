@@ -23,7 +23,6 @@ use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
 
 use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
-use crate::pack::is_confined;
 use crate::provider::machine::out_of_memory::Kills;
 use crate::provider::machine::{Reply, Request, perform};
 
@@ -97,9 +96,8 @@ impl Processes {
             smr_node::threads::reset(&launch.dir)?;
         }
         private_dir(&launch.dir).map_err(|error| started(io::Error::other(error.to_string())))?;
-        if is_confined(&launch.program) {
-            launch.limits.write(&launch.dir)?;
-        }
+        // The rehearsal of a first confined release reads them, too.
+        launch.limits.write(&launch.dir)?;
         let log = append(&launch.dir.join(LOG_FILE));
         let log = log.map_err(|error| started(io::Error::other(error.to_string())))?;
         let mut command = smr_docker::command(&absolute(&launch.program).map_err(started)?);

@@ -28,7 +28,11 @@ pub fn at_places_of(old: &Blueprint, described: &Blueprint) -> Result<Blueprint,
     placed.wishes.clone_from(&described.wishes);
     // They name the places.
     (placed.choices, placed.warnings) = (described.choices.clone(), described.warnings.clone());
-    let differences = differences(&placed, described);
+    let mut differences = differences(&placed, described);
+    // Only a release changes it.
+    if old.is_confined != described.is_confined {
+        differences.push(format!("confine is {}, not {}", old.is_confined, described.is_confined));
+    }
     if differences.is_empty() { Ok(placed) } else { Err(Contradiction { differences }) }
 }
 
@@ -139,6 +143,14 @@ mod tests {
         };
         (placed.places, placed.spread) = (vec![place], vec![name; placed.replicas.into()]);
         placed
+    }
+
+    #[test]
+    fn a_recovery_neither_adds_nor_drops_confinement() {
+        let (open, mut confined) = (blueprint("kv", 1), blueprint("kv", 1));
+        confined.is_confined = true;
+        assert!(at_places_of(&open, &confined).is_err() && at_places_of(&confined, &open).is_err());
+        assert!(at_places_of(&confined, &confined).unwrap().is_confined);
     }
 
     #[test]

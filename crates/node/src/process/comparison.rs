@@ -88,7 +88,7 @@ fn play(applications: &Applications) -> Result<(), Failure> {
         return Err("the current program was built with a release whose recordings it cannot read".into());
     }
     let genesis = Genesis::read(Vec::<u8>::deserialize_reader(&mut file)?)?;
-    let (mut tally, mut newest) = (Tally::default(), None);
+    let (mut tally, mut newest, mut skipped) = (Tally::default(), None, None);
     while !file.fill_buf()?.is_empty() {
         let mut recording = Recording::deserialize_reader(&mut file)?;
         let is_newest = *newest.get_or_insert(recording.slot) == recording.slot;
@@ -97,7 +97,10 @@ fn play(applications: &Applications) -> Result<(), Failure> {
             Ok(()) => {}
             Err(why) if is_newest => return Err(why),
             // A release meets only the newest state, where an unfit entry may be corrected.
-            Err(_) => continue,
+            Err(why) => {
+                skipped = Some(format!("with the older state after slot {}: {why}", recording.slot));
+                continue;
+            }
         }
         recording.operations.iter().try_for_each(|operation| player.perform(operation.clone()))?;
         let next = player.finish()?;
@@ -105,7 +108,11 @@ fn play(applications: &Applications) -> Result<(), Failure> {
             tally.add(place, command, [recording.replies.get(&place), next.get(&place)]);
         }
     }
+    let comparison = Comparison { skipped, ..tally.comparison() };
+    if let Some(why) = comparison.skipped.as_deref().filter(|_| comparison.compared == 0) {
+        return Err(why.into());
+    }
     let mut file = shared_file()?;
     file.set_len(0)?;
-    Ok(file.write_all(&serde_json::to_vec(&tally.comparison())?)?)
+    Ok(file.write_all(&serde_json::to_vec(&comparison)?)?)
 }

@@ -71,7 +71,6 @@ impl Restore {
             let obstacle = super::scheduled_backup::obstacle(&described);
             obstacle.iter().for_each(|why| output.warning(why));
             blueprint.backups = described.backups.filter(|_| obstacle.is_none());
-            blueprint.is_confined = described.is_confined || blueprint.is_confined && !builds.is_empty();
             if builds.is_empty() {
                 (blueprint.application, blueprint.programs) = (described.application, described.programs);
             }

@@ -47,6 +47,8 @@ pub struct Comparison {
     pub verbs: Vec<VerbCount>,
     /// The first ones of each verb, in the order of the log.
     pub changes: Vec<Change>,
+    /// Why the next program cannot begin with an older state. The commands after that one are left out.
+    pub skipped: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -150,6 +152,7 @@ impl Tally {
             first_slot: slot(self.compared.first()),
             last_slot: slot(self.compared.last()),
             verbs: self.counts(),
+            skipped: None,
             changes: changes.into_values().cloned().collect(),
         }
     }

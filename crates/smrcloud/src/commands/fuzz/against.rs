@@ -35,6 +35,9 @@ pub(super) fn run(description: &Path, name: &str, output: Output) -> Result<Exit
     });
     bar.finish_and_clear();
     let compared = compared.map_err(|error| trouble(name, &error))?;
+    if let Some(why) = &compared.comparison.skipped {
+        output.warning(&format!("commands are left out, because the new program fails {}", one_line(why)));
+    }
     let (builds, is_changed) = (blueprint.builds(), compared.comparison.changed > 0);
     output.result(&compared, |Compared { build, comparison, .. }| {
         let build = builds.get(*build).filter(|_| is_changed && builds.len() > 1);

@@ -118,7 +118,7 @@ async fn extended_four_languages_become_confined_by_a_release_and_no_rollback_un
     let (python, go, jars) = (PYTHON.built("venv/bin/python"), GO.built("clinic"), JAVA.built("jars/*"));
     let commands = format!(
         "commands = [[{python:?}, 'clinic.py'], ['./clinic'], ['java', '-cp', {jars:?}, 'Clinic'], \
-         ['node', 'clinic.mjs']]\nfuzz = 'off'"
+         ['node', 'clinic.mjs']]"
     );
     let service = Service::described(PBFT, &commands);
     service.write("clinic.py", &clinic());
@@ -131,7 +131,7 @@ async fn extended_four_languages_become_confined_by_a_release_and_no_rollback_un
     service.up_again();
     assert_eq!(service.call("create 0 Lee").await, "ok");
 
-    service.redescribe("fuzz = 'off'", CONFINED);
+    service.redescribe("commands =", &format!("{CONFINED}\ncommands ="));
     service.up_again();
     assert_eq!(service.call("book 0 Ann").await, "ok");
     service.agrees().await;
