@@ -89,7 +89,7 @@ fn mistakes_of_a_rust_program_are_found_and_shrunk_to_scripts_that_repeat_them()
 #[test]
 fn correct_programs_have_no_finding_and_all_their_verbs_succeed() {
     passes(".", &["bank.toml".into()], 1000, 10);
-    passes(".", &[example("wallets")], 1500, 9);
+    passes(".", &[example("wallets")], 1500, 8);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn extended_all_examples_pass_20_000_commands() {
     let programs = [
         (".", vec!["kv.toml".into()], 8),
         (".", vec!["bank.toml".into()], 10),
-        (".", vec![example("wallets")], 9),
+        (".", vec![example("wallets")], 8),
         ("counter", built("smr-example-counter"), 2),
         ("clinic/rust", built("smr-example-clinic"), 5),
         ("clinic/go", vec![GO.built("clinic")], 5),
