@@ -4,6 +4,7 @@
 //! It sees no code coverage. A history counts as new if it reaches a new kind of reply or write, and later
 //! histories continue from such ones.
 
+mod ids;
 mod pattern;
 mod values;
 mod verbs;

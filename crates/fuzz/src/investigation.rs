@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use smr_trial::{Printed, TrialError};
 
 use crate::calendar::{DAY_MS, Sighting};
-use crate::history::{History, Renamed, Step, calls, printable, script};
+use crate::history::{Call, History, Renamed, Step, calls, printable, script};
 use crate::lab::{ANSWER_TIMEOUT, Lab, Stop, Subject, Symptom};
 use crate::report::{Finding, Kind};
 use crate::shrink::{Effort, shrink};
@@ -23,6 +23,9 @@ const SCRIPT_RUNS: u32 = 12;
 /// Pairs of processes in which a script runs, for a Rust program and for others. The order of a map may be
 /// fixed for a process.
 const SCRIPT_PAIRS: [u32; 2] = [6, 1];
+
+/// A word of a reply with this length is an id, and no amount or name.
+const ID_BYTES_MIN: usize = 12;
 
 /// Time for a script.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -187,8 +190,9 @@ impl Lab<'_> {
             if let Some(symptom) = symptom.filter(|it| it.kind == kind) {
                 return Ok(Some(symptom));
             }
-            let is_renamed =
-                calls(&self.history).zip(calls(history)).any(|(ran, given)| ran.command != given.command);
+            let mut words =
+                calls(&self.history).flat_map(Call::arguments).zip(calls(history).flat_map(Call::arguments));
+            let is_renamed = words.any(|(ran, given)| ran != given && given.len() < ID_BYTES_MIN);
             if run + 1 == runs && !is_renamed {
                 break;
             }

@@ -8,6 +8,7 @@ use regex_syntax::hir::Hir;
 use serde_json::Value;
 use smr_commands::REFERENCE_PREFIX;
 
+use super::ids::Ids;
 use super::pattern::matching;
 use super::verbs::Parameter;
 use crate::history::{Call, tokens};
@@ -66,6 +67,7 @@ pub(super) struct Values {
     seen: Vec<Named>,
     /// An index into `seen`. Commands take several values from it, such as a slot and its patient.
     anchor: usize,
+    ids: Ids,
     /// Values with which commands have succeeded, by verb and name.
     accepted: BTreeMap<(String, String), Vec<String>>,
     /// The words of refusals, by verb. They often name the valid choices.
@@ -89,6 +91,7 @@ impl Values {
             patterns: BTreeMap::new(),
             seen: Vec::new(),
             anchor: 0,
+            ids: Ids::default(),
             accepted: BTreeMap::new(),
             hints: BTreeMap::new(),
             hostile_percent: 0,
@@ -105,6 +108,7 @@ impl Values {
     pub(super) fn begin(&mut self) {
         self.hostile_percent = if self.verb.is_empty() { 0 } else { self.pick(&[0, 0, 5, 10, 25]) };
         self.seen.clear();
+        self.ids.begin();
     }
 
     pub(super) fn choose_anchor(&mut self) {
@@ -172,11 +176,19 @@ impl Values {
             collect(&parameter.name, &structure(word).unwrap_or_else(text), &mut named);
         }
         for (name, value) in &named {
+            self.ids.note_accepted((verb.clone(), name.clone()), value);
             remember(self.accepted.entry((verb.clone(), name.clone())).or_default(), value);
         }
+        let mut results = Named::new();
         if reply != b"ok" {
-            collect("", &structure(reply).unwrap_or_else(|| tokens(reply).into()), &mut named);
+            let by_position = || (0..).map(|position| format!("{position:02}")).zip(tokens(reply)).collect();
+            collect("", &structure(reply).unwrap_or_else(by_position), &mut results);
         }
+        results.retain(|(_, value)| named.iter().all(|(_, given)| given != value));
+        for (field, value) in results.iter().filter(|(_, value)| call.writes && looks_made_up(value)) {
+            self.ids.note_issued((verb.clone(), field.clone()), value.clone());
+        }
+        named.extend(results);
         // A read succeeds also with keys that do not exist.
         if !named.is_empty() && (call.writes || self.chance(10)) {
             self.seen.push(named);
@@ -269,13 +281,16 @@ impl Values {
         {
             i128::from(number) + self.pick(&[0, 0, 1, -1])
         } else {
-            let known = self.known(name, is_number);
+            let known = self.id(name).filter(|id| is_number(id)).or_else(|| self.known(name, is_number));
             known.and_then(|value| value.parse().ok()).unwrap_or_else(|| self.pick(&SMALL))
         };
         number.max(least.unwrap_or(number)).min(most.unwrap_or(i128::MAX))
     }
 
     fn text(&mut self, name: &str, schema: &Value) -> String {
+        if let Some(id) = self.id(name) {
+            return id;
+        }
         let accepted = self.accepted.get(&(self.verb.clone(), name.to_owned()));
         let is_unsolved = accepted.is_none();
         // A handler without types may parse the text.
@@ -352,6 +367,10 @@ impl Values {
         }
     }
 
+    fn id(&mut self, name: &str) -> Option<String> {
+        self.ids.choose(&(self.verb.clone(), name.to_owned()), &mut self.rng)
+    }
+
     /// A value of this history, or one with which the verb has succeeded before.
     fn known(&mut self, name: &str, fits: fn(&str) -> bool) -> Option<String> {
         let values = match self.rng.u8(..100) {
@@ -395,6 +414,11 @@ impl Values {
     fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.rng.usize(..choices.len())]
     }
+}
+
+/// False for the plain words of a sentence.
+fn looks_made_up(text: &str) -> bool {
+    text.len() > 10 || !text.chars().all(char::is_lowercase)
 }
 
 fn is_number(text: &str) -> bool {
