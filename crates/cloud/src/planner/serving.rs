@@ -92,7 +92,11 @@ impl Round<'_> {
         }
         // A replica that lags first executes earlier slots with the program of that time.
         let lagging = exited.iter().filter_map(|health| Some((health.replica, health.needed_program()?)));
-        for (replica, needs) in lagging.clone() {
+        // A new program that cannot restore the state exits in the same way, on one replica after the other.
+        // With the old program these would serve, and the release would seem to have succeeded.
+        let may_only_lag = up.fallback != Fallback::GoBack
+            || statuses(members).any(|status| status.programs.last().is_some());
+        for (replica, needs) in lagging.clone().filter(|_| may_only_lag) {
             if self
                 .wanted
                 .runs

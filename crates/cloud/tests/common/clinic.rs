@@ -53,7 +53,11 @@ impl Clinic {
         let places = state.table(if migrates || version() == Some('U') { "bookings" } else { "places" });
         if migrates {
             let is_trial = std::env::args().nth(1).is_some_and(|verb| verb == "rehearse");
+            let dir = std::env::args().skip_while(|word| word != "--dir").nth(1);
+            let replica: u64 = dir.and_then(|dir| dir.rsplit('/').next()?.parse().ok()).unwrap_or(0);
             let mark = move |place: String, by: String| async move {
+                // Machines of different speeds fail one after the other.
+                std::thread::sleep(Duration::from_secs(if place == "odd" { replica } else { 0 }));
                 assert!(is_trial || place != "odd", "it is odd");
                 Some(format!("{by}+"))
             };
