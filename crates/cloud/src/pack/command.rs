@@ -98,17 +98,28 @@ fn add_packages(sources: &mut Sources, packer: &Packer<'_>) -> Result<(), PackEr
     } else if python::is_interpreter(&path) {
         let advice = "Install the packages into a virtual environment, and activate it before `up`";
         sources.stays_installed(&format!("the packages of `{name}`"), advice);
+        search_path = Some("PYTHONPATH");
     } else if !is_copied {
         let advice = "Packages are copied for a command that begins with `python3`, `node` or `java`";
         sources.stays_installed(&format!("`{name}` and what it loads"), advice);
     }
     if let Some(name) = search_path {
-        let value = sources.line.env.0.get(name).cloned().or_else(|| (packer.variable)(name));
-        if value.is_some_and(|value| value.split(':').any(|entry| entry.starts_with('/'))) {
-            sources.stays_installed(&format!("the folders in {name}"), "Install them as packages");
-        }
+        add_search_path(sources, name, (packer.variable)(name));
     }
     sources.packages.finish()
+}
+
+/// Adds the folders below the description that it lists in the variable `name`. `inherited` is the value in
+/// the shell of the user, which other machines lack.
+fn add_search_path(sources: &mut Sources, name: &str, inherited: Option<String>) {
+    let stated = sources.line.env.0.get(name).cloned();
+    if stated.clone().or(inherited).is_some_and(|list| list.split(':').any(|entry| below(entry).is_err())) {
+        sources.stays_installed(&format!("the folders in {name}"), "Install them as packages");
+    }
+    let entries = stated.iter().flat_map(|list| list.split(':')).flat_map(below);
+    // The description's own directory also has data and secrets.
+    let folders = entries.filter(|entry| *entry != Path::new("") && sources.base.join(entry).exists());
+    sources.imported.extend(folders);
 }
 
 /// Adds the files that the words of the command name, unless they are among the packages.

@@ -13,16 +13,20 @@ use super::{PackError, jar};
 const CLASS_PATH: [&str; 3] = ["-cp", "-classpath", "--class-path"];
 
 /// Further options that are followed by a list of paths.
-const OTHER_PATHS: [&str; 3] = ["-jar", "-p", "--module-path"];
+const OTHER_PATHS: [&str; 4] = ["-jar", "-p", "--module-path", "--upgrade-module-path"];
+
+/// Beginnings of options that load code from a path within their value.
+const WITH_CODE: [&str; 4] = ["-javaagent:", "-agentpath:", "-Xbootclasspath/a:", "--patch-module"];
 
 /// Further options whose value is a word of its own.
-const WITH_VALUE: [&str; 7] = [
+const WITH_VALUE: [&str; 8] = [
     "--add-exports",
     "--add-modules",
     "--add-opens",
     "--add-reads",
     "--enable-native-access",
     "--limit-modules",
+    "--patch-module",
     "--source",
 ];
 
@@ -39,6 +43,10 @@ pub(super) fn add(sources: &mut Sources, inherited: Option<String>) -> Result<()
     // The words after the main class or the jar belong to the application.
     while let Some(word) = rest.next().filter(|word| word.starts_with(['-', '@'])) {
         let (option, value) = word.split_once('=').map_or((&**word, None), |(name, it)| (name, Some(it)));
+        if WITH_CODE.iter().any(|start| option.starts_with(start)) {
+            let advice = "Name it by a relative path, and list it in `files`";
+            walk.sources.stays_installed(&format!("the code of {option}, unless `files` has it"), advice);
+        }
         has_class_path |= CLASS_PATH.contains(&option) || option == "-jar";
         match (CLASS_PATH.contains(&option) || OTHER_PATHS.contains(&option), value) {
             (true, Some(list)) => *word = format!("{option}={}", walk.list(list)?),

@@ -233,3 +233,29 @@ fn the_class_path_is_copied_with_what_its_jars_refer_to() {
     }
     assert!(!copy.path().join("lib/notes").exists());
 }
+
+#[test]
+fn options_of_java_that_load_code_are_warned_of_and_hide_no_class_path() {
+    let project = Project::with(&["lib/a.jar", "modules/b.jar"]);
+    let line = "java --patch-module m=p -javaagent:/opt/a.jar --upgrade-module-path modules -cp lib/a.jar A";
+    let warnings = project.draft(line, &[]).unwrap().warnings;
+    assert!(warnings[0].contains("--patch-module") && warnings[1].contains("/opt/a.jar"), "{warnings:?}");
+    let (_, copy) = project.unpacked(line, &[]);
+    assert!(["lib/a.jar", "modules/b.jar"].iter().all(|name| copy.path().join(name).exists()));
+}
+
+#[test]
+fn folders_in_the_search_path_of_a_description_are_copied_or_warned_of() {
+    let project = Project::with(&["a.js", "lib/b.js", "notes"]);
+    let draft = |list: &str| {
+        let env = smr_plan::Env([("NODE_PATH".to_owned(), list.to_owned())].into());
+        let builds = vec![vec!["node".to_owned(), "a.js".to_owned()]];
+        let (base, home) = (project.path(""), project.path("home"));
+        let packer = Packer { base: &base, home: &home, variable: &|_| None, is_confined: false };
+        let draft = packer.command(&Commands { builds, env, ..Commands::default() }, 0, None).unwrap();
+        let has = |name| draft.files.name_of(&project.path(name)).is_some();
+        (has("lib/b.js"), has("notes"), draft.warnings.len())
+    };
+    assert_eq!(draft("./lib:.:missing"), (true, false, 0));
+    assert_eq!([draft("../lib"), draft("/opt/lib")], [(false, false, 1); 2]);
+}
