@@ -56,7 +56,7 @@ impl<T: First> Run<T> {
         };
         let wanted = head(rest);
         let low = self.heads.partition_point(|head| *head < wanted);
-        let alike = self.heads[low..].iter().take_while(|head| **head == wanted).count();
+        let alike = self.heads[low..].partition_point(|head| *head == wanted);
         let begun = self.items[low..low + alike].partition_point(|item| item.first_key() <= key);
         (low + begun).saturating_sub(1)
     }
