@@ -44,6 +44,9 @@ pub struct ServiceStatus {
     /// Places that get no replicas.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drained: Vec<PlaceName>,
+    /// Whether the application runs in a sandbox.
+    #[serde(rename = "confined")]
+    pub is_confined: bool,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -126,6 +129,7 @@ impl ServiceStatus {
             backups: None,
             promises: Vec::new(),
             drained: record.drained.iter().cloned().collect(),
+            is_confined: record.blueprint.is_confined,
         }
     }
 

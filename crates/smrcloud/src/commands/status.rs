@@ -147,18 +147,19 @@ fn listed(services: &[Entry]) -> String {
     services.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The scheduler, and whether a program of the user is atomic, if enough replicas report that.
+/// The scheduler, and whether a program of the user is atomic and confined.
 fn execution(blueprint: &Blueprint, atomicity: Option<Atomicity>) -> String {
     let program = match (&blueprint.application, atomicity) {
         (Application::Builtin(_), _) | (_, None) => "",
         (_, Some(Atomicity::Atomic)) => "; the program is atomic",
         (_, Some(Atomicity::NotAtomic)) => "; the program is not atomic",
     };
-    format!("scheduler {}{program}", blueprint.scheduler.preset)
+    let confinement = if blueprint.is_confined { "\nthe application is confined" } else { "" };
+    format!("scheduler {}{program}{confinement}", blueprint.scheduler.preset)
 }
 
 fn render(
-    ServiceStatus { group, replicas, programs, rights, state: size, backups, promises, drained }: &ServiceStatus,
+    ServiceStatus { group, replicas, programs, rights, state: size, backups, promises, drained, .. }: &ServiceStatus,
     execution: &str,
 ) -> String {
     let Diagnosis { name, n, f, protocol, summary, .. } = group;

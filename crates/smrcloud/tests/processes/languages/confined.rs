@@ -64,6 +64,7 @@ async fn a_confined_program_reaches_nothing_and_exhausts_nothing_while_another_s
     let other = alone(&format!("command = [{stub:?}]\n{CONFINED}"));
     [&service, &other].iter().for_each(|service| service.up_again());
 
+    assert_eq!(service.status()["confined"], true);
     let replica = service.pid(0);
     let group = Group::of(replica.into());
     let limits = (group.millicores(), group.memory_mib(), group.read(&["application/pids.max"]));
