@@ -58,12 +58,14 @@ const DEADLINE: Duration = Duration::from_secs(180);
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// Waits until `done` returns true.
+const POLL_MAX: Duration = Duration::from_millis(400);
+
+/// Waits until `done` returns true. A check often starts a process, so the pauses grow with the wait.
 async fn until(what: &str, mut done: impl FnMut() -> bool) {
     let began = Instant::now();
     while !done() {
         assert!(began.elapsed() < DEADLINE, "{what}: not after {DEADLINE:?}");
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep((began.elapsed() / 8).clamp(POLL, POLL_MAX)).await;
     }
 }
 

@@ -358,7 +358,10 @@ impl Gateway {
     }
 
     async fn connect(self) -> TokioIo<TcpStream> {
-        TokioIo::new(TcpStream::connect(self.0).await.expect("it listens"))
+        let stream = TcpStream::connect(self.0).await.expect("it listens");
+        // Otherwise each request of HTTP/2 waits 40 ms for an acknowledgement.
+        stream.set_nodelay(true).expect("a socket");
+        TokioIo::new(stream)
     }
 }
 

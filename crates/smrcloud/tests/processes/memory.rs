@@ -49,7 +49,7 @@ fn flip_in(memory: &File, from: u64, to: u64) -> io::Result<usize> {
             at += PIECE as u64;
             continue;
         }
-        for place in (0..bytes.len()).filter(|place| bytes[*place..].starts_with(b"mark ")) {
+        for place in memchr::memmem::find_iter(&bytes, b"mark ") {
             if bytes[place..].get(8..33) == Some(b" that nobody would write ") {
                 memory.write_all_at(&[bytes[place + 6] ^ 1], at + place as u64 + 6)?;
                 flipped += 1;

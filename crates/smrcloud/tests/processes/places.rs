@@ -122,6 +122,9 @@ fn readiness(host: &Host, metrics: &str) -> String {
     text(&host.command("bash").args(["-c", &script]).output().expect("it runs").stdout)
 }
 
+/// Each write is a process, so a writer without pauses takes a whole core.
+const WRITER_PAUSE: Duration = Duration::from_millis(100);
+
 /// Writes one key after the other, and remembers which of them were acknowledged.
 struct Writer {
     ends: Arc<AtomicBool>,
@@ -142,6 +145,7 @@ impl Writer {
                 if run(&user, home.path(), &["call", "kv", "put", &key, "x"]).status.success() {
                     acknowledged.push(key);
                 }
+                std::thread::sleep(WRITER_PAUSE);
             }
             acknowledged
         });
