@@ -1,8 +1,10 @@
 //! The programs that an agent received, in files that their digests name.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use smr_crypto::Digest;
 use smr_node::files::{FileError, private_dir};
@@ -12,18 +14,26 @@ use tokio::io::AsyncRead;
 use super::protocol::PROGRAM_BYTES_MAX;
 use super::transfer::{Incoming, TransferError};
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Programs {
     dir: PathBuf,
     /// The program of the agent, which also contains the built-in applications.
     own: (Digest, PathBuf),
+    /// How often each program was claimed. The lock also covers the deletion of its file.
+    claims: Mutex<BTreeMap<PathBuf, u64>>,
+}
+
+/// A program that a request needs only while it runs.
+pub(super) struct Loan {
+    pub(super) path: PathBuf,
+    claims: Option<u64>,
 }
 
 impl Programs {
     pub(super) fn in_dir(dir: PathBuf) -> Result<Programs, FileError> {
         let path = if program::is_loaded() { Ok(program::this()) } else { std::env::current_exe() };
         let path = path.map_err(|error| FileError::io(&dir, error))?;
-        Ok(Programs { dir, own: (digest(&path)?, path) })
+        Ok(Programs { dir, own: (digest(&path)?, path), claims: Mutex::default() })
     }
 
     pub(super) fn is_own(&self, program: Digest) -> bool {
@@ -40,8 +50,15 @@ impl Programs {
         Some(self.path(name.file_name()?.to_str()?.parse().ok()?))
     }
 
-    pub(super) fn has(&self, program: Digest) -> bool {
-        self.path(program).exists()
+    /// Whether the program is here. The administrator will use it, so no earlier [`Loan`] deletes it.
+    pub(super) fn claim(&self, program: Digest) -> bool {
+        let (path, mut claims) = (self.path(program), self.claims());
+        *claims.entry(path.clone()).or_default() += 1;
+        path.exists()
+    }
+
+    pub(super) fn lend(&self, program: &Path) -> Loan {
+        Loan { path: program.to_owned(), claims: self.claims().get(program).copied() }
     }
 
     /// Receives a program of so many bytes, in frames. A part of a program never gets its name.
@@ -64,10 +81,12 @@ impl Programs {
         fs::rename(&part, self.path(program)).map_err(|error| FileError::io(&part, error).into())
     }
 
-    /// Deletes a program that was received. After a failure, the next start of the replica deletes it.
-    pub(super) fn remove(&self, program: &Path) {
-        if program != self.own.1 {
-            let _ = fs::remove_file(program);
+    /// Deletes a program that was received, unless it was claimed during the loan. After a failure, the next
+    /// start of the replica deletes it.
+    pub(super) fn remove(&self, loan: &Loan) {
+        let claims = self.claims();
+        if loan.path != self.own.1 && claims.get(&loan.path).copied() == loan.claims {
+            let _ = fs::remove_file(&loan.path);
         }
     }
 
@@ -81,6 +100,10 @@ impl Programs {
         }
         Ok(())
     }
+
+    fn claims(&self) -> MutexGuard<'_, BTreeMap<PathBuf, u64>> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -93,4 +116,26 @@ pub(super) enum ReceiveError {
     Other { received: Digest },
     #[error(transparent)]
     File(#[from] FileError),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abandoned_request_leaves_a_program_that_a_later_one_has_claimed() {
+        let (dir, program) = (tempfile::tempdir().unwrap(), Digest([1; 32]));
+        let own = (Digest([0; 32]), PathBuf::new());
+        let programs = Programs { dir: dir.path().into(), own, claims: Mutex::default() };
+        let path = programs.path(program);
+        assert!(!programs.claim(program));
+        fs::write(&path, "a program").unwrap();
+        let abandoned = programs.lend(&path);
+        assert!(programs.claim(program));
+        let later = programs.lend(&path);
+        programs.remove(&abandoned);
+        assert!(path.exists());
+        programs.remove(&later);
+        assert!(!path.exists());
+    }
 }

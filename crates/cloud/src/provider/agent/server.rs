@@ -259,7 +259,7 @@ impl Shared {
                 None => return Err("this agent has proven its key before".into()),
             },
             Ask::Runs(program) => Answer::Is(self.programs.is_own(program)),
-            Ask::Has(program) => Answer::Is(self.programs.has(program)),
+            Ask::Has(program) => Answer::Is(self.programs.claim(program)),
             Ask::Program { digest, bytes } => {
                 self.programs.receive(digest, bytes, stream).await?;
                 Answer::Done
@@ -411,16 +411,18 @@ impl Shared {
         Ok(perform(&self.processes, &handle, &self.replica(), request).await?)
     }
 
-    /// Deletes the programs afterwards, except that of the replica.
+    /// Deletes the programs afterwards, except that of the replica. A comparison outlasts an interrupted
+    /// command, so a later command may need them by then.
     async fn compare(&self, mut compare: Compare) -> Result<Reply, Failure> {
         for program in &mut compare.programs {
             *program = self.programs.named(program).ok_or("the program has no digest for a name")?;
         }
+        let loans = compare.programs.each_ref().map(|program| self.programs.lend(program));
         let compared = compare.perform(&self.replica()).await;
         let last = self.last.lock().await;
         let runs = last.as_ref().map(|last| self.programs.path(last.start.program));
-        for program in compare.programs.iter().filter(|program| runs.as_ref() != Some(program)) {
-            self.programs.remove(program);
+        for loan in loans.iter().filter(|loan| runs.as_ref() != Some(&loan.path)) {
+            self.programs.remove(loan);
         }
         Ok(Reply::Compared(compared))
     }
