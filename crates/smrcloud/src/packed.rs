@@ -162,18 +162,26 @@ impl Packed {
 
 /// Limits this process if its verb starts an application.
 fn limit(verb: &str) -> Result<(), CannotConfine> {
+    let Some(purpose) = purpose_of(verb) else { return Ok(()) };
     let mut arguments = std::env::args_os().skip(2);
-    let (dir, purpose) = match verb {
-        // They are within the limits of their parent.
-        LAUNCH | inside::VERB => return Ok(()),
-        "replica" => (arguments.skip_while(|word| word != "--dir").nth(1), Purpose::Replica),
-        replay::VERB | comparison::VERB => (arguments.next(), Purpose::Replay),
-        _ => (arguments.next(), Purpose::Trial),
+    let dir = match purpose {
+        Purpose::Replica => arguments.skip_while(|word| word != "--dir").nth(1),
+        Purpose::Trial | Purpose::Replay => arguments.next(),
     };
     close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
     dir.map_or(Ok(()), |dir| confinement::limit_this_process(Path::new(&dir), purpose))?;
     // The failure of a sandbox would look like one of the application.
     if verb == "name" { confinement::check() } else { Ok(()) }
+}
+
+fn purpose_of(verb: &str) -> Option<Purpose> {
+    match verb {
+        // They are within the limits of their parent.
+        LAUNCH | inside::VERB => None,
+        "replica" => Some(Purpose::Replica),
+        replay::VERB => Some(Purpose::Replay),
+        _ => Some(Purpose::Trial),
+    }
 }
 
 fn confine(line: &CommandLine) -> std::io::Result<ExitCode> {
@@ -184,4 +192,14 @@ fn confine(line: &CommandLine) -> std::io::Result<ExitCode> {
 
 fn warn(why: &str) {
     output::to_stderr(&format!("{WARNING}{why}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_beside_a_replica_gets_no_more_memory_than_that() {
+        assert_eq!([rehearsal::VERB, comparison::VERB].map(purpose_of), [Some(Purpose::Trial); 2]);
+    }
 }

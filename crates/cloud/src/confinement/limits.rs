@@ -43,7 +43,7 @@ pub struct Limits {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
     Replica,
-    /// The first start, fuzzing, or a rehearsal.
+    /// The first start, fuzzing, a rehearsal, or a comparison.
     Trial,
     /// It has the whole state, perhaps on another machine than its replicas.
     Replay,
