@@ -2,14 +2,13 @@
 //!
 //! ```text
 //!   control group smrcloud-PID-TIME       limits of cores, memory and processes
-//!     replica/      PACK replica --> PACK launch, which passes on a limited output
+//!     replica/      PACK replica --> PACK launch, which passes on the output
 //!     application/                     +--> bwrap --> the application
 //! ```
 
 mod cgroup;
 mod hierarchy;
 mod limits;
-mod output;
 mod sandbox;
 mod system_calls;
 mod systemd;

@@ -19,6 +19,7 @@ mod migration;
 mod note;
 mod preview;
 mod process;
+mod rate;
 mod relay;
 mod run;
 
@@ -27,4 +28,5 @@ pub use link::Link;
 pub use migration::summary;
 pub use note::Note;
 pub use process::{Launch, StartError, Transport};
+pub use rate::log_at_limited_rate;
 pub use smr_commands::Builds;

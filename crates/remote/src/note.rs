@@ -17,7 +17,7 @@ pub enum Note<'a> {
 pub(crate) type OnNote = fn(Note<'_>);
 
 /// Lines of a failure that reach the log.
-const LINES_MAX: usize = 100;
+pub(crate) const LINES_MAX: usize = 100;
 
 /// Writes a note to the log of the replica.
 pub(crate) fn log(note: Note<'_>) {

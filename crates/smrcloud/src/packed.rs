@@ -138,7 +138,10 @@ impl Packed {
     /// Unpacks the application into `dir`, and starts it there.
     fn start(&self, dir: PathBuf) -> Result<Applications, NodeError> {
         let (launch, files) = self.unpack(dir)?;
-        let remote = Remote::start(launch);
+        let remote = match self.pack.manifest.is_confined() {
+            true => Remote::with_notes(launch, smr_remote::log_at_limited_rate),
+            false => Remote::start(launch),
+        };
         let remote = Arc::new(remote.map_err(|error| NodeError::Application(error.to_string()))?);
         let (kept, _) = self.started.get_or_init(|| (remote.clone(), files));
         Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))

@@ -17,7 +17,7 @@ use rustix::process::geteuid;
 use smr_transport::untrusted::one_line;
 
 use super::limits::limited_command;
-use super::{CannotConfine, View, output, system_calls};
+use super::{CannotConfine, View, system_calls};
 
 /// The user and group without rights.
 const USER: u32 = 65534;
@@ -66,7 +66,7 @@ impl Sandbox {
         self.env.insert("SMRCLOUD_HOST".to_owned(), format!("unix:{SOCKET}"));
         self.env.insert("SMRCLOUD_TOKEN".to_owned(), variable("SMRCLOUD_TOKEN")?);
         let (command, _group) = limited_command()?;
-        self.run(command, |printed| output::forward(printed, io::stderr()))
+        self.run(command, |mut printed| io::copy(&mut printed, &mut io::stderr()).map(drop))
     }
 
     /// What a short command prints.
