@@ -64,11 +64,8 @@ impl Campaign<'_> {
         let [catalog, help, unknown] =
             [form::CATALOG, b"help", NO_VERB.as_bytes()].map(|it| lab.ask([0; 32], it));
         let catalog = serde_json::from_slice(&catalog?).ok();
-        let mut generator = Generator::new(
-            seed,
-            Verbs::new(catalog, &help?, unknown?, &subject.sources.words),
-            &subject.sources,
-        );
+        let mut generator =
+            Generator::new(seed, Verbs::new(catalog, &help?, unknown?, &subject.sources.words), subject);
         lab.invariants.iter().for_each(|verb| generator.avoid(verb));
         Ok(Campaign {
             report: Report { seed, invariants: lab.invariants.clone(), ..Report::default() },

@@ -16,9 +16,8 @@ use smr_trial::Tried;
 
 use crate::calendar::DAY_MS;
 use crate::history::{Call, History, Step, calls, command_of, tokens};
-use crate::lab::{answer, success};
+use crate::lab::{Subject, answer, success};
 use crate::report::Tally;
-use crate::sources::Sources;
 use values::Values;
 pub(crate) use verbs::Verbs;
 
@@ -28,15 +27,13 @@ const KINDS_MAX: usize = 24;
 /// Most steps of a history that is kept.
 const KEPT_STEPS_MAX: usize = 40;
 
-/// The default of `command_bytes_max` is above this.
-const COMMAND_BYTES_MAX: usize = 60_000;
-
 const PASSES_MS: [u64; 8] = [1, 1000, 60_000, 1_000_000, 7_200_000, DAY_MS, 31 * DAY_MS, 366 * DAY_MS];
 
 pub(crate) struct Generator {
     rng: Rng,
     verbs: Verbs,
     values: Values,
+    command_bytes_max: usize,
     /// Verbs with a finding, and invariants.
     avoided: BTreeSet<String>,
     /// The verbs that this history uses more often. So it may fill a table that others would empty.
@@ -54,10 +51,11 @@ pub(crate) struct Generator {
 }
 
 impl Generator {
-    pub(crate) fn new(seed: u64, verbs: Verbs, sources: &Sources) -> Generator {
+    pub(crate) fn new(seed: u64, verbs: Verbs, subject: &Subject) -> Generator {
         let mut rng = Rng::with_seed(seed);
         Generator {
-            values: Values::new(rng.fork(), sources, verbs.schemas.clone()),
+            values: Values::new(rng.fork(), &subject.sources, verbs.schemas.clone()),
+            command_bytes_max: subject.command_bytes_max,
             rng,
             verbs,
             avoided: BTreeSet::new(),
@@ -150,7 +148,7 @@ impl Generator {
             (8..12, _) if self.verbs.takes_others() => self.malformed(),
             _ => self.command().unwrap_or_else(|| self.values.hostile_word()),
         };
-        command.truncate(COMMAND_BYTES_MAX);
+        command.truncate(self.command_bytes_max);
         Call::new(self.rng.u8(..self.clients), command)
     }
 
@@ -250,13 +248,16 @@ mod tests {
     use smr_app::CommandOutcome;
 
     use super::*;
+    use crate::sources::Sources;
 
     /// Fuzzes a program whose `redeem` needs an id from a reply and a word from its source. Returns its
     /// commands.
     fn fuzzed(seed: u64) -> (Generator, Vec<Vec<u8>>) {
         let sources = Sources::of(r#""issue" "redeem" "GOLD" "tickets""#);
         let verbs = Verbs::new(None, b"", b"error: unknown".into(), &sources.words);
-        let (mut generator, mut commands) = (Generator::new(seed, verbs, &sources), Vec::new());
+        let mut subject = Subject::new(Vec::new(), sources);
+        subject.command_bytes_max = 30;
+        let (mut generator, mut commands) = (Generator::new(seed, verbs, &subject), Vec::new());
         for history in 0..40 {
             generator.begin();
             let id = format!("t{history}x");
@@ -286,5 +287,10 @@ mod tests {
         let (verbs, never_succeeded) = generator.tallies();
         assert!(verbs.keys().eq(["issue", "redeem"]) && never_succeeded.is_empty(), "{verbs:?}");
         assert!(commands == fuzzed(1).1 && commands != fuzzed(2).1);
+    }
+
+    #[test]
+    fn commands_reach_the_limit_of_their_service_and_do_not_exceed_it() {
+        assert_eq!(fuzzed(1).1.iter().map(Vec::len).max(), Some(30));
     }
 }

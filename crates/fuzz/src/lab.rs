@@ -10,6 +10,7 @@ use smr_app::declared::fault_in;
 use smr_app::{CommandOutcome, HostCommand};
 use smr_commands::invariants::{self, CHECKER};
 use smr_crypto::PublicKey;
+use smr_serial::Schedule;
 use smr_trial::{Fuzzing, Limits, NotStarted, Printed, Program, Trial, TrialError, Tried};
 use smr_wire::client::is_error;
 use smr_wire::{ClientId, Timestamp};
@@ -26,6 +27,9 @@ pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// A command that allocates as much as an argument says must not take the whole machine.
 const MEMORY_BYTES_MAX: u64 = 2 << 30;
 
+/// The default of `command_bytes_max` is above this.
+const COMMAND_BYTES_MAX: usize = 60_000;
+
 /// A verb that no program has.
 pub(crate) const NO_VERB: &str = "xyzzy";
 
@@ -39,14 +43,24 @@ pub struct Subject {
     pub command: Vec<OsString>,
     /// What its files reveal.
     pub sources: Sources,
+    /// How its service runs the commands of a slot.
+    pub schedule: Schedule,
+    /// Its service refuses longer commands, so none is generated.
+    pub command_bytes_max: usize,
     is_cancelled: Arc<AtomicBool>,
 }
 
 impl Subject {
-    /// A program that is not cancelled.
+    /// A program for any scheduler and the default limits.
     #[must_use]
     pub fn new(command: Vec<OsString>, sources: Sources) -> Subject {
-        Subject { command, sources, is_cancelled: Arc::default() }
+        Subject {
+            command,
+            sources,
+            schedule: Schedule::Auto,
+            command_bytes_max: COMMAND_BYTES_MAX,
+            is_cancelled: Arc::default(),
+        }
     }
 
     /// Cuts the run on this value or a clone of it short, at its next step.
@@ -185,7 +199,12 @@ impl Lab<'_> {
         self.trial.take_if(|trial| is_used && trial.reset().is_err());
         if self.trial.is_none() {
             let machines = self.machines.pair(&self.varied);
-            let fuzzing = Some(Fuzzing { machines, start: Timestamp(START_MS), limits: self.limits });
+            let fuzzing = Some(Fuzzing {
+                machines,
+                schedule: self.subject.schedule,
+                start: Timestamp(START_MS),
+                limits: self.limits,
+            });
             let trial = Trial::start(Program {
                 command: self.subject.command.clone(),
                 printed: self.printed,

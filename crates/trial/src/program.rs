@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use smr_serial::Schedule;
 use smr_wire::Timestamp;
 
 /// A program to try.
@@ -15,6 +16,12 @@ pub struct Program {
     pub printed: Printed,
     /// With it, a trial replaces no process by itself, and stops at a command that never ends.
     pub fuzzing: Option<Fuzzing>,
+}
+
+impl Program {
+    pub(crate) fn schedule(&self) -> Schedule {
+        self.fuzzing.as_ref().map_or(Schedule::Auto, |fuzzing| fuzzing.schedule)
+    }
 }
 
 /// What becomes of the output of a process.
@@ -31,6 +38,8 @@ pub enum Printed {
 pub struct Fuzzing {
     /// Of the first and the second replica.
     pub machines: [Machine; 2],
+    /// Of both replicas. Commands that run one after the other are not checked for lost updates.
+    pub schedule: Schedule,
     /// The agreed time at the beginning.
     pub start: Timestamp,
     /// A process that exceeds them is killed.

@@ -67,7 +67,8 @@ impl Replica {
         let mut command = Command::new(name);
         command.args(arguments).stdin(OwnedFd::from(other_end)).stdout(output()).stderr(output());
         command.envs(variables).current_dir(dir.unwrap_or(".".into()));
-        command.env(VARIABLE, if role == Role::Spare(Schedule::Sequential) { SEQUENTIAL } else { "auto" });
+        let schedule = if let Role::Spare(schedule) = role { schedule } else { program.schedule() };
+        command.env(VARIABLE, if schedule == Schedule::Sequential { SEQUENTIAL } else { "auto" });
         Ok(Replica {
             hello: Hello::default(),
             due: None,

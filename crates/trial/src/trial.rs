@@ -34,8 +34,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Most slots of delayed commands in one [`Trial::pass`]. A command may delay itself without end.
 const TIMED_SLOTS_MAX: u32 = 100_000;
 
-/// An application on two replicas, with the scheduler `auto` and the limits of a new service. Its agreed time
-/// starts at 0, unless it is [fuzzed](Program::fuzzing).
+/// An application on two replicas, with the limits of a new service. Its scheduler is `auto` and its agreed
+/// time starts at 0, unless it is [fuzzed](Program::fuzzing).
 pub struct Trial {
     program: Program,
     replicas: [Replica; 2],
@@ -252,7 +252,8 @@ impl Trial {
     fn check(&mut self, started: &Started) -> Findings {
         let ((work, rules), earlier) = self.log.split_last().expect("a slot was executed");
         let is_plain = work.rulings.stops.is_empty() && rules.over_limit.is_empty() && !self.has_diverged;
-        if !is_plain || self.replicas[0].hello.is_atomic || !self.checker.wants(work, started) {
+        let is_serial = self.replicas[0].hello.is_atomic || self.program.schedule() == Schedule::Sequential;
+        if !is_plain || is_serial || !self.checker.wants(work, started) {
             return Findings::default();
         }
         let mut scratch = SparesOf(&mut self.spares, &self.program);

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
-use smr_fuzz::{Budget, Campaign, Report, Sources, Subject, WarningKind};
+use smr_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
 use smr_node::program::digest;
 use smr_plan::{Application, Blueprint, Fuzzing};
 
@@ -112,7 +112,13 @@ impl Described {
             Application::Program(path) => Sources::read(base, [path]),
             _ => Sources::read(base, ["."]),
         };
-        Subject::new(command, sources)
+        let mut subject = Subject::new(command, sources);
+        subject.command_bytes_max = blueprint.command_bytes_max() as usize;
+        // Every other scheduler lets commands interleave, at least while one is blocked.
+        if blueprint.scheduler.preset == "sequential" {
+            subject.schedule = Schedule::Sequential;
+        }
+        subject
     }
 }
 
@@ -137,7 +143,9 @@ impl Run {
     fn report(self) -> Result<Report, String> {
         let digest = Pack::open(&self.file).and_then(|pack| pack.contents()).or_else(|_| digest(&self.file));
         let digest = digest.map_err(|error| error.to_string())?;
-        let verdict = self.dir.join(format!("{digest}-{}.json", env!("CARGO_PKG_VERSION")));
+        let (Subject { schedule, command_bytes_max, .. }, version) =
+            (&self.subject, env!("CARGO_PKG_VERSION"));
+        let verdict = self.dir.join(format!("{digest}-{schedule:?}-{command_bytes_max}-{version}.json"));
         let stored = fs::read(&verdict).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         if let Some(report) = stored {
             return Ok(report);

@@ -32,7 +32,9 @@ impl Builds {
             sources
                 .words
                 .extend(builtin::find(name).into_iter().flat_map(|it| it.usages).map(|it| it.verb.into()));
-            return Builds::served(&["--builtin"], &[name.into()], sources);
+            let mut builds = Builds::served(&["--builtin"], &[name.into()], sources)?;
+            builds.all[0].command_bytes_max = blueprint.command_bytes_max() as usize;
+            return Ok(builds);
         }
         let scratch =
             tempfile::tempdir().map_err(|error| Trouble::new(format!("no temporary directory: {error}")))?;

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use smr_fuzz::{Call, Kind, Schedule, Sources, Step, Subject};
 
 use super::deployed::{Deployed, PAXOS};
 use super::example;
@@ -84,6 +85,17 @@ fn passes(dir: &str, program: &[PathBuf], commands: u64, verbs: usize) {
 #[test]
 fn mistakes_of_a_rust_program_are_found_and_shrunk_to_scripts_that_repeat_them() {
     OF_BOTH[..7].iter().chain(&OF_RUST).for_each(|mistake| is_found(&[example("wallets")], *mistake));
+}
+
+#[test]
+fn commands_that_run_one_after_the_other_need_no_locks() {
+    let mut subject = Subject::new(vec![example("wallets").into(), "lost-update".into()], Sources::default());
+    let visits = [Step::Slot(vec![Call::new(0, "visit".into()); 2])];
+    let kinds = [Schedule::Auto, Schedule::Sequential].map(|schedule| {
+        subject.schedule = schedule;
+        smr_fuzz::repeat(&subject, &visits).expect("it starts").map(|finding| finding.kind)
+    });
+    assert_eq!(kinds, [Some(Kind::LostUpdate), None]);
 }
 
 #[test]
