@@ -61,8 +61,8 @@ impl Condition {
 /// The means of this machine to vary each condition.
 pub(crate) struct Machines {
     scratch: TempDir,
-    /// Those that the program reads, and that are not set.
-    variables: Vec<String>,
+    /// Those that the program reads, with their values for the second process.
+    variables: Vec<(String, OsString)>,
     /// Wrappers. Empty if they do not work here.
     host_name: Vec<OsString>,
     cores: Vec<OsString>,
@@ -84,11 +84,9 @@ impl Machines {
         let more_cores =
             in_namespace("--mount", &format!("mount -n --bind \"$0\" {ONLINE_CORES}"), online.into());
         let one_core = ["taskset", "-c", &rustix::thread::sched_getcpu().to_string()].map(OsString::from);
-        let is_free =
-            |name: &&String| env::var_os(name).is_none() && !RESERVED.iter().any(|it| name.starts_with(it));
         Ok(Machines {
             scratch,
-            variables: variables.iter().filter(is_free).cloned().collect(),
+            variables: other_values(variables, |name| env::var_os(name)),
             host_name: working(in_namespace("--uts", "hostname \"$0\"", HOST_NAME.into())),
             cores: [working(more_cores), working(one_core.into())].concat(),
         })
@@ -125,8 +123,8 @@ impl Machines {
     }
 
     fn vary_environment(&self, machine: &mut Machine) {
-        // A digit passes as a text, a number and a switch. Later variables replace these.
-        machine.variables.splice(..0, self.variables.iter().map(|name| (name.clone(), "7".into())));
+        // Later variables replace these.
+        machine.variables.splice(..0, self.variables.clone());
         set(machine, &["USER", "LOGNAME", "HOSTNAME"], HOST_NAME);
         // These lead to the same files by other words.
         for (name, usual, more) in
@@ -137,6 +135,14 @@ impl Machines {
             machine.variables.push((name.to_owned(), value));
         }
     }
+}
+
+/// For each variable that is not reserved, another value than the first process inherits.
+fn other_values(names: &[String], inherited: fn(&str) -> Option<OsString>) -> Vec<(String, OsString)> {
+    let free = names.iter().filter(|name| !RESERVED.iter().any(|it| name.starts_with(it)));
+    // A digit passes as a text, a number and a switch.
+    let other = |name: &str| if inherited(name).is_some_and(|value| value == "7") { "8" } else { "7" };
+    free.map(|name| (name.clone(), other(name).into())).collect()
 }
 
 fn set(machine: &mut Machine, names: &[&str], value: &str) {
@@ -163,4 +169,16 @@ fn in_namespace(kind: &str, setup: &str, argument: OsString) -> Vec<OsString> {
 fn working(wrapper: Vec<OsString>) -> Vec<OsString> {
     let output = Command::new(&wrapper[0]).args(&wrapper[1..]).arg("true").stdin(Stdio::null()).output();
     if output.is_ok_and(|output| output.status.success()) { wrapper } else { Vec::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_gets_another_value_also_if_it_is_set_but_not_if_it_is_reserved() {
+        let names = ["CURRENCY", "DAYS", "PYTHONPATH"].map(String::from);
+        let values = other_values(&names, |name| Some(if name == "DAYS" { "7" } else { "EUR" }.into()));
+        assert_eq!(values, [("CURRENCY".into(), "7".into()), ("DAYS".into(), "8".into())]);
+    }
 }
