@@ -106,15 +106,24 @@ fn files_of(path: &Path) -> Vec<PathBuf> {
         let mut sources = listed.split_whitespace().map(Path::new).filter(|file| is_source(file));
         return sources.find(|file| text_of(file).lines().any(calls_main)).map(files_of).unwrap_or_default();
     }
-    // The modules beside it that it imports.
-    let text = text_of(path);
+    let (mut files, mut read) = (vec![path.to_owned()], 0);
+    while let Some(file) = files.get(read).filter(|_| files.len() < FILES_MAX) {
+        let imported = imported_by(file, path);
+        (files, read) = (distinct(files.into_iter().chain(imported)), read + 1);
+    }
+    files
+}
+
+/// The modules that `file` imports from its own folder, and from that of the `main` file.
+fn imported_by(file: &Path, main: &Path) -> Vec<PathBuf> {
+    let text = text_of(file);
     let imports =
         text.lines().filter(|line| names(line).any(|name| ["import", "require", "mod"].contains(&name)));
-    let beside =
-        distinct(imports.flat_map(names).chain(["lib"])).into_iter().map(|name| path.with_file_name(name));
-    let modules =
-        beside.flat_map(|module| [module.with_extension(path.extension().unwrap_or_default()), module]);
-    distinct([path.to_owned()].into_iter().chain(modules.flat_map(|module| files_in(&module))))
+    let imported = imports.flat_map(names).chain(["lib"]);
+    let beside = distinct(imported.flat_map(|name| [file, main].map(|it| it.with_file_name(name))));
+    let extension = file.extension().unwrap_or_default();
+    let modules = beside.into_iter().flat_map(|module| [module.with_extension(extension), module]);
+    modules.flat_map(|module| files_in(&module)).collect()
 }
 
 fn files_in(dir: &Path) -> Vec<PathBuf> {
@@ -160,5 +169,17 @@ mod tests {
             (words.join(" "), numbers, variables.join(" ")),
             ("GOLD SHOP_FEE".into(), vec![10_000], "SHOP_FEE".into())
         );
+    }
+
+    #[test]
+    fn imports_are_followed_through_packages_and_circles() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name, text| std::fs::write(dir.path().join(name), text).unwrap();
+        std::fs::create_dir(dir.path().join("rules")).unwrap();
+        write("shop.py", "import fees");
+        write("fees.py", "from rules import tax");
+        write("rules/tax.py", "import codes");
+        write("codes.py", "import shop\n'GOLD'");
+        assert_eq!(Sources::read(dir.path(), ["shop.py"]).words, ["GOLD"]);
     }
 }
