@@ -3,6 +3,7 @@
 mod against;
 
 use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -59,6 +60,9 @@ impl Fuzz {
         if let Some(name) = &self.against {
             let no_description = || Trouble::new("--against needs a description, whose name ends in .toml");
             return against::run(description_in(&self.program).ok_or_else(no_description)?, name, output);
+        }
+        if let ([word], None) = (&self.program[..], description_in(&self.program)) {
+            check_runs(Path::new(word))?;
         }
         let examples: Vec<_> = self.script.iter().map(|path| histories_in(path)).collect::<Result<_, _>>()?;
         let (builds, mut report) = (Builds::of(&self.program, &[])?, Report::default());
@@ -151,5 +155,52 @@ impl Fuzz {
             quoted(&file.to_string_lossy()),
             program.join(" ")
         )
+    }
+}
+
+/// A single word that is no description has to be a whole command.
+fn check_runs(word: &Path) -> Result<(), Trouble> {
+    let runs =
+        |file: &Path| file.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
+    let (name, search) = (word.to_string_lossy(), std::env::var_os("PATH").unwrap_or_default());
+    let is_found = match name.contains('/') {
+        true => runs(word),
+        false => std::env::split_paths(&search).any(|dir| runs(&dir.join(word))),
+    };
+    if is_found {
+        return Ok(());
+    }
+    let words = if runs(word) {
+        format!("-- {}", quoted(&format!("./{name}")))
+    } else if word.is_file() {
+        let interpreter = match word.extension().and_then(|end| end.to_str()) {
+            Some("py") => "python3",
+            Some("js" | "mjs" | "cjs") => "node",
+            _ => "INTERPRETER",
+        };
+        format!("-- {interpreter} {}", quoted(&name))
+    } else {
+        quoted(&format!("{name}.toml"))
+    };
+    let what = format!("`{name}` is neither a description, whose name ends in .toml, nor a command");
+    Err(Trouble::new(what).help(format!(
+        "give a description, or after `--` the whole command that starts the application: `{} fuzz {words}`",
+        own_name()
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_or_the_name_of_a_service_is_answered_with_the_words_to_type() {
+        let dir = tempfile::tempdir().unwrap();
+        let script = dir.path().join("shop.py");
+        std::fs::write(&script, "").unwrap();
+        let said = |word: &Path| format!("{:?}", check_runs(word));
+        assert!(said(&script).contains(&format!("fuzz -- python3 {}", script.display())));
+        assert!(said(Path::new("my-shop")).contains("fuzz my-shop.toml"));
+        assert!(check_runs(Path::new("sh")).is_ok() && check_runs(Path::new("/bin/sh")).is_ok());
     }
 }
