@@ -30,8 +30,19 @@ pub(crate) enum Sighting {
     Time(u64),
     /// A date in a common form.
     Date(String),
-    /// The year, or the time in whole days, hours or minutes.
+    /// The minutes since 1970, or the beginning of a day, hour or minute with a common period added.
     Number(u64),
+    /// The year, or the days or hours since 1970. Programs also compute such numbers.
+    Small(u64),
+}
+
+/// How strongly repeated sightings point to the machine's clock.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Evidence {
+    Coincidence,
+    /// No test tells the value from a constant or a computed one.
+    Possible,
+    Clock,
 }
 
 impl Calendar {
@@ -54,6 +65,7 @@ impl Calendar {
             .flat_map(|run| parts(run))
             .collect();
         // Rust programs store numbers in binary.
+        let textual = numbers.len();
         if bytes.contains(&0) {
             numbers.extend(
                 bytes.array_windows().filter(|bytes| bytes[7] == 0).map(|bytes| u64::from_le_bytes(*bytes)),
@@ -68,11 +80,29 @@ impl Calendar {
             .iter()
             .find(|run| date_in(run).is_some_and(is_listed))
             .map(|run| Sighting::Date((*run).to_owned()));
-        let rounded =
-            [86_400, 3600, 60].into_iter().flat_map(|unit| [self.now_s / unit, self.now_s / unit * unit]);
-        let number =
-            rounded.chain([self.dates[0][0]]).find(|it| numbers.contains(it) && !numbers.contains(&(it - 1)));
-        date.or(number.map(Sighting::Number)).or(time.copied().map(Sighting::Time))
+        let is_alone = |it: &u64| numbers.contains(it) && !numbers.contains(&(it - 1));
+        // Digits between letters are a part of a digest or an id.
+        let is_word = |it: &u64| {
+            let mut words = bytes.split(|byte| !byte.is_ascii_alphanumeric());
+            numbers[textual..].contains(it) || words.any(|word| word == it.to_string().as_bytes())
+        };
+        let number = time.into_iter().flat_map(|_| self.rounded()).chain([self.now_s / 60]).find(is_alone);
+        let small = [self.now_s / 86_400, self.now_s / 3600, self.dates[0][0]];
+        date.or(number.map(Sighting::Number)).or(time.copied().map(Sighting::Time)).or(small
+            .into_iter()
+            .filter(is_alone)
+            .find(is_word)
+            .map(Sighting::Small))
+    }
+
+    /// The beginning of this and the next day, hour and minute, plus each period, in seconds and milliseconds.
+    fn rounded(&self) -> impl Iterator<Item = u64> {
+        let beginnings = [86_400, 3600, 60]
+            .into_iter()
+            .flat_map(|unit| [0, 1].map(|next| (self.now_s / unit + next) * unit));
+        let times =
+            beginnings.flat_map(|it| PERIODS_DAYS.map(|days| it.saturating_add_signed(days * 86_400)));
+        times.flat_map(|seconds| [seconds, seconds * 1000])
     }
 }
 
@@ -80,7 +110,24 @@ impl Sighting {
     pub(crate) fn text(&self) -> String {
         match self {
             Sighting::Date(date) => date.clone(),
-            Sighting::Time(number) | Sighting::Number(number) => number.to_string(),
+            Sighting::Time(number) | Sighting::Number(number) | Sighting::Small(number) => number.to_string(),
+        }
+    }
+
+    /// Judges the sighting of the same history at a later real time, and at another agreed time. A random
+    /// number has disappeared then, and a computed one has not followed the clock.
+    pub(crate) fn followed_by(&self, next: &Sighting) -> Evidence {
+        use Sighting::{Date, Number, Small, Time};
+        match (self, next) {
+            (Time(before), Time(now)) if now > before && now - before < before / 1_000_000 => Evidence::Clock,
+            // A rounded time stands still as a constant does.
+            (Time(before), Time(now)) if now == before && now.is_multiple_of(60) => Evidence::Possible,
+            (Number(before), Number(now) | Time(now)) | (Time(before), Number(now)) if now >= before => {
+                Evidence::Clock
+            }
+            (Small(before), Small(now)) if now >= before => Evidence::Possible,
+            (Date(before), Date(now)) if now == before => Evidence::Clock,
+            _ => Evidence::Coincidence,
         }
     }
 }
@@ -114,5 +161,29 @@ mod tests {
         for other in ["2091-03-04", "2027-12-24", "[2026,2027,2028]", "2147483647", &START_MS.to_string()] {
             assert_eq!(seen(other.as_bytes()), None, "{other}");
         }
+    }
+
+    /// The evidence of a reply that stays the same for a second.
+    fn evidence(reply: &str) -> Option<Evidence> {
+        let [first, next] =
+            [1_800_000_010, 1_800_000_011].map(|now_s| Calendar::at(now_s).search(reply.as_bytes()));
+        Some(first?.followed_by(&next?))
+    }
+
+    #[test]
+    fn the_year_may_be_a_computed_number_and_is_no_part_of_a_digest() {
+        let replies = ["balance: 2027", "day 20833", "9ca2027f", "on2027-01-15T"];
+        let (possible, clock) = (Some(Evidence::Possible), Some(Evidence::Clock));
+        assert_eq!(replies.map(evidence), [possible, possible, None, clock]);
+    }
+
+    #[test]
+    fn a_rounded_time_with_a_period_added_is_no_coincidence() {
+        let midnight = |days: u64| (1_800_000_010 / 86_400 + days) * 86_400;
+        let replies = [midnight(1), midnight(30) * 1000, midnight(3), midnight(3) + 7];
+        assert_eq!(
+            replies.map(|time| evidence(&time.to_string()).unwrap()),
+            [Evidence::Clock, Evidence::Clock, Evidence::Possible, Evidence::Coincidence]
+        );
     }
 }

@@ -6,7 +6,7 @@ use smr_commands::form;
 use smr_trial::{Printed, TrialError};
 
 use crate::generator::{Generator, Verbs};
-use crate::history::{History, Renamed, Step, shown};
+use crate::history::{Call, History, Renamed, Step, calls, shown};
 use crate::investigation::Verdict;
 use crate::lab::{Lab, NO_VERB, Stop, Subject, Symptom};
 use crate::machines::Condition;
@@ -163,8 +163,10 @@ impl Campaign<'_> {
 
     fn investigate(&mut self, symptom: Symptom) -> Result<(), TrialError> {
         let message = format!("this did not happen again in new processes: {}", symptom.message);
+        let verb = calls(&symptom.history).next_back().map(Call::verb).unwrap_or_default();
         match self.lab.investigate(symptom, &self.before_restart)? {
             Verdict::Coincidence => {}
+            Verdict::PossibleClock(text) => self.warnings.add(WarningKind::Calendar, &verb, &text),
             Verdict::Unrepeated => self.warnings.add(WarningKind::Unrepeated, "", &message),
             Verdict::Found(finding, verbs) => {
                 verbs.iter().for_each(|verb| self.generator.avoid(verb));

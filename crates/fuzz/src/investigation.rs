@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use smr_trial::{Printed, TrialError};
 
-use crate::calendar::{DAY_MS, Sighting};
+use crate::calendar::{DAY_MS, Evidence, Sighting};
 use crate::history::{Call, History, Renamed, Step, calls, printable, script};
 use crate::lab::{ANSWER_TIMEOUT, Lab, Stop, Subject, Symptom};
 use crate::report::{Finding, Kind};
@@ -42,7 +42,7 @@ pub fn repeat(subject: &Subject, history: &[Step]) -> Result<Option<Finding>, Tr
         let Some(found) = symptom.take().map_or_else(|| lab.run_script(history), |it| Ok(Some(it)))? else {
             return Ok(None);
         };
-        if !lab.is_coincidence(&found)? {
+        if lab.weigh(&found)? == Evidence::Clock {
             return Ok(Some(lab.confirmed(&found)));
         }
     }
@@ -54,6 +54,8 @@ pub(crate) enum Verdict {
     Found(Finding, Vec<String>),
     /// A value has only looked like the real time.
     Coincidence,
+    /// A value may be the real time. With the text of the warning.
+    PossibleClock(String),
     Unrepeated,
 }
 
@@ -70,8 +72,8 @@ impl Lab<'_> {
         mut symptom: Symptom,
         earlier: &[Step],
     ) -> Result<Verdict, TrialError> {
-        if self.is_coincidence(&symptom)? {
-            return Ok(Verdict::Coincidence);
+        if let Some(verdict) = short_of_a_finding(self.weigh(&symptom), &symptom)? {
+            return Ok(verdict);
         }
         let finding = match self.reduce(&mut symptom, earlier) {
             Ok(true) => self.confirmed(&symptom),
@@ -85,38 +87,34 @@ impl Lab<'_> {
         Ok(Verdict::Found(finding, last.into_iter().flatten().map(|call| call.verb()).collect()))
     }
 
-    /// Runs the history at another real and another agreed time. A random number disappears then, and a
-    /// computed one does not follow the clock.
-    fn is_coincidence(&mut self, symptom: &Symptom) -> Result<bool, TrialError> {
-        let Some(first) = &symptom.sighting else { return Ok(false) };
+    /// Runs the history of a sighting at other real and agreed times. Other symptoms need no such evidence.
+    fn weigh(&mut self, symptom: &Symptom) -> Result<Evidence, TrialError> {
+        let Some(first) = &symptom.sighting else { return Ok(Evidence::Clock) };
+        let mut evidence =
+            if matches!(first, Sighting::Small(_)) { Evidence::Possible } else { Evidence::Clock };
         let mut last = first.clone();
         for days in [400, 900] {
-            if matches!(first, Sighting::Time(_)) {
-                std::thread::sleep(Duration::from_secs(1));
+            if matches!(last, Sighting::Time(_)) {
+                let left = self.limits.deadline.saturating_duration_since(Instant::now());
+                std::thread::sleep(left.min(Duration::from_secs(1)));
             }
             self.discard_processes();
             let later = [&[Step::PassMs(days * DAY_MS)], &symptom.history[..]].concat();
             let again = self.attempt(&later, Some(Renamed::default()))?;
             if again.as_ref().is_some_and(|again| again.kind == Kind::Differs) {
-                return Ok(false);
+                break;
             }
-            let follows = |next: &Sighting| match (&last, next) {
-                (Sighting::Time(before), Sighting::Time(now)) => {
-                    now > before && now - before < before / 1_000_000
-                }
-                (Sighting::Number(before), Sighting::Number(now) | Sighting::Time(now))
-                | (Sighting::Time(before), Sighting::Number(now)) => now >= before,
-                _ => next == first,
-            };
-            let Some(next) = again.and_then(|again| again.sighting).filter(follows) else {
-                self.timeless.extend(
-                    calls(&symptom.history).next_back().map(|call| (call.verb(), discriminant(first))),
-                );
-                return Ok(true);
-            };
+            let next = again.and_then(|again| again.sighting);
+            evidence =
+                evidence.min(next.as_ref().map_or(Evidence::Coincidence, |next| last.followed_by(next)));
+            let Some(next) = next.filter(|_| evidence > Evidence::Coincidence) else { break };
             last = next;
         }
-        Ok(false)
+        if evidence < Evidence::Clock {
+            self.timeless
+                .extend(calls(&symptom.history).next_back().map(|call| (call.verb(), discriminant(first))));
+        }
+        Ok(evidence)
     }
 
     /// Replaces `symptom` by one with a short history. Returns whether that repeats as a script.
@@ -187,7 +185,8 @@ impl Lab<'_> {
                 self.discard_processes();
             }
             let symptom = self.attempt(history, renames.then(Renamed::default))?;
-            if let Some(symptom) = symptom.filter(|it| it.kind == kind) {
+            let is_same = |it: &Symptom| it.kind == kind && !matches!(it.sighting, Some(Sighting::Small(_)));
+            if let Some(symptom) = symptom.filter(is_same) {
                 return Ok(Some(symptom));
             }
             let mut words =
@@ -243,6 +242,24 @@ impl Lab<'_> {
     }
 }
 
+/// `None` if the symptom deserves a finding. A sighting that there was no time to weigh is still reported.
+fn short_of_a_finding(
+    evidence: Result<Evidence, TrialError>,
+    symptom: &Symptom,
+) -> Result<Option<Verdict>, TrialError> {
+    let doubt = match evidence {
+        Ok(Evidence::Clock) => return Ok(None),
+        Ok(Evidence::Coincidence) => return Ok(Some(Verdict::Coincidence)),
+        Ok(Evidence::Possible) => "It may also be a constant or a computed number",
+        Err(TrialError::Deadline) => "The time was up before a second run could confirm that",
+        Err(error) => return Err(error),
+    };
+    let Finding { verb, message, .. } = finding(symptom);
+    Ok(Some(Verdict::PossibleClock(format!(
+        "`{verb}` may read the clock of the machine: {message}. {doubt}"
+    ))))
+}
+
 /// Whether a process has lost its memory before the last step.
 fn restores(history: &[Step]) -> bool {
     history.iter().rev().skip(1).any(|step| step.replaces_a_process() || *step == Step::Reload)
@@ -278,5 +295,19 @@ fn finding(Symptom { kind, message, history, .. }: &Symptom) -> Finding {
         commands: calls(history).count(),
         repeats: false,
         file: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::tests::slot;
+
+    #[test]
+    fn a_sighting_is_reported_if_the_time_is_up_before_it_is_confirmed() {
+        let (history, sighting) = (vec![slot("issue", "")], Some(Sighting::Time(1)));
+        let symptom = Symptom { kind: Kind::Calendar, message: String::new(), history, sighting };
+        let verdict = short_of_a_finding(Err(TrialError::Deadline), &symptom);
+        assert!(matches!(verdict, Ok(Some(Verdict::PossibleClock(text))) if text.contains("`issue`")));
     }
 }

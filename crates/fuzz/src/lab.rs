@@ -265,7 +265,7 @@ impl Lab<'_> {
         self.trial.as_mut().expect("a history has begun, and ends at its first error")
     }
 
-    fn check_deadline(&self) -> Result<(), TrialError> {
+    pub(crate) fn check_deadline(&self) -> Result<(), TrialError> {
         if Instant::now() < self.limits.deadline && !self.subject.is_cancelled() {
             Ok(())
         } else {
@@ -335,13 +335,14 @@ impl Lab<'_> {
             call.command.len() > 100
                 || call.command.windows(3).any(|bytes| bytes.iter().all(u8::is_ascii_digit))
         };
+        let is_given = |call: &Call| String::from_utf8_lossy(&call.command).contains(&sighting.text());
         match sighting {
-            Sighting::Time(_) | Sighting::Number(10_000_000..) => false,
-            Sighting::Date(date) => {
-                text.contains(date) || calls.any(|call| String::from_utf8_lossy(&call.command).contains(date))
+            Sighting::Time(number) | Sighting::Number(number) => {
+                numbers.contains(&number.cast_signed()) || calls.any(is_given)
             }
+            Sighting::Date(date) => text.contains(date) || calls.any(is_given),
             // Commands with large arguments compute such numbers.
-            Sighting::Number(number) => {
+            Sighting::Small(number) => {
                 text.is_empty() || numbers.contains(&number.cast_signed()) || calls.any(is_large)
             }
         }

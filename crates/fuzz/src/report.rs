@@ -152,6 +152,8 @@ pub struct Warning {
 pub enum WarningKind {
     /// A command ended with an exception, a panic or another fault.
     Exception,
+    /// A value may be the real date or time.
+    Calendar,
     /// Memory grows although the state does not.
     Memory,
     /// A command costs far more than its size.
