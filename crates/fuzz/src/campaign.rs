@@ -106,7 +106,8 @@ impl Campaign<'_> {
     }
 
     fn has_budget(&self) -> bool {
-        self.report.commands < self.commands_max
+        !self.report.is_cut_short
+            && self.report.commands < self.commands_max
             && self.report.findings.len() < FINDINGS_MAX
             && Instant::now() < self.end
     }
@@ -175,6 +176,14 @@ impl Campaign<'_> {
                 self.commands_max = self.commands_max.min(self.report.commands + further);
                 self.report.findings.extend((!is_known).then_some(finding));
             }
+        }
+        if self.lab.check_deadline().is_err() {
+            self.report.is_cut_short = true;
+            let message = format!(
+                "the time was up while a history of {} was repeated or shrunk",
+                shown(verb.as_bytes())
+            );
+            self.warnings.add(WarningKind::Incomplete, "", &message);
         }
         self.discard_processes();
         Ok(())

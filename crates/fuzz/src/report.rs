@@ -16,7 +16,7 @@ pub struct Report {
     pub commands: u64,
     /// The number of histories. Each begins with a new service.
     pub histories: u64,
-    /// Whether the time was up in the middle of a history.
+    /// Whether the time was up in the middle of a history, or while one was repeated or shrunk.
     #[serde(rename = "cut_short")]
     pub is_cut_short: bool,
     /// The mistakes that would hit a service.

@@ -166,7 +166,8 @@ impl Run {
 /// Whether more time would give the same verdict.
 fn is_final(report: &Report) -> bool {
     match &report.findings[..] {
-        [] => report.commands >= COMMANDS && !report.is_cut_short,
+        _ if report.is_cut_short => false,
+        [] => report.commands >= COMMANDS,
         findings => findings.iter().all(|finding| finding.repeats),
     }
 }
@@ -182,7 +183,7 @@ fn objections(program: &str, wanted: Fuzzing, report: Result<Report, String>) ->
         return Vec::from_iter(gap(&report, wanted).map(|gap| format!("fuzzing {program}: {gap}; {more}")));
     }
     Vec::from_iter(report.findings.iter().map(|finding| {
-        let next = match finding.file.as_ref().filter(|_| finding.repeats) {
+        let next = match finding.file.as_ref().filter(|_| finding.repeats && !report.is_cut_short) {
             Some(file) => format!("`smrcloud try --script {} DESCRIPTION` repeats it", file.display()),
             None => format!("{more}, and writes a script for it"),
         };
@@ -226,5 +227,14 @@ mod tests {
             objections("p", Fuzzing::Warn, Err("no python".into())),
             ["p could not be fuzzed on this machine: no python"]
         );
+    }
+
+    #[test]
+    fn a_finding_whose_shrinking_was_cut_short_is_not_final() {
+        let finding = serde_json::json!({
+            "kind": "differs", "verb": "put", "message": "", "cause": "", "script": "", "commands": 90, "repeats": true,
+        });
+        let report = Report { findings: vec![serde_json::from_value(finding).unwrap()], ..Report::default() };
+        assert!(is_final(&report) && !is_final(&Report { is_cut_short: true, ..report }));
     }
 }
