@@ -27,6 +27,8 @@ const TIME: Duration = Duration::from_millis(4500);
 /// A required run has to finish, also on a slow machine, and has to recognise a command that hangs.
 const REQUIRED_TIME: Duration = Duration::from_secs(120);
 
+const MORE: &str = "`smrcloud fuzz DESCRIPTION` takes more time";
+
 /// The builds of a description, as the fuzzer starts them. Dropping it removes their packs.
 pub struct Subjects {
     pub all: Vec<Subject>,
@@ -67,7 +69,7 @@ impl Described {
         if is_known || blueprint.fuzz == Fuzzing::Off {
             return Ok(Vec::new());
         }
-        let (mut warnings, wanted) = (Vec::new(), blueprint.fuzz);
+        let (mut objected, mut remarked, wanted) = (Vec::new(), Vec::new(), blueprint.fuzz);
         let time =
             if wanted == Fuzzing::Required { REQUIRED_TIME } else { TIME.div_f64(self.files.len() as f64) };
         let is_wanted = |(_, file): &(_, &PathBuf)| wanted == Fuzzing::Required || !self.is_current(file);
@@ -76,17 +78,16 @@ impl Described {
             let _cancels = CancelOnDrop(subject.clone());
             let run = Run { subject, file: file.clone(), dir: home.join(VERDICTS_DIR), time };
             let report = tokio::task::spawn_blocking(move || run.report()).await;
-            warnings.extend(objections(
-                &self.shown(build),
-                wanted,
-                report.unwrap_or_else(|panic| Err(panic.to_string())),
-            ));
+            let (program, report) =
+                (self.shown(build), report.unwrap_or_else(|panic| Err(panic.to_string())));
+            remarked.extend(report.iter().flat_map(|report| remarks(&program, report)));
+            objected.extend(objections(&program, wanted, report));
         }
         match wanted {
-            Fuzzing::Required if !warnings.is_empty() => {
-                Err(DeployError::Fuzzed { objections: warnings.join("\n") })
+            Fuzzing::Required if !objected.is_empty() => {
+                Err(DeployError::Fuzzed { objections: objected.join("\n") })
             }
-            _ => Ok(warnings),
+            _ => Ok([objected, remarked].concat()),
         }
     }
 
@@ -178,17 +179,29 @@ fn objections(program: &str, wanted: Fuzzing, report: Result<Report, String>) ->
         Ok(report) => report,
         Err(why) => return vec![format!("{program} could not be fuzzed on this machine: {why}")],
     };
-    let more = "`smrcloud fuzz DESCRIPTION` takes more time";
     if report.findings.is_empty() {
-        return Vec::from_iter(gap(&report, wanted).map(|gap| format!("fuzzing {program}: {gap}; {more}")));
+        return Vec::from_iter(gap(&report, wanted).map(|gap| format!("fuzzing {program}: {gap}; {MORE}")));
     }
     Vec::from_iter(report.findings.iter().map(|finding| {
         let next = match finding.file.as_ref().filter(|_| finding.repeats && !report.is_cut_short) {
             Some(file) => format!("`smrcloud try --script {} DESCRIPTION` repeats it", file.display()),
-            None => format!("{more}, and writes a script for it"),
+            None => format!("{MORE}, and writes a script for it"),
         };
         format!("fuzzing {program}: {finding}\n{next}.")
     }))
+}
+
+/// A text for each doubt that refuses no program.
+fn remarks(program: &str, report: &Report) -> Vec<String> {
+    let clocks = report.warnings.iter().filter(|it| it.kind == WarningKind::Calendar);
+    let mut texts: Vec<String> = clocks.map(|it| it.message.clone()).collect();
+    // A finding ends a run early, and a run without any success is an objection.
+    let has_run = report.findings.is_empty() && report.verbs.values().any(|tally| tally.succeeded > 0);
+    if has_run && !report.never_succeeded.is_empty() {
+        let (verbs, commands) = (report.never_succeeded.join(", "), report.commands);
+        texts.push(format!("these verbs never succeeded in {commands} commands: {verbs}"));
+    }
+    texts.into_iter().map(|text| format!("fuzzing {program}: {text}; {MORE}")).collect()
 }
 
 /// Why a run without a finding has shown too little.
@@ -207,7 +220,7 @@ fn gap(report: &Report, wanted: Fuzzing) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use smr_fuzz::Tally;
+    use smr_fuzz::{Tally, Warning};
 
     use super::*;
 
@@ -236,5 +249,24 @@ mod tests {
         });
         let report = Report { findings: vec![serde_json::from_value(finding).unwrap()], ..Report::default() };
         assert!(is_final(&report) && !is_final(&Report { is_cut_short: true, ..report }));
+    }
+
+    #[test]
+    fn a_verb_that_never_succeeded_and_a_possible_clock_are_remarks_and_no_objections() {
+        let report = Report {
+            commands: COMMANDS,
+            verbs: [("put".to_owned(), Tally { commands: 1, succeeded: 1 })].into(),
+            never_succeeded: vec!["redeem".to_owned()],
+            warnings: vec![Warning {
+                kind: WarningKind::Calendar,
+                verb: "put".into(),
+                message: "2027".into(),
+            }],
+            ..Report::default()
+        };
+        assert!(
+            matches!(&remarks("p", &report)[..], [clock, verbs] if clock.contains("2027") && verbs.contains("redeem"))
+        );
+        assert!(objections("p", Fuzzing::Required, Ok(report)).is_empty());
     }
 }
