@@ -121,7 +121,7 @@ impl Campaign<'_> {
             self.discard_processes();
         }
         self.lab.begin().map_err(Stop::Trial)?;
-        self.warnings.note_memory(self.lab.trial().resident_bytes());
+        self.warnings.note_memory(self.lab.trial().application_bytes());
         self.generator.begin();
         example.into_iter().flatten().try_for_each(|step| self.step(step.clone()))?;
         for _ in 0..if restarts { 2 } else { 1 } {

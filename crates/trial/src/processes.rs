@@ -23,6 +23,12 @@ pub(crate) fn resident_bytes(root: u32) -> u64 {
     pages * rustix::param::page_size() as u64
 }
 
+/// The memory of the descendants of a process.
+pub(crate) fn resident_bytes_below(root: u32) -> u64 {
+    let own_pages = read(root).map_or(0, |process| u64::from(process.resident_pages));
+    resident_bytes(root).saturating_sub(own_pages * rustix::param::page_size() as u64)
+}
+
 /// Kills the process groups that children of `parent` lead. An application that hangs would outlive its host.
 pub(crate) fn kill_groups_of(parent: u32) {
     let leaders = all().into_iter().filter(|process| process.parent == parent && process.group == process.id);
@@ -41,4 +47,22 @@ fn read(id: u32) -> Option<Process> {
     let after_name = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?;
     let field = |number: usize| after_name.split_ascii_whitespace().nth(number - 3)?.parse().ok();
     Some(Process { id, parent: field(4)?, group: field(5)?, resident_pages: field(24)? })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn the_memory_below_a_process_leaves_out_its_own() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        // After the echo it has started, and waits.
+        child.stdin.as_mut().unwrap().write_all(b"a").unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        assert!(resident_bytes(child.id()) > 0 && resident_bytes_below(child.id()) == 0);
+        child.wait().unwrap();
+    }
 }

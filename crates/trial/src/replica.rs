@@ -146,8 +146,11 @@ impl Replica {
         answer.map_err(TrialError::Failed)
     }
 
-    pub(crate) fn resident_bytes(&self) -> u64 {
-        processes::resident_bytes(self.process.id())
+    pub(crate) fn application_bytes(&self) -> u64 {
+        match self.hello.has_process {
+            true => processes::resident_bytes_below(self.process.id()),
+            false => processes::resident_bytes(self.process.id()),
+        }
     }
 
     /// Waits until the process begins to answer or exits, unless it exceeds a limit first.
@@ -161,7 +164,7 @@ impl Replica {
             |error: io::Error| matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted);
         while self.socket.fill_buf().is_err_and(is_quiet) {
             waited += LOOK;
-            if self.resident_bytes() > memory_bytes_max {
+            if processes::resident_bytes(self.process.id()) > memory_bytes_max {
                 return Err(TrialError::Memory(memory_bytes_max));
             } else if waited >= timeout {
                 return Err(TrialError::Silent(timeout));

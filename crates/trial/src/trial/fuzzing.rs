@@ -74,10 +74,10 @@ impl Trial {
         self.replicas[0].hello.has_process
     }
 
-    /// The memory of the first replica with its application.
+    /// The memory of the first application. That of its replica counts only if they share a process.
     #[must_use]
-    pub fn resident_bytes(&self) -> u64 {
-        self.replicas[0].resident_bytes()
+    pub fn application_bytes(&self) -> u64 {
+        self.replicas[0].application_bytes()
     }
 }
 
