@@ -37,6 +37,9 @@ func Handle[A, R any](app *Application, usage string, handler func(ctx *Context,
 		if err := jsonvalue.UnmarshalArguments([]byte(cmp.Or(start.TypedArguments, "{}")), &args); err != nil {
 			return nil, Refusal(err.Error())
 		}
+		if start.OnlyDecodes {
+			return replyWith([]byte(OK)), nil
+		}
 		result, err := handler(ctx, args)
 		if err != nil {
 			return nil, err

@@ -96,7 +96,7 @@ pub struct Declaration {
     /// with `own_memory`.
     #[prost(message, repeated, tag = "10")]
     pub migrations: ::prost::alloc::vec::Vec<Migration>,
-    /// Whether the process answers a Start with `sample`.
+    /// Whether the process answers a Start with `sample`, and one with `only_decodes`.
     #[prost(bool, tag = "11")]
     pub reads_samples: bool,
 }
@@ -288,6 +288,10 @@ pub struct Start {
     ///    an id            the next 16 bytes with the bits of a UUID of version 4, in its lower-case text form
     #[prost(bytes = "vec", tag = "7")]
     pub seed: ::prost::alloc::vec::Vec<u8>,
+    /// Only for a command with `parameters`. The run decodes `typed_arguments`, and does not call the handler. It
+    /// ends with the refusal or failure that the command would get from its arguments, or else with the reply `ok`.
+    #[prost(bool, tag = "11")]
+    pub only_decodes: bool,
     #[prost(oneof = "start::Handler", tags = "1, 2, 8, 9")]
     pub handler: ::core::option::Option<start::Handler>,
 }

@@ -16,6 +16,7 @@ use crate::declaration::Declared;
 use crate::link::{Link, Recipe};
 use crate::migration;
 use crate::note::{self, Note, OnNote};
+use crate::pending;
 use crate::process::{GRACE, Launch, Process, StartError};
 use crate::relay::Relay;
 
@@ -197,8 +198,12 @@ impl AnyHost for RemoteHost {
 
     fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
         self.host.examine(chunks)?;
+        if !self.declared.reads_samples {
+            return Ok(());
+        }
         let read = |state| migration::read_samples(state, &self.declared, &self.link, self.runtime);
-        self.containers().filter(|_| self.declared.reads_samples).map_or(Ok(()), read)
+        self.containers().map_or(Ok(()), read)?;
+        pending::decode_samples(chunks, &self.declared, &self.link, self.runtime)
     }
 
     fn scheduler(&self) -> &Scheduler {

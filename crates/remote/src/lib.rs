@@ -17,6 +17,7 @@ pub mod limits;
 mod link;
 mod migration;
 mod note;
+mod pending;
 mod preview;
 mod process;
 mod rate;

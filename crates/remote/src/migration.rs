@@ -90,7 +90,7 @@ impl Conversion {
         let mut run = Run::writing(&self.containers, &self.declared, ctx);
         let mut remote = self.link.open(ctx.place().clone());
         let batch = v1::Batch { migration: self.index, reverse: self.reverses, entries };
-        let mut turn = start(ctx, Handler::Batch(batch));
+        let mut turn = Turn::Start(start(ctx, Handler::Batch(batch)));
         loop {
             let step = smr_uds::compute_elsewhere(step(&mut remote, turn)).await?;
             let mut result = None;
@@ -152,7 +152,7 @@ async fn read_sample(
     let (ctx, mut entries) = (context(container, Digest::default()), decoded(entries)?);
     entries.sort_by(|one, other| one.key.cmp(&other.key));
     let read = async |entries| {
-        let turn = start(&ctx, Handler::Sample(Sample { container, entries }));
+        let turn = Turn::Start(start(&ctx, Handler::Sample(Sample { container, entries })));
         match step(&mut link.open(ctx.place().clone()), turn).await?.end {
             Some(End::Failure(why)) => Err(failed(summary(&why))),
             Some(_) => Ok(()),
@@ -190,7 +190,7 @@ fn failed(why: impl std::fmt::Display) -> Unconverted {
 
 /// Gives a run its turn. Nothing runs beside it, so previews are of no use, and the log need not settle a run
 /// that does not end.
-async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step, Unconverted> {
+pub(crate) async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step, Unconverted> {
     let mut answer = remote.send(turn);
     loop {
         match remote.unless_given_up(answer).await {
@@ -207,15 +207,15 @@ async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step, Unconverte
 }
 
 /// A context without a client and a time.
-fn context(position: u32, history: Digest) -> Context {
+pub(crate) fn context(position: u32, history: Digest) -> Context {
     let place = Place { slot: NO_SLOT, position, path: Vec::new(), history };
     Context::new(ClientId(PublicKey([0; 32])), Timestamp(0), place)
 }
 
-fn start(ctx: &Context, handler: Handler) -> Turn {
+pub(crate) fn start(ctx: &Context, handler: Handler) -> Start {
     let mut seed = vec![0; 32];
     ctx.rng().fill(&mut seed);
-    Turn::Start(Start { handler: Some(handler), caller: ctx.caller().0.0.to_vec(), seed, ..Start::default() })
+    Start { handler: Some(handler), caller: ctx.caller().0.0.to_vec(), seed, ..Start::default() }
 }
 
 /// A table stores the length before the bytes of a value. A counter does not.

@@ -163,5 +163,14 @@ fn start(ctx: &Context, Call { handler, arguments, .. }: Call) -> Start {
         Arguments::Words(words) => (words, String::new()),
         Arguments::Typed(object) => (Vec::new(), object),
     };
-    Start { handler: Some(handler), arguments, typed_arguments, caller, now_ms, decided_ms, seed }
+    Start {
+        handler: Some(handler),
+        arguments,
+        typed_arguments,
+        caller,
+        now_ms,
+        decided_ms,
+        seed,
+        only_decodes: false,
+    }
 }

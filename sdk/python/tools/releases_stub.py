@@ -1,6 +1,8 @@
 """The stub of sdk/conformance/README.md, with the argument `releases`."""
 
 from dataclasses import dataclass
+from datetime import timedelta
+from uuid import UUID
 
 from smrcloud import Application, Context
 
@@ -34,7 +36,8 @@ def version(name: str) -> Application:
         app.convert("signed", "drafts", sign, reverse=unsign)
     if name == "3":
         app.drop("no-drafts", "drafts")
-    if name in ("1", "releases"):
+    if name in ("1", "releases", "strict"):
+        declare_reminder(app, name)
 
         @app.command("set KEY EUROS")
         def set_price(ctx: Context, key: str, euros: int) -> None:
@@ -44,6 +47,24 @@ def version(name: str) -> Application:
             drafts.put(ctx, key, b"draft-")
 
     return app
+
+
+def declare_reminder(app: Application, name: str) -> None:
+    @app.command("remind ID")
+    def remind(ctx: Context, text: str) -> None:
+        ctx.set_timer("reminder", timedelta(days=1), "expire", text)
+
+    @app.command
+    def forget(ctx: Context) -> None:
+        ctx.cancel_timer("reminder")
+
+    def expire_text(ctx: Context, text: str) -> None:
+        raise ValueError("the stub fails on purpose")
+
+    def expire_uuid(ctx: Context, uuid: UUID) -> None:
+        raise ValueError("the stub fails on purpose")
+
+    app.command("expire ID")(expire_uuid if name == "strict" else expire_text)
 
 
 def to_offer(ctx: Context, key: str, euros: int) -> Offer | None:

@@ -81,6 +81,7 @@ export class Application {
       throw new TypeError(`the last argument for "${usage}" must be its handler`);
     this.#commands.push(declareCommand(usage, options, this.#components));
     this.#handlers.commands.push(commandJob(usage, options, handler as AnyHandler));
+    this.#readsSamples ||= options.input !== undefined;
   }
 
   /** Handles the commands without a declared verb. Without a fallback, the host refuses them. */

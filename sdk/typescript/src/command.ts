@@ -4,7 +4,7 @@ import type { Components } from "./components.js";
 import { checkText, encodeReply } from "./encoding.js";
 import { Refusal } from "./errors.js";
 import type * as wire from "./generated/smrcloud/v1/application.js";
-import { type AnyHandler, bindArguments, type Job } from "./handler.js";
+import { type AnyHandler, bindArguments, type CommandJob } from "./handler.js";
 import { parseExactly, readValue, writeValue } from "./json.js";
 import { check, type DescribedSchema, type Direction, type JsonSchema, mismatchOf } from "./schema.js";
 
@@ -58,11 +58,13 @@ export function commandJob(
   usage: string,
   { input, output, exactNumbers }: Options,
   handler: AnyHandler,
-): Job {
+): CommandJob {
   const [withWords, parse] = [bindArguments(usage, handler), exactNumbers ? parseExactly : readValue];
+  const decode = (start: wire.Start) => input && check(input, parse(start.typedArguments || "{}"), refuse);
   return {
+    decode,
     perform: input
-      ? (ctx, start) => handler(ctx, check(input, parse(start.typedArguments || "{}"), refuse))
+      ? (ctx, start) => handler(ctx, decode(start))
       : (ctx, start) => withWords(ctx, start.arguments),
     end(value) {
       if (output) return { result: writeValue(check(output, value, mismatchOf("the result"))) };

@@ -44,13 +44,14 @@ export class Dispatcher {
     );
   }
 
-  #jobFor({ command, raw, batch, sample }: wire.Start): Job {
+  #jobFor({ command, raw, batch, sample, onlyDecodes }: wire.Start): Job {
     const { commands, fallback, codecs, conversions } = this.#handlers;
     if (raw && fallback) return replying((ctx) => fallback(ctx, raw));
     if (sample) {
       const codec = codecs.get(sample.container);
       return replying(() => sample.entries.forEach(({ value = new Uint8Array() }) => codec?.decode(value)));
     }
+    if (onlyDecodes) return replying((_, start) => void commands[command ?? -1]?.decode(start));
     const job = batch
       ? conversions.get(batch.migration)?.[batch.reverse ? "reverse" : "forward"]
       : commands[command ?? -1];

@@ -44,10 +44,15 @@ export interface Job {
   end(value: unknown): End;
 }
 
+export interface CommandJob extends Job {
+  /** Throws what `perform` would throw for the arguments, and does not call the handler. */
+  decode(start: Start): unknown;
+}
+
 export type End = Partial<Pick<Step, "reply" | "result" | "converted" | "failure" | "failureType">>;
 
 export interface Handlers {
-  commands: Job[];
+  commands: CommandJob[];
   /** By the index of the container. */
   codecs: Map<number, Pick<Codec<unknown>, "decode">>;
   /** By the index of the migration. */

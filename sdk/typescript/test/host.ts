@@ -56,6 +56,7 @@ export async function startHost() {
           command,
           arguments: words,
           typedArguments: "",
+          onlyDecodes: false,
           caller: zeros,
           seed: zeros,
           nowMs: 0n,

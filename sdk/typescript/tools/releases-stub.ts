@@ -9,8 +9,9 @@ const Mottos = z.array(z.string());
 export function version(name: string): Application {
   const app = new Application("stub", { atomic: true });
   const isMigrated = name === "2" || name === "3";
+  const isFirst = name === "1" || name === "strict";
   const table = isMigrated ? "offers" : "prices";
-  const prices = app.table<unknown>(table, { schema: name === "1" ? z.int() : Offer });
+  const prices = app.table<unknown>(table, { schema: isFirst ? z.int() : Offer });
   const motto = app.cell<unknown>("motto", isMigrated ? [] : "none", {
     schema: isMigrated ? Mottos : z.string(),
   });
@@ -24,7 +25,8 @@ export function version(name: string): Application {
     return { ...shown, drafts: texts && Object.fromEntries(texts) };
   });
 
-  if (name === "1") {
+  if (isFirst) {
+    declareReminder(app, name === "strict" ? z.uuid() : z.string());
     app.command("set", { input: z.object({ key: z.string(), euros: z.int() }) }, (ctx, { key, euros }) => {
       prices.put(ctx, key, euros);
       motto.set(ctx, key);
@@ -34,6 +36,14 @@ export function version(name: string): Application {
   if (isMigrated) declareMigrations(app);
   if (name === "3") app.drop("no-drafts", "drafts");
   return app;
+}
+
+function declareReminder(app: Application, id: z.ZodType<string>): void {
+  app.command("remind ID", (ctx, text) => ctx.setTimer("reminder", 86_400_000, ["expire", text]));
+  app.command("forget", async (ctx) => void (await ctx.cancelTimer("reminder")));
+  app.command("expire", { input: z.object({ id }) }, () => {
+    throw new RangeError("the stub fails on purpose");
+  });
 }
 
 function declareMigrations(app: Application): void {

@@ -1032,6 +1032,7 @@ type Start struct {
 	NowMs          uint64          `protobuf:"varint,5,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
 	DecidedMs      uint64          `protobuf:"varint,6,opt,name=decided_ms,json=decidedMs,proto3" json:"decided_ms,omitempty"`
 	Seed           []byte          `protobuf:"bytes,7,opt,name=seed,proto3" json:"seed,omitempty"`
+	OnlyDecodes    bool            `protobuf:"varint,11,opt,name=only_decodes,json=onlyDecodes,proto3" json:"only_decodes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1149,6 +1150,13 @@ func (x *Start) GetSeed() []byte {
 		return x.Seed
 	}
 	return nil
+}
+
+func (x *Start) GetOnlyDecodes() bool {
+	if x != nil {
+		return x.OnlyDecodes
+	}
+	return false
 }
 
 type isStart_Handler interface {
@@ -2341,7 +2349,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\v2\x12.smrcloud.v1.StartH\x00R\x05start\x12-\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.smrcloud.v1.ResultH\x00R\x06result\x12,\n" +
 	"\x05abort\x18\x04 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\x05abortB\x06\n" +
-	"\x04turn\"\xc6\x02\n" +
+	"\x04turn\"\xe9\x02\n" +
 	"\x05Start\x12\x1a\n" +
 	"\acommand\x18\x01 \x01(\rH\x00R\acommand\x12\x12\n" +
 	"\x03raw\x18\x02 \x01(\fH\x00R\x03raw\x12*\n" +
@@ -2354,7 +2362,8 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x06now_ms\x18\x05 \x01(\x04R\x05nowMs\x12\x1d\n" +
 	"\n" +
 	"decided_ms\x18\x06 \x01(\x04R\tdecidedMs\x12\x12\n" +
-	"\x04seed\x18\a \x01(\fR\x04seedB\t\n" +
+	"\x04seed\x18\a \x01(\fR\x04seed\x12!\n" +
+	"\fonly_decodes\x18\v \x01(\bR\vonlyDecodesB\t\n" +
 	"\ahandler\"m\n" +
 	"\x05Batch\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\rR\tmigration\x12\x18\n" +

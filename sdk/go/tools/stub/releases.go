@@ -1,6 +1,24 @@
 package main
 
-import smrcloud "github.com/smrcloud/smrcloud/sdk/go"
+import (
+	"errors"
+	"time"
+
+	smrcloud "github.com/smrcloud/smrcloud/sdk/go"
+)
+
+// uuid has the schema of any text, so only the SDK can refuse a value.
+type uuid string
+
+func (u uuid) MarshalText() ([]byte, error) { return []byte(u), nil }
+
+func (u *uuid) UnmarshalText(text []byte) error {
+	if len(text) != 36 {
+		return errors.New("it is no UUID")
+	}
+	*u = uuid(text)
+	return nil
+}
 
 type offer struct {
 	Cents int64 `json:"cents"`
@@ -25,8 +43,12 @@ func newRelease(version string) *smrcloud.Application {
 		shownTable[offer](app, containers, "prices")
 		shownMotto(app, containers, "none")
 		shownDrafts(app, containers)
+	case "strict":
+		declareFirstVersion(app, containers)
+		declareReminder[uuid](app)
 	default:
 		declareFirstVersion(app, containers)
+		declareReminder[string](app)
 	}
 	smrcloud.Handle(app, "show", func(ctx *smrcloud.Context, _ none) (map[string]any, error) {
 		values := map[string]any{}
@@ -51,6 +73,22 @@ func declareFirstVersion(app *smrcloud.Application, containers shown) {
 		motto.Set(ctx, args.Key)
 		drafts.Put(ctx, args.Key, []byte("draft-"))
 		return none{}, nil
+	})
+}
+
+func declareReminder[ID any](app *smrcloud.Application) {
+	app.Command("remind ID", func(ctx *smrcloud.Context, args []string) (string, error) {
+		ctx.SetTimer("reminder", 24*time.Hour, "expire", args[0])
+		return smrcloud.OK, nil
+	})
+	app.Command("forget", func(ctx *smrcloud.Context, _ []string) (string, error) {
+		ctx.CancelTimer("reminder")
+		return smrcloud.OK, nil
+	})
+	smrcloud.Handle(app, "expire", func(*smrcloud.Context, struct {
+		ID ID `json:"id"`
+	}) (none, error) {
+		panic(StubFailure{})
 	})
 }
 

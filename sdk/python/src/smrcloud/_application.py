@@ -173,6 +173,7 @@ class Application:
             command.resolve()
         declare_types(commands, self._declaration)
         self._declaration.commands.extend(command.declared for command in commands)
+        self._declaration.reads_samples |= any(command.arguments for command in commands)
         self._declaration.version = _lowest_version(self._declaration)
         serve(self._declaration, self._handlers)
 

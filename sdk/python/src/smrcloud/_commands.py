@@ -60,10 +60,7 @@ class Command:
     def call(self, ctx: Context, start: pb.Start) -> object:
         if not self.arguments:
             return self._handler(ctx, *start.arguments)
-        given = json.loads(start.typed_arguments, parse_float=Decimal)
-        values: dict[str, list[object]] = {}
-        for argument in self.arguments:
-            values.setdefault(argument.parameter.name, []).extend(argument.read(given))
+        values = self.decode(start)
         positional: list[object] = []
         keywords: dict[str, object] = {}
         for each in self._annotations.parameters:
@@ -72,6 +69,14 @@ class Command:
             elif values.get(each.name):
                 keywords[each.name] = values[each.name][0]
         return self._handler(ctx, *positional, **keywords)
+
+    def decode(self, start: pb.Start) -> dict[str, list[object]]:
+        """The values of the typed arguments, by the name of their parameter."""
+        given = json.loads(start.typed_arguments, parse_float=Decimal)
+        values: dict[str, list[object]] = {}
+        for argument in self.arguments:
+            values.setdefault(argument.parameter.name, []).extend(argument.read(given))
+        return values
 
     @property
     def refuses_by_text(self) -> bool:

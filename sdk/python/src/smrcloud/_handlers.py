@@ -65,6 +65,9 @@ class Handlers:
         try:
             if start.HasField("command"):
                 command = self.commands[start.command]
+                if start.only_decodes:
+                    command.decode(start)
+                    return _reply(None)
                 return _outcome(command, command.call(ctx, start))
             assert self.fallback is not None, "the host called a fallback that is not declared"
             return _reply(self.fallback(ctx, start.raw))

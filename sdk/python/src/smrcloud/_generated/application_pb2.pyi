@@ -164,7 +164,7 @@ class Turn(_message.Message):
     def __init__(self, run: _Optional[int] = ..., start: _Optional[_Union[Start, _Mapping]] = ..., result: _Optional[_Union[Result, _Mapping]] = ..., abort: _Optional[_Union[Nothing, _Mapping]] = ...) -> None: ...
 
 class Start(_message.Message):
-    __slots__ = ("command", "raw", "batch", "sample", "arguments", "typed_arguments", "caller", "now_ms", "decided_ms", "seed")
+    __slots__ = ("command", "raw", "batch", "sample", "arguments", "typed_arguments", "caller", "now_ms", "decided_ms", "seed", "only_decodes")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     RAW_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
@@ -175,6 +175,7 @@ class Start(_message.Message):
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     DECIDED_MS_FIELD_NUMBER: _ClassVar[int]
     SEED_FIELD_NUMBER: _ClassVar[int]
+    ONLY_DECODES_FIELD_NUMBER: _ClassVar[int]
     command: int
     raw: bytes
     batch: Batch
@@ -185,7 +186,8 @@ class Start(_message.Message):
     now_ms: int
     decided_ms: int
     seed: bytes
-    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., sample: _Optional[_Union[Sample, _Mapping]] = ..., arguments: _Optional[_Iterable[str]] = ..., typed_arguments: _Optional[str] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ...) -> None: ...
+    only_decodes: bool
+    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., sample: _Optional[_Union[Sample, _Mapping]] = ..., arguments: _Optional[_Iterable[str]] = ..., typed_arguments: _Optional[str] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., only_decodes: _Optional[bool] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("migration", "reverse", "entries")

@@ -14,7 +14,7 @@ record Program(
     Migrations migrations,
     Handler.Raw fallback,
     OwnMemory memory) {
-  private static final ByteString OK = Wire.text("ok");
+  static final ByteString OK = Wire.text("ok");
 
   /** Executes a run, and sets the end of its last step. */
   interface Code {

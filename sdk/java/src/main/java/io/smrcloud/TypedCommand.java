@@ -49,7 +49,12 @@ final class TypedCommand<A, R> implements Program.Code {
 
   @Override
   public void execute(Context ctx, Start start, Step.Builder last) throws Exception {
-    R result = handler.handle(ctx, reader == null ? null : arguments(start));
+    A arguments = reader == null ? null : arguments(start);
+    if (start.getOnlyDecodes()) {
+      last.setReply(Program.OK);
+      return;
+    }
+    R result = handler.handle(ctx, arguments);
     if (writer == null) {
       // As a reply, such a text would be a refusal.
       if (result instanceof String text && text.startsWith("error: ")) {

@@ -7,11 +7,13 @@ import io.smrcloud.Cell;
 import io.smrcloud.Context;
 import io.smrcloud.Migrations;
 import io.smrcloud.Table;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.UUID;
 import java.util.function.Function;
 import tools.jackson.core.type.TypeReference;
 
@@ -23,6 +25,10 @@ final class ReleasesStub {
   record Offer(long cents) {}
 
   record Price(String key, long euros) {}
+
+  record TextId(String id) {}
+
+  record StrictId(UUID id) {}
 
   private final Application app = Application.atomic("stub");
   private final Map<String, Function<Context, Object>> shown = new LinkedHashMap<>();
@@ -44,7 +50,10 @@ final class ReleasesStub {
         motto(TEXT, "none");
         drafts();
       }
-      default -> declareFirstVersion();
+      default -> {
+        declareFirstVersion();
+        declareReminder(version.equals("strict") ? StrictId.class : TextId.class);
+      }
     }
     app.command("show", Void.class, new TypeReference<>() {}, this::show).readsOnly();
     app.run();
@@ -61,6 +70,20 @@ final class ReleasesStub {
           prices.put(ctx, price.key(), price.euros());
           motto.set(ctx, price.key());
           drafts.put(ctx, price.key(), "draft-".getBytes(UTF_8));
+        });
+  }
+
+  private void declareReminder(Class<?> id) {
+    app.command(
+        "remind",
+        TextId.class,
+        (ctx, text) -> ctx.setTimer("reminder", Duration.ofDays(1), "expire", text.id()));
+    app.command("forget", Void.class, (ctx, none) -> ctx.cancelTimer("reminder"));
+    app.command(
+        "expire",
+        id,
+        (ctx, arguments) -> {
+          throw new TypedStub.StubFailure();
         });
   }
 
