@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"reflect"
 	"strings"
 	"syscall"
 
@@ -178,8 +179,10 @@ func addTypedContainer[V any](a *Application, declared *pb.Container, codec code
 	a.requireNotStarted()
 	a.declaration.Containers = append(a.declaration.Containers, declared)
 	a.samplers = append(a.samplers, func(stored []byte) error {
-		_, err := codec.parse(stored)
-		return err
+		if _, err := codec.parse(stored); err != nil || !declared.Json {
+			return err
+		}
+		return jsonvalue.CheckRenames(stored, reflect.TypeFor[V]())
 	})
 	return container{name: declared.Name, index: uint32(len(a.declaration.Containers) - 1)}
 }

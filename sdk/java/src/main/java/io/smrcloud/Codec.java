@@ -20,4 +20,9 @@ interface Codec<V> {
   ByteString encode(V value);
 
   V decode(ByteString stored);
+
+  /** Throws if a release must not continue with this value. */
+  default void checkSample(ByteString stored) {
+    decode(stored);
+  }
 }

@@ -36,7 +36,7 @@ final class Containers {
   /** Throws if a value does not fit the type of its container. */
   void read(Sample sample) {
     for (var entry : sample.getEntriesList()) {
-      codecs.get(sample.getContainer()).decode(entry.getValue());
+      codecs.get(sample.getContainer()).checkSample(entry.getValue());
     }
   }
 }

@@ -3,7 +3,9 @@ package io.smrcloud;
 import com.google.protobuf.ByteString;
 import io.smrcloud.internal.Json;
 import java.lang.reflect.Type;
+import tools.jackson.core.JacksonException;
 import tools.jackson.core.type.TypeReference;
+import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JavaType;
 import tools.jackson.databind.ObjectReader;
 import tools.jackson.databind.ObjectWriter;
@@ -36,5 +38,17 @@ final class JsonCodec<V> implements Codec<V> {
   @Override
   public V decode(ByteString stored) {
     return Json.readExactly(reader, stored.toByteArray());
+  }
+
+  @Override
+  public void checkSample(ByteString stored) {
+    decode(stored);
+    byte[] json = stored.toByteArray();
+    try {
+      // Only Jackson knows whether an alias or a creator reads a field that the record lacks.
+      Json.read(reader.with(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES), json);
+    } catch (JacksonException unknownField) {
+      Renames.check(Json.MAPPER.readTree(json), reader.getValueType());
+    }
   }
 }

@@ -1,0 +1,34 @@
+package smrcloud
+
+import (
+	"testing"
+	"time"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+)
+
+func TestASampleWithARenamedFieldIsRefused(t *testing.T) {
+	type offer struct {
+		Cents int
+		Note  *string
+	}
+	type shelf struct {
+		Offers map[string][]*offer `json:"offers"`
+		Since  time.Time           `json:"since,omitzero"`
+	}
+	app := New("shop")
+	NewTable[shelf](app, "shelves")
+	for stored, isRefused := range map[string]bool{
+		`{"offers":{"a":[null,{"Price":3}]}}`:      true,
+		`{"prices":{}}`:                            true,
+		`{"offers":{"a":[{"cents":3,"Color":1}]}}`: false,
+		`{"offers":{"a":[{}]}}`:                    false,
+		`{"offers":null,"color":1}`:                false,
+		`{"since":"2026-01-01T00:00:00Z"}`:         false,
+	} {
+		err := app.readSample(&pb.Sample{Entries: []*pb.Entry{{Value: []byte(stored)}}})
+		if (err != nil) != isRefused {
+			t.Errorf("%s: got %v, want a refusal: %v", stored, err, isRefused)
+		}
+	}
+}
