@@ -265,14 +265,6 @@ impl Handle {
         }
     }
 
-    /// Whether both are of one start by a command. Agents start replicas again by themselves.
-    pub(crate) fn is_same_start(&self, other: &Handle) -> bool {
-        match (self, other) {
-            (Handle::Agent(one), Handle::Agent(other)) => one.agent == other.agent,
-            _ => self == other,
-        }
-    }
-
     /// Marks a handle in a copied directory: its process belongs to the original.
     pub(crate) fn disown(&mut self) {
         if let Handle::Process { boot, .. } = self {

@@ -72,8 +72,7 @@ pub(crate) trait Observer {
     /// Takes the facts with which a supervisor begins a round.
     fn observed(&mut self, _record: &Record, _inventory: &Inventory) {}
 
-    /// Takes the record as the round has left it.
-    fn round_ended(&mut self, _record: Option<&Record>) {}
+    fn round_ended(&mut self) {}
 }
 
 impl<F: FnMut(Progress)> Observer for F {
@@ -122,7 +121,7 @@ impl<'a, E: Executor> Reconciler<'a, E> {
                 }
                 Err(error) => return Err(error),
             };
-            self.observer.round_ended(self.last.as_ref());
+            self.observer.round_ended();
             let pause_ms = match self.planner.goal {
                 // Clients may wait for the next steps.
                 Goal::Up(_) if wait == Some(Wait::Performed) => continue,

@@ -20,7 +20,7 @@ use crate::inventory::trend::Trend;
 use crate::planner::news::{News, Repair};
 use crate::planner::{Goal, Planner};
 use crate::provider::process::{is_seen, this};
-use crate::provider::{Lifetime, Provider};
+use crate::provider::{Handle, Lifetime, Provider};
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::{Observer, Reconciler};
 use crate::state::backups::GoodBackup;
@@ -71,8 +71,8 @@ pub struct Supervision<'a> {
     provider: &'a dyn Provider,
     /// The facts that the user knows.
     facts: Vec<String>,
-    /// The record at the last round.
-    known: Option<Record>,
+    /// The supervisor that the record named at the last round.
+    named: Option<Handle>,
 }
 
 impl<'a> Supervision<'a> {
@@ -83,7 +83,7 @@ impl<'a> Supervision<'a> {
         provider: &'a dyn Provider,
         facts: Vec<String>,
     ) -> Self {
-        Supervision { service, options, provider, facts, known: None }
+        Supervision { service, options, provider, facts, named: None }
     }
 
     /// Repairs the service and reports events, until another command stops it.
@@ -102,7 +102,6 @@ impl<'a> Supervision<'a> {
             events,
             trend: Trend::default(),
             began: Instant::now(),
-            may_be_starting: false,
         };
         // The loop of a supervisor returns no error.
         let _ = Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run().await;
@@ -112,8 +111,25 @@ impl<'a> Supervision<'a> {
     /// Whether other commands stopped the service and started it again, so that it is no longer this
     /// command's to stop.
     pub fn is_replaced(&self) -> bool {
-        let records = self.known.as_ref().zip(self.service.record().ok().flatten());
-        records.is_some_and(|(known, record)| is_another(known, &record))
+        self.service.record().ok().flatten().is_some_and(|record| self.is_another(&record))
+    }
+
+    /// A start after a stop removes the supervisor from the record. A release keeps it.
+    fn is_another(&self, record: &Record) -> bool {
+        self.named.is_some() && self.named != record.watcher
+    }
+
+    /// Records this process as the supervisor, in place of one that has ended.
+    fn take_over(&mut self) -> Result<(), DeployError> {
+        // If another command is changing the service, the next round repeats this.
+        let Some(_lock) = self.service.try_lock()? else { return Ok(()) };
+        let Some(mut record) = self.service.record()? else { return Ok(()) };
+        if record.watcher == self.named {
+            record.watcher = Some(this());
+            self.service.keep(&record)?;
+            self.named = record.watcher;
+        }
+        Ok(())
     }
 }
 
@@ -126,14 +142,10 @@ struct Watcher<'a, 'b> {
     events: Events<'a>,
     trend: Trend,
     began: Instant,
-    /// Whether the record of this round may be that of another command which has started only some replicas.
-    may_be_starting: bool,
 }
 
 impl Observer for Watcher<'_, '_> {
     fn report(&mut self, news: News) {
-        // A repair takes the lock, so no other command is at work.
-        self.may_be_starting &= !matches!(news, News::Repaired(_));
         self.events.report(news);
     }
 
@@ -143,18 +155,19 @@ impl Observer for Watcher<'_, '_> {
         let watcher = record.watcher.as_ref().filter(|watcher| is_seen(watcher));
         let is_over = match self.supervision.options.lifetime {
             Lifetime::Detached => watcher.is_some_and(|watcher| *watcher != this()),
-            Lifetime::WithParent => {
-                self.supervision.known.as_ref().is_some_and(|known| is_another(known, record))
-            }
+            Lifetime::WithParent => self.supervision.is_another(record),
         };
-        if !is_over && watcher.is_none() {
-            self.events.note(watch_over(&self.supervision.service));
+        if is_over {
+            return false;
         }
-        !is_over
+        self.supervision.named.clone_from(&record.watcher);
+        if watcher.is_none() {
+            self.events.note(self.supervision.take_over());
+        }
+        true
     }
 
     fn observed(&mut self, record: &Record, inventory: &Inventory) {
-        self.may_be_starting = inventory.replicas.iter().any(|replica| replica.has_ended());
         let diagnosis =
             self.trend.step(record, Watch::Kept, inventory.replicas.clone(), self.began.elapsed());
         let diagnosis = diagnosis.unless(inventory.behind.as_ref());
@@ -178,11 +191,7 @@ impl Observer for Watcher<'_, '_> {
         }
     }
 
-    fn round_ended(&mut self, record: Option<&Record>) {
-        // The replicas that this supervisor has started belong to it.
-        if !self.may_be_starting || self.supervision.known.is_none() {
-            self.supervision.known = record.cloned();
-        }
+    fn round_ended(&mut self) {
         self.events.round_ended();
     }
 }
@@ -221,29 +230,4 @@ impl<'a> Events<'a> {
     fn round_ended(&mut self) {
         self.earlier_errors = std::mem::take(&mut self.errors);
     }
-}
-
-/// Whether the service was stopped and started since the `last` record. A release replaces all replicas too,
-/// but the record keeps its supervisor.
-fn is_another(last: &Record, record: &Record) -> bool {
-    let keeps_supervisor =
-        record.watcher.is_some() && (record.watcher == last.watcher || record.watcher == Some(this()));
-    !keeps_supervisor
-        && last
-            .replicas
-            .iter()
-            .zip(&record.replicas)
-            .all(|(last, kept)| !last.handle.is_same_start(&kept.handle))
-}
-
-/// Records this process as the supervisor of a service, unless another one is alive.
-fn watch_over(service: &ServiceDir) -> Result<(), DeployError> {
-    // If another command is changing the service, the next round repeats this.
-    let Some(_lock) = service.try_lock()? else { return Ok(()) };
-    let Some(mut record) = service.record()? else { return Ok(()) };
-    if !record.watcher.as_ref().is_some_and(is_seen) {
-        record.watcher = Some(this());
-        service.keep(&record)?;
-    }
-    Ok(())
 }

@@ -67,7 +67,7 @@ impl Observer for Grant<'_> {
         inventory.errors.iter().for_each(|error| self.report(News::Failed(error.clone())));
     }
 
-    fn round_ended(&mut self, _: Option<&Record>) {
+    fn round_ended(&mut self) {
         self.events.round_ended();
     }
 }
