@@ -271,7 +271,8 @@ fn finding(Symptom { kind, message, history, .. }: &Symptom) -> Finding {
             "state that no container or snapshot has, such as a global variable or a cache"
         }
         Kind::Differs => {
-            "a clock, random numbers, the order of a hash map, or the id, path or files of the process"
+            "a global variable, a clock, random numbers, the order of a hash map, or the id, path or files of \
+             the process"
         }
         Kind::Calendar => "it reads the clock of the machine; take the time from the context",
         Kind::Restore => {

@@ -114,7 +114,9 @@ impl Releases {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoRollback {
-    #[error("this machine keeps no earlier release of the service")]
+    #[error(
+        "this machine keeps no earlier release of the service; a rollback counts as the release that it brought back"
+    )]
     NoEarlier,
     #[error("this machine keeps no release {number} of the service")]
     Unknown { number: u32 },

@@ -28,6 +28,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// One command can end this many processes in a row. Further ones point to the application as a whole.
 const FRUITLESS_USUAL: u32 = CRASHES_MAX + 1;
 
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all inputs are turns, and a box would cost each an allocation"
+)]
 pub(super) enum Input {
     Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Progress> },
     Abort(RunId),
