@@ -40,7 +40,7 @@ pub(crate) enum Sighting {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Evidence {
     Coincidence,
-    /// No test tells the value from a constant or a computed one.
+    /// No test distinguishes the value from a constant or a computed one.
     Possible,
     Clock,
 }
@@ -95,7 +95,7 @@ impl Calendar {
             .map(Sighting::Small))
     }
 
-    /// The beginning of this and the next day, hour and minute, plus each period, in seconds and milliseconds.
+    /// The start of this and the next day, hour and minute, plus each period, in seconds and milliseconds.
     fn rounded(&self) -> impl Iterator<Item = u64> {
         let beginnings = [86_400, 3600, 60]
             .into_iter()

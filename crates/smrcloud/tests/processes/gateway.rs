@@ -95,10 +95,19 @@ async fn probes_and_tools_are_answered_also_while_large_bodies_fill_the_budget()
     let deployed = Deployed::up(PAXOS);
     let (mut process, gateway) = start(&deployed);
     let mut unfinished = Vec::new();
-    for _ in 0..56 {
-        unfinished.push(gateway.begin(&head_of_call(2 << 20), (1 << 20) + 1).await);
+    let begin = async || gateway.begin(&head_of_call(2 << 20), (1 << 20) + 1).await;
+    for _ in 0..55 {
+        unfinished.push(begin().await);
     }
-    gateway.reports("bodies_bytes", 112 << 20).await;
+    gateway.reports("bodies_bytes", 110 << 20).await;
+    // The last body is refused if the response to a probe has some of its bytes at that moment.
+    while unfinished.len() < 56 {
+        let mut last = begin().await;
+        tokio::select! {
+            () = gateway.reports("bodies_bytes", 112 << 20) => unfinished.push(last),
+            _ = last.read_u8() => {}
+        }
+    }
     let refusal = gateway.raw(&head_of_call(1 << 20), 1 << 20).await;
     assert!(refusal.starts_with("HTTP/1.1 503 ") && refusal.contains("retry-after: 1\r\n"), "{refusal}");
     let large = CallRequest { form: Some(Form::Command(vec![b'v'; 100_000])), proof: false };
