@@ -470,6 +470,7 @@ impl Replica {
             waiting: ordering.waiting,
             sessions: self.system.sessions.len(),
             state_bytes: self.system.size.bytes(),
+            admitted_commands: self.system.commands,
             share: self.keys.present().is_some_and(|held| held.share.is_some()),
             old_shares: self.old_shares(),
             accused: self.accused.clone(),

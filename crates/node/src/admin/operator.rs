@@ -312,6 +312,12 @@ pub struct NodeStatus {
     /// Bytes of the application's state at the last checkpoint. Earlier releases do not report it.
     #[serde(default)]
     pub state_bytes: Option<u64>,
+    /// Commands of clients that the log has admitted, under the rules of release 0.3.0.
+    #[serde(default)]
+    pub admitted_commands: u64,
+    /// Commands that this process has answered alone, without a slot.
+    #[serde(default)]
+    pub reads_at_rest: u64,
     /// Earlier releases do not report it.
     #[serde(default)]
     pub memory: Option<Memory>,
@@ -436,6 +442,8 @@ impl NodeStatus {
             waiting: status.waiting,
             sessions: status.sessions,
             state_bytes: Some(status.state_bytes),
+            admitted_commands: status.admitted_commands,
+            reads_at_rest: runtime.metrics.counters.reads_at_rest.get(),
             memory: Memory::of_process(),
             clients: runtime.clients.count(),
             share: status.share,

@@ -43,6 +43,13 @@ impl Applications {
         Applications { known: vec![(name.to_owned(), Arc::new(start))], threads: None }
     }
 
+    /// These applications and the `others`.
+    #[must_use]
+    pub fn and(mut self, others: Applications) -> Applications {
+        self.known.extend(others.known);
+        self
+    }
+
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.known.iter().map(|(name, _)| name.as_str())
     }

@@ -156,6 +156,8 @@ pub struct Status {
     pub sessions: usize,
     /// Bytes of the application's state at the last checkpoint.
     pub state_bytes: u64,
+    /// Commands of clients that the log has admitted. Repeats do not count.
+    pub admitted_commands: u64,
     pub share: bool,
     pub old_shares: OldShares,
     /// Members that sent this replica a bad signature share, or whose bad dealing the log has proven.

@@ -90,6 +90,9 @@ impl Replica {
         }
         let (time, seed) = (self.system.time, self.system.history);
         let Commands { commands, deadlines, readers, over_limit, lookups } = commands;
+        if self.system.version >= Version::V0_3_0 {
+            self.system.commands += commands.len() as u64;
+        }
         is_ordered |= self.lacks_room_for_keys(&lookups);
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();

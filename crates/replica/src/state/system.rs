@@ -59,6 +59,8 @@ pub struct SystemState {
     pub resharing: ResharingState,
     pub rights: Rights,
     pub erasure: Erasure,
+    /// Commands of clients that were admitted for execution, since the rules of release 0.3.0.
+    pub commands: u64,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -124,6 +126,7 @@ impl SystemState {
             resharing: ResharingState { opening, ..ResharingState::default() },
             rights: Rights::default(),
             erasure: Erasure::default(),
+            commands: 0,
         }
     }
 

@@ -29,7 +29,7 @@ impl BorshSerialize for SystemState {
         (configurations, settling, programs, resharing, rights, erasure, &resharing.order_before)
             .serialize(writer)?;
         if *version >= Version::V0_3_0 {
-            settling.waits.serialize(writer)?;
+            (&settling.waits, self.commands).serialize(writer)?;
         }
         Ok(())
     }
@@ -51,9 +51,9 @@ impl SystemState {
             } else {
                 read(bytes)?
             };
-        let mut settling: Settling = settling;
+        let (mut settling, mut commands): (Settling, u64) = (settling, 0);
         if version >= Version::V0_3_0 {
-            settling.waits = read(bytes)?;
+            (settling.waits, commands) = read(bytes)?;
         }
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
@@ -78,6 +78,7 @@ impl SystemState {
             resharing: ResharingState { order_before, ..resharing },
             rights,
             erasure,
+            commands,
         })
     }
 }
