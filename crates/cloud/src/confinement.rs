@@ -17,6 +17,7 @@ mod view;
 use std::io;
 use std::path::Path;
 
+pub(crate) use limits::processor_time;
 pub use limits::{Limits, Purpose, limit_this_process};
 pub(crate) use sandbox::hand_over;
 pub use sandbox::{Sandbox, check};

@@ -23,6 +23,7 @@ mod shares;
 pub mod status;
 pub(crate) mod targets;
 pub(crate) mod trend;
+pub(crate) mod usage;
 
 use std::collections::BTreeMap;
 

@@ -29,6 +29,7 @@ mod scratch;
 mod sources;
 mod spool;
 mod unpacked;
+pub mod upload;
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
@@ -158,6 +159,8 @@ pub enum PackError {
     Image { name: String, why: String },
     #[error("cannot use the image archive {name}: {why}")]
     ImageArchive { name: String, why: String },
+    #[error("cannot use the upload: {0}")]
+    Upload(String),
     #[error(transparent)]
     CannotConfine(#[from] CannotConfine),
     #[error(

@@ -29,6 +29,7 @@ pub(crate) mod repair;
 mod rights;
 mod round;
 mod rules;
+mod sentences;
 mod serving;
 mod settings;
 pub(crate) mod stages;

@@ -12,6 +12,10 @@ pub(crate) fn names<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> Op
     }
 }
 
+pub fn listed<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> String {
+    replicas.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
 pub fn span(ms: u64) -> String {
     let seconds = ms / 1000;
     match seconds {

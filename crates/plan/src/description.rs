@@ -42,6 +42,7 @@ mod backups;
 mod clients;
 mod command;
 mod dev;
+mod offered;
 mod places;
 mod reader;
 mod scheduler;
@@ -67,6 +68,8 @@ pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
 pub use command::{Commands, Env, Transport, is_image_archive};
 pub use dev::Dev;
+pub use offered::{Offer, application_in, name_in};
+pub use places::parse_places;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;
 
@@ -138,6 +141,20 @@ impl Description {
     /// # Errors
     /// All errors of the text, in its order.
     pub fn parse(text: &str, file_name: &str, builtins: &[&str]) -> Result<Description, DescriptionError> {
+        Description::parse_for(None, text, file_name, builtins)
+    }
+
+    /// As [`Description::parse`]. With an `offer`, the text is a customer's, and the places are the
+    /// provider's.
+    ///
+    /// # Errors
+    /// Also each key by which a customer would reach beyond its own service.
+    pub fn parse_for(
+        offer: Option<&Offer>,
+        text: &str,
+        file_name: &str,
+        builtins: &[&str],
+    ) -> Result<Description, DescriptionError> {
         if text.len() > DESCRIPTION_BYTES_MAX {
             let message = format!(
                 "{} bytes are too many; a service description has at most {DESCRIPTION_BYTES_MAX}",
@@ -151,8 +168,10 @@ impl Description {
         let application = application::application(&mut reader, builtins);
         let fuzz = admission::fuzz(&mut reader).unwrap_or_default();
         let is_confined = admission::is_confined(&mut reader, application.as_ref().map(|(it, _)| it));
-        let places_at = reader.stated(Section::Root, "place");
-        let places = places::places(&mut reader);
+        let (places, places_at) = match offer {
+            None => (places::places(&mut reader), reader.stated(Section::Root, "place")),
+            Some(offer) => (offer.places.clone(), reader.section(Section::Wish)),
+        };
         let wishes = wishes::wishes(&mut reader, &places);
         let stated =
             Section::Wish.keys().iter().filter_map(|key| Some((*key, reader.stated(Section::Wish, key)?)));
@@ -216,6 +235,10 @@ impl Description {
                 dev,
             })
         })();
+        let read = match offer {
+            Some(offer) => read.map(|description| offer.admit(&mut reader, description)),
+            None => read,
+        };
         let read = reader.finish().none_in(read)?;
         Ok(read.expect("whatever is missing was reported"))
     }

@@ -36,11 +36,12 @@ use crate::description::{CheckpointStrategy, Description, FaultModel, Scheduler}
 use crate::place::PlaceName;
 use crate::problem::Problem;
 use forecast::Model;
-use search::{PLACES_MAX, Search};
+use search::Search;
 use sites::Sites;
 
 pub use prediction::{Prediction, predict};
 pub use scheduler::Atomicity;
+pub use search::PLACES_MAX;
 
 /// The first blueprint of the service. Its scheduler is final only after [`Blueprint::for_new_service`].
 ///

@@ -5,8 +5,11 @@ mod administrator;
 mod adopt;
 mod agent;
 mod apply;
+pub(crate) mod at;
 mod atomicity;
+mod audit;
 mod backup;
+mod backups;
 mod bench;
 mod calibrate;
 mod call;
@@ -15,6 +18,7 @@ pub(crate) mod command_line;
 mod command_times;
 mod completion;
 mod core_use;
+mod customers;
 mod deployment_words;
 mod descriptor;
 mod dev;
@@ -27,9 +31,12 @@ mod image;
 mod init;
 mod inspect;
 mod key;
+mod login;
 mod logs;
 mod measure;
 mod older_supervisor;
+mod operations;
+mod places;
 mod plan;
 mod probe;
 mod promise_words;
@@ -44,15 +51,19 @@ mod rollback;
 mod scheduled_backup;
 mod scratch_service;
 mod self_test;
+mod serve;
 mod service;
 mod simulate;
+mod size;
 mod status;
 mod subject;
 mod supervise;
+mod tokens;
 mod transfer_words;
 mod trial;
 mod trial_replica;
 mod up;
+mod usage;
 mod zone;
 
 use std::process::ExitCode;
@@ -215,6 +226,34 @@ verbs! {
         /// It first shows what is left, which changes nothing. The service continues only after a
         /// confirmation: under its key if enough replicas still have their keys, or else under a new one.
         Rescue: rescue;
+    }
+    "Use an offer" {
+        /// Store the token for a provider's offer.
+        ///
+        /// Then `plan`, `up`, `apply`, `call`, `status` and the other commands for a service take `--at URL`.
+        /// The token comes from the terminal or from standard input.
+        Login: login;
+        /// List the last operations, or follow one.
+        Operations: operations;
+        /// List or remove the backups that an offer keeps.
+        Backups: backups;
+        /// List, add or revoke tokens.
+        Tokens: tokens;
+        /// Show the core-seconds, memory, state and commands of services.
+        Usage: usage;
+        /// Show who has changed what.
+        Audit: audit;
+    }
+    "Make an offer" {
+        /// Run the programs of customers on your machines.
+        ///
+        /// Without --places, replicas run on this machine. The first start prints the provider's token. The
+        /// services continue when the server ends.
+        Serve: serve;
+        /// List, add or remove customers, and set their quotas.
+        Customers: customers;
+        /// Show the room of the places, or drain one.
+        Places: places;
     }
     "Set up machines" {
         /// Have systemd start a service with this machine.

@@ -8,6 +8,7 @@ mod commands;
 mod destination;
 mod environment;
 mod input;
+mod offer;
 mod output;
 mod packed;
 mod passphrase;
@@ -31,12 +32,16 @@ fn main() -> ExitCode {
         return code;
     }
     let words: Vec<OsString> = std::env::args_os().collect();
-    let Arguments { json, verb, service } = match Arguments::read(&words) {
+    let Arguments { json, at, verb, service } = match Arguments::read(&words) {
         Ok(arguments) => arguments,
         Err(error) => return command_line::show(error, &words),
     };
     let output = Output { json };
-    match prepare(&verb, service.as_deref()).and_then(|()| verb.run(&output)) {
+    let ran = match at {
+        Some(url) => commands::at::run(verb, &url, output),
+        None => prepare(&verb, service.as_deref()).and_then(|()| verb.run(&output)),
+    };
+    match ran {
         Ok(code) => code,
         Err(trouble) => output.trouble(&trouble),
     }

@@ -127,6 +127,23 @@ pub(crate) fn fitted(text: &str) -> String {
     text.lines().map(fitted).collect::<Vec<_>>().join("\n")
 }
 
+/// Rows in columns, each as wide as its widest cell. The last column is wrapped.
+pub(crate) fn table<const N: usize>(
+    titles: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    let rows = Vec::from_iter([titles.map(str::to_owned)].into_iter().chain(rows));
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
+    let widths: Vec<usize> = (0..N - 1).map(width).collect();
+    let line = |row: &[String; N]| {
+        let left: String = widths.iter().zip(row).map(|(width, cell)| format!("{cell:width$}  ")).collect();
+        let indent = left.chars().count();
+        let last = wrap(&row[N - 1], WIDTH.saturating_sub(indent).max(WIDTH / 4));
+        (left + &last.join(&format!("\n{:indent$}", ""))).trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
 /// Position at which the content of a line begins, after a label that ends with a colon or a gap.
 fn beginning(line: &str) -> usize {
     if let Some(what) = ["error: ", "warning: ", " help: "].into_iter().find(|what| line.starts_with(what)) {
@@ -270,11 +287,20 @@ pub(crate) struct Trouble {
     reason: Option<&'static str>,
     /// Errors in a file. `what` contains them as text.
     mistakes: Option<Problems>,
+    /// Further fields for programs, from an offer.
+    details: Option<Box<serde_json::Value>>,
 }
 
 impl Trouble {
     pub(crate) fn new(what: impl fmt::Display) -> Trouble {
-        Trouble { what: what.to_string(), help: None, code: Code::Failed, reason: None, mistakes: None }
+        Trouble {
+            what: what.to_string(),
+            help: None,
+            code: Code::Failed,
+            reason: None,
+            mistakes: None,
+            details: None,
+        }
     }
 
     pub(crate) fn in_file(mistakes: Problems) -> Trouble {
@@ -300,6 +326,12 @@ impl Trouble {
         Trouble { reason: Some(reason), ..self }
     }
 
+    /// Adds the fields of an object to the error for programs.
+    #[must_use]
+    pub(crate) fn details(self, details: serde_json::Value) -> Trouble {
+        Trouble { details: Some(Box::new(details)), ..self }
+    }
+
     pub(crate) fn what(&self) -> &str {
         &self.what
     }
@@ -314,7 +346,8 @@ impl Trouble {
     /// The error for programs. For errors in a file, it contains positions instead of excerpts.
     pub(crate) fn json(&self) -> serde_json::Value {
         let Some(Problems { problems, further, .. }) = &self.mistakes else {
-            let mut json = serde_json::json!({ "error": self.what, "help": self.help });
+            let mut json = self.details.as_deref().cloned().unwrap_or_default();
+            (json["error"], json["help"]) = (self.what.clone().into(), self.help.clone().into());
             if let Some(reason) = self.reason {
                 json["reason"] = reason.into();
             }

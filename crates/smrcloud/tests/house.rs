@@ -27,6 +27,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("commands", 4),
     ("serial", 4),
     ("predict", 4),
+    ("ledger", 4),
     ("node", 5),
     ("sim", 5),
     ("plan", 5),
@@ -37,8 +38,9 @@ const FLOORS: &[(&str, u32)] = &[
     ("gateway", 7),
     ("smr", 7),
     ("cloud", 7),
-    ("smrcloud", 8),
-    ("xtask", 8),
+    ("offer", 8),
+    ("smrcloud", 9),
+    ("xtask", 9),
 ];
 
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later

@@ -35,6 +35,7 @@ mod memory;
 mod mishaps;
 mod monitoring;
 mod moves;
+mod offer;
 mod places;
 mod project;
 mod rescues;

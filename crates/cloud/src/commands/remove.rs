@@ -22,6 +22,7 @@ use crate::reconciler::abandoned;
 use crate::reconciler::delivery::unrecorded;
 use crate::reconciler::deposit::supersede;
 use crate::reconciler::finish::{self, finish};
+use crate::reconciler::start::spot;
 use crate::state::blueprint::is_on_disk;
 use crate::state::disks::Disk;
 use crate::state::options::Losses;
@@ -149,7 +150,10 @@ async fn remove_locked(
     for handle in &handles {
         provider.clear(handle, remains).await?;
     }
-    for handle in unrecorded(&record) {
+    // The record of an unfinished service may be a copy from before the later starts.
+    let later = record.replicas.len() + 1..record.blueprint.replicas.into();
+    let later = later.filter(|_| record.descriptor.is_none()).filter_map(|index| spot(&record, index, None));
+    for handle in unrecorded(&record).into_iter().chain(later.map(|spot| spot.unfinished())) {
         // Its place may be out of reach, which is why the replica never started there.
         let _ = provider.clear(&handle, remains).await;
     }

@@ -38,15 +38,26 @@ done"#;
 
 impl Group {
     pub(super) fn own() -> io::Result<Group> {
-        let (cgroup, mounts) = (fs::read_to_string("/proc/self/cgroup")?, fs::read("/proc/self/mountinfo")?);
+        Group::of("self")
+    }
+
+    /// `process` is a name in `/proc`.
+    pub(super) fn of(process: &str) -> io::Result<Group> {
+        let cgroup = fs::read_to_string(format!("/proc/{process}/cgroup"))?;
+        let mounts = fs::read("/proc/self/mountinfo")?;
         let group = Membership { cgroup: &cgroup, mountinfo: &String::from_utf8_lossy(&mounts) }.group();
         group.ok_or_else(|| io::Error::other("control groups are not mounted"))
     }
 
     /// The group of the application, if this is the group of its replica.
     pub(super) fn application(&self) -> Option<Group> {
+        Some(self.around_replica()?.child(APPLICATION))
+    }
+
+    /// The group with the limits, if this is the group of its replica.
+    pub(super) fn around_replica(&self) -> Option<Group> {
         let is_replica = self.pids.ends_with(REPLICA) && self.pids.parent().and_then(creator).is_some();
-        is_replica.then(|| self.map(|dir| dir.with_file_name(APPLICATION)))
+        is_replica.then(|| self.map(|dir| dir.parent().unwrap_or(dir).to_owned()))
     }
 
     /// Creates a group with the parts [`REPLICA`] and [`APPLICATION`].

@@ -32,11 +32,14 @@ const SHORT_CORES: Millicores = Millicores(2000);
 const JOIN: &str = r#"while test "$1" != --; do echo 0 >"$1/cgroup.procs"; shift; done; shift
 echo 1000 >/proc/self/oom_score_adj; ulimit -c 0; exec env -i PATH="$PATH" "$@""#;
 
-/// What the place of a replica states. Only a replica with a confined application reads it.
+/// What the place of a replica states. Only the replica of a confined service is bound by it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Limits {
     pub cores: Option<Cores>,
     pub memory_bytes: Option<u64>,
+    /// Whether they bind a built-in application. A pack knows by itself whether it is confined.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bind_builtin: bool,
 }
 
 /// Why an application starts. It decides the limits that are not stated.
@@ -51,7 +54,7 @@ pub enum Purpose {
 
 impl Limits {
     pub(crate) fn of(place: &Place) -> Limits {
-        Limits { cores: place.cores, memory_bytes: place.memory_bytes }
+        Limits { cores: place.cores, memory_bytes: place.memory_bytes, bind_builtin: false }
     }
 
     /// States the limits for the pack that runs in `dir`, now or later.
@@ -65,7 +68,9 @@ impl Limits {
         write_atomically(&dir.join(FILE), &serde_json::to_vec(&self).expect("plain data"), Secrecy::Secret)
     }
 
-    pub(crate) fn read(dir: &Path) -> io::Result<Limits> {
+    /// # Errors
+    /// The file is damaged.
+    pub fn read(dir: &Path) -> io::Result<Limits> {
         Ok(read_json(&dir.join(FILE), FILE_BYTES_MAX).map_err(io::Error::other)?.unwrap_or_default())
     }
 
@@ -110,6 +115,12 @@ pub fn limit_this_process(dir: &Path, purpose: Purpose) -> Result<(), CannotConf
     Ok(())
 }
 
+/// The processor time of a confined replica and its application. `None` for any other process.
+pub(crate) fn processor_time(pid: u32) -> Option<Duration> {
+    let group = Group::of(&pid.to_string()).ok()?.around_replica()?;
+    Some(group.time(|file| fs::read_to_string(file).ok())?.used)
+}
+
 /// A command that executes its further arguments as the application of this process. If this process has no
 /// limits, the command gets a group of its own, which lasts as long as the returned pipe.
 pub(super) fn limited_command() -> io::Result<(Command, Option<PipeWriter>)> {
@@ -128,7 +139,7 @@ pub(super) fn limited_command() -> io::Result<(Command, Option<PipeWriter>)> {
         let group = own.create_child()?;
         remover = Some(group.remove_later()?);
         group.enable()?;
-        Limits { cores: None, memory_bytes: Some(DEFAULT_BYTES_MIN) }.set(&group, Purpose::Trial)?;
+        Limits { memory_bytes: Some(DEFAULT_BYTES_MIN), ..Limits::default() }.set(&group, Purpose::Trial)?;
         application = Some(group.child(APPLICATION));
     }
     command.args(["-ec", JOIN, "sh"]).args(application.iter().flat_map(Group::dirs)).arg("--");
@@ -181,7 +192,7 @@ mod tests {
                 (limits.first_cores(purpose).map(|it| it.0), limits.bytes(purpose, machine_gib << 30) >> 20)
             })
         };
-        let stated = Limits { cores: "1-3".parse().ok(), memory_bytes: Some(100 << 20) };
+        let stated = Limits { cores: "1-3".parse().ok(), memory_bytes: Some(100 << 20), bind_builtin: false };
         assert_eq!(all(stated, 16), [(Some(3000), 100); 3]);
         assert_eq!(all(Limits::default(), 16), [(None, 2048), (Some(2000), 2048), (Some(2000), 8192)]);
         assert_eq!(all(Limits::default(), 1)[0], (None, 512));

@@ -56,6 +56,9 @@ pub struct Diagnosis {
     /// Replicas on which the service cannot rely now: down, late, without links, or with another history.
     #[serde(skip)]
     pub(crate) absent: BTreeSet<ReplicaId>,
+    /// Whether another machine has a later record.
+    #[serde(skip)]
+    pub is_behind: bool,
     #[serde(skip)]
     pub problems: Vec<Problem>,
     #[serde(skip)]
@@ -138,6 +141,7 @@ impl Diagnosis {
             program_faults: program_faults(blueprint, &replicas),
             watch,
             absent,
+            is_behind: false,
             problems,
             replicas,
         };
@@ -152,6 +156,7 @@ impl Diagnosis {
             verdict: Verdict::Unknown,
             summary: "unknown, because the record here is behind".to_owned(),
             advice: vec![behind.to_string().replacen("the", "The", 1) + "."],
+            is_behind: true,
             problems: Vec::new(),
             replicas: Vec::new(),
             ..self

@@ -97,6 +97,10 @@ impl Archive {
         Archive { entries: entries.collect(), ..Archive::default() }
     }
 
+    pub(super) fn into_entries(self) -> impl Iterator<Item = (PathBuf, Entry)> {
+        self.entries.into_iter()
+    }
+
     /// Skips this path, whose parent is a real path, and links to it.
     pub(super) fn leave_out(&mut self, path: PathBuf) {
         self.left_out.insert(path.into());

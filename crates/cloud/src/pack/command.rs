@@ -139,7 +139,7 @@ fn is_script(path: &Path) -> bool {
     File::open(path).and_then(|file| file.read_exact_at(&mut start, 0)).is_ok() && start == *b"#!"
 }
 
-fn find(program: &str, search: &OsStr) -> Option<PathBuf> {
+pub(super) fn find(program: &str, search: &OsStr) -> Option<PathBuf> {
     let mut paths = std::env::split_paths(search).filter_map(|dir| installed(&dir.join(program)));
     paths.find(|path| path.is_file() && access(path, Access::EXEC_OK).is_ok())
 }
@@ -151,7 +151,7 @@ fn installed(path: &Path) -> Option<PathBuf> {
 }
 
 /// The one spelling of a path below the description.
-fn below(path: &str) -> Result<PathBuf, PackError> {
+pub(super) fn below(path: &str) -> Result<PathBuf, PackError> {
     let name = |part| match part {
         Component::Normal(name) => Ok(name),
         _ => Err(PackError::Outside(path.to_owned())),

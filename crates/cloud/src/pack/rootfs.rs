@@ -1,7 +1,7 @@
 //! Reads an image archive, as `docker save` writes it or in the OCI layout. Its files become the packages of
 //! a confined command, so no machine needs an engine.
 
-mod tree;
+pub(super) mod tree;
 
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read};

@@ -79,6 +79,8 @@ pub enum Request {
     RoundTrip(String),
     /// Runs `smrcloud measure` in the directory of a replica that does not exist.
     Measure(Durability),
+    /// What the control group of a confined replica has used.
+    ProcessorTime,
     AskToEnd,
     Kill,
 }
@@ -93,6 +95,7 @@ pub enum Reply {
     Keys(Vec<u8>),
     Deposited(Option<String>),
     RoundTrip(Duration),
+    ProcessorTime(Option<Duration>),
     /// As JSON.
     Measured(String),
     Log {

@@ -494,10 +494,12 @@ impl Places {
             return Ok(Reply::Seen(silence.seen.clone()));
         }
         link.check(away)?;
-        // The agent may have closed an idle connection.
-        if let Some(client) = &mut link.client
+        // The agent may have closed an idle connection. If this future is dropped, the connection has to end
+        // with it, or the next request would get its reply.
+        if let Some(mut client) = link.client.take()
             && let Ok(reply) = client.perform(request.clone()).await
         {
+            link.client = Some(client);
             return Ok(seen_from_here(away, reply));
         }
         *link = Link::default();

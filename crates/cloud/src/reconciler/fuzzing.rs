@@ -48,11 +48,15 @@ impl Subjects {
     ) -> Result<Subjects, DeployError> {
         let described = Described::packed_in(&scratch.join("packs"), home.path(), blueprint, options).await?;
         described.ask().await?;
-        let all = (0..described.files.len())
-            .map(|build| described.subject(build, blueprint, &options.base))
-            .collect();
+        let all =
+            (0..described.files.len()).map(|build| described.subject(build, blueprint, options)).collect();
         Ok(Subjects { all, _described: described })
     }
+}
+
+/// Deletes all verdicts and their scripts, so each program is fuzzed again.
+pub fn forget_verdicts(home: &Home) {
+    let _ = fs::remove_dir_all(home.path().join(VERDICTS_DIR));
 }
 
 impl Described {
@@ -74,14 +78,16 @@ impl Described {
             if wanted == Fuzzing::Required { REQUIRED_TIME } else { TIME.div_f64(self.files.len() as f64) };
         let is_wanted = |(_, file): &(_, &PathBuf)| wanted == Fuzzing::Required || !self.is_current(file);
         for (build, file) in self.files.iter().enumerate().filter(is_wanted) {
-            let subject = self.subject(build, blueprint, &options.base);
+            let subject = self.subject(build, blueprint, options);
             let _cancels = CancelOnDrop(subject.clone());
             let run = Run { subject, file: file.clone(), dir: home.join(VERDICTS_DIR), time };
             let report = tokio::task::spawn_blocking(move || run.report()).await;
             let (program, report) =
                 (self.shown(build), report.unwrap_or_else(|panic| Err(panic.to_string())));
             remarked.extend(report.iter().flat_map(|report| remarks(&program, report)));
-            objected.extend(objections(&program, wanted, report));
+            let scripts =
+                if options.offered_interpreters.is_some() { Scripts::Shown } else { Scripts::Named };
+            objected.extend(objections(&program, wanted, scripts, report));
         }
         match wanted {
             Fuzzing::Required if !objected.is_empty() => {
@@ -100,13 +106,17 @@ impl Described {
         self.current.contains(file) || (self.packing.is_none() && !self.current.is_empty() && is_copied())
     }
 
-    fn subject(&self, build: usize, blueprint: &Blueprint, base: &Path) -> Subject {
+    fn subject(&self, build: usize, blueprint: &Blueprint, options: &DeployOptions) -> Subject {
         let absolute = |path: &Path| OsString::from(path::absolute(path).unwrap_or(path.into()));
         let mut command = vec![absolute(&self.files[build]), TRIAL_VERB.into()];
         if let Some(dir) = self.packing.as_ref().map(Scratch::path) {
             command.extend([absolute(&dir.join(TRIAL_VERB)), PACKAGES_FLAG.into(), absolute(&self.cache)]);
         }
+        let base = &options.base;
         let sources = match blueprint.program_of(build) {
+            // The words of a customer's command may name files of the server, which a script would then
+            // quote.
+            _ if options.offered_interpreters.is_some() => Sources::read(base, ["."]),
             Application::Command(it) => {
                 Sources::read(base, it.builds.get(build).into_iter().flatten().chain(&it.files))
             }
@@ -173,8 +183,20 @@ fn is_final(report: &Report) -> bool {
     }
 }
 
+/// How the script of a finding reaches its reader. A customer cannot read the files of a server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scripts {
+    Named,
+    Shown,
+}
+
 /// A text for each reason not to ship `program`.
-fn objections(program: &str, wanted: Fuzzing, report: Result<Report, String>) -> Vec<String> {
+fn objections(
+    program: &str,
+    wanted: Fuzzing,
+    scripts: Scripts,
+    report: Result<Report, String>,
+) -> Vec<String> {
     let report = match report {
         Ok(report) => report,
         Err(why) => return vec![format!("{program} could not be fuzzed on this machine: {why}")],
@@ -184,6 +206,12 @@ fn objections(program: &str, wanted: Fuzzing, report: Result<Report, String>) ->
     }
     Vec::from_iter(report.findings.iter().map(|finding| {
         let next = match finding.file.as_ref().filter(|_| finding.repeats && !report.is_cut_short) {
+            Some(_) if scripts == Scripts::Shown => {
+                let lines: String = finding.script.lines().flat_map(|line| ["    ", line, "\n"]).collect();
+                format!(
+                    "\n{lines}\n`smrcloud try --script FILE DESCRIPTION` repeats it, with these lines in FILE"
+                )
+            }
             Some(file) => format!("`smrcloud try --script {} DESCRIPTION` repeats it", file.display()),
             None => format!("{MORE}, and writes a script for it"),
         };
@@ -230,14 +258,14 @@ mod tests {
             let verbs = [("put".to_owned(), Tally { commands, succeeded })].into();
             let report = Report { commands, verbs, ..Report::default() };
             [Fuzzing::Warn, Fuzzing::Required]
-                .map(|wanted| objections("p", wanted, Ok(report.clone())).is_empty())
+                .map(|wanted| objections("p", wanted, Scripts::Named, Ok(report.clone())).is_empty())
         };
         assert_eq!(
             [passes(COMMANDS, 1), passes(7, 1), passes(COMMANDS, 0)],
             [[true, true], [true, false], [false, false]]
         );
         assert_eq!(
-            objections("p", Fuzzing::Warn, Err("no python".into())),
+            objections("p", Fuzzing::Warn, Scripts::Named, Err("no python".into())),
             ["p could not be fuzzed on this machine: no python"]
         );
     }
@@ -267,6 +295,6 @@ mod tests {
         assert!(
             matches!(&remarks("p", &report)[..], [clock, verbs] if clock.contains("2027") && verbs.contains("redeem"))
         );
-        assert!(objections("p", Fuzzing::Required, Ok(report)).is_empty());
+        assert!(objections("p", Fuzzing::Required, Scripts::Named, Ok(report)).is_empty());
     }
 }

@@ -12,7 +12,7 @@ use smr_node::program::digest;
 use smr_plan::{Application, Blueprint, Place};
 
 use crate::confinement;
-use crate::pack::{Draft, Pack, PackError, Packer, is_confined};
+use crate::pack::{Draft, Pack, PackError, Packer, is_confined, upload};
 use crate::state::blueprint::is_on_disk;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -54,6 +54,9 @@ impl Source {
             sources.push(match blueprint.program_of(build) {
                 Application::Builtin(_) => Source::File(options.binary.clone()),
                 Application::Program(path) => Source::File(options.base.join(path)),
+                Application::Command(commands) if let Some(offered) = &options.offered_interpreters => {
+                    Source::Draft(Box::new(upload::draft(&options.base, &commands, offered)?))
+                }
                 Application::Command(commands) => {
                     // A move must not change the pack, so `PATH` is searched also for replicas in images.
                     let search = std::env::var_os("PATH").unwrap_or_default();

@@ -166,6 +166,7 @@ impl Administrator<'_> {
         let runs = programs.runs()?.ok_or_else(|| DeployError::NoProgram { name: blueprint.name.clone() })?;
         let cores = cores_here();
         let kind = record.needed_core();
+        let bind_builtin = blueprint.is_confined && !blueprint.application.is_separate();
         Ok(Launch {
             program: programs.file_for(index, &runs, ended.and_then(|ended| needed_program(ended.cause)))?,
             dir: self.service.replica(index),
@@ -174,7 +175,7 @@ impl Administrator<'_> {
             metrics: MonitoringAddress::from_env().ok().map(|asked| metrics(asked, place, port)),
             workers: share(blueprint, cores),
             command_threads: command_threads(blueprint, place, cores),
-            limits: place.map(Limits::of).unwrap_or_default(),
+            limits: Limits { bind_builtin, ..place.map(Limits::of).unwrap_or_default() },
             lifetime: self.options.lifetime,
             // Trusted cores run in processes of their own if the protocol relies on them.
             core: if kind == CoreKind::InProcess { BackingName::InProcess } else { BackingName::Process },

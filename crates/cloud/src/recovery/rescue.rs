@@ -17,6 +17,7 @@ mod reading;
 mod results;
 mod same_key;
 pub mod statement;
+pub mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -168,7 +168,7 @@ pub enum DeployError {
     NotAnApplication { program: PathBuf, why: String },
     #[error("{program}: {}", smr_app::host::ATOMIC_NEEDS_STATE)]
     AtomicWithOwnSnapshot { program: String },
-    #[error("the program is refused, because its description says fuzz = \"required\":\n{objections}")]
+    #[error("the program is refused, because it has to pass fuzzing with fuzz = \"required\":\n{objections}")]
     Fuzzed { objections: String },
     #[error(
         "the program is older than {}, and does not know the scheduler `auto`. Build it with this release, or \

@@ -86,7 +86,10 @@ impl ServiceDir {
     }
 
     /// As [`RecordStore::lock`], but waits while the supervisor holds the lock for a repair.
-    pub(crate) async fn lock_between_repairs(&self) -> Result<Lock, ServiceError> {
+    ///
+    /// # Errors
+    /// Another command holds the lock.
+    pub async fn lock_between_repairs(&self) -> Result<Lock, ServiceError> {
         let began = Instant::now();
         let supervisor = || Some(self.record().ok()??.watcher?.pid());
         loop {

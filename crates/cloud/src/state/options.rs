@@ -17,6 +17,8 @@ pub struct DeployOptions {
     pub binary: PathBuf,
     /// The directory of the description. A relative path of an application begins there.
     pub base: PathBuf,
+    /// Set if `base` is a customer's [upload](crate::pack::upload): the interpreters that it may name.
+    pub offered_interpreters: Option<Vec<String>>,
     /// [Packs](crate::pack) that were made before. They stand for the described command or image.
     pub packs: Vec<PathBuf>,
     /// The name of the application in `packs`, if they have run the service before. They are not started on
@@ -82,6 +84,7 @@ impl DeployOptions {
         DeployOptions {
             binary,
             base,
+            offered_interpreters: None,
             packs: Vec::new(),
             application: None,
             rollback_to: None,

@@ -318,7 +318,7 @@ impl ServiceDir {
     }
 
     /// The directory with earlier states of this service, which rescues have kept.
-    pub(crate) fn rescued(&self) -> PathBuf {
+    pub fn rescued(&self) -> PathBuf {
         self.home.join("rescued").join(self.name.as_str())
     }
 
@@ -326,6 +326,13 @@ impl ServiceDir {
     pub(crate) fn interrupted_rescue(&self) -> Option<PathBuf> {
         let mut all = entries(&self.rescued()).ok()?.into_iter();
         all.find(|aside| aside.join(RESCUE_UNFINISHED).exists() && aside.join(RESCUE_BEFORE).exists())
+    }
+
+    /// Whether `record` is that of an unfinished rescue. It means nothing without the files of that rescue.
+    pub fn is_being_rescued(&self, record: &Record) -> bool {
+        let is_begun =
+            record.descriptor.is_some() && !record.replicas.iter().any(|it| it.handle.is_unstarted());
+        !is_begun && self.interrupted_rescue().is_some()
     }
 
     /// Creates the directory for the files that the next rescue keeps.

@@ -7,6 +7,7 @@ use super::reader::{Found, Reader, Section};
 use super::{Span, command, wishes};
 use crate::numbers;
 use crate::place::{Engine, Host, Place, PlaceKind, PlaceName, SshTarget, Traits, ZoneName};
+use crate::problem::Problems;
 use crate::units::{Kind, MIB, Quantity};
 use crate::words::quoted;
 
@@ -16,6 +17,17 @@ const COUNT_MAX: u16 = 1024;
 /// The memory of a replica. Its queues alone may take 64 MiB.
 const MEMORY: Quantity =
     Quantity { kind: Kind::Size, bare: Some(1), range: 64 * MIB..=u64::MAX, example: "2 GiB" };
+
+/// Reads a provider's file, which has only sections `[[place]]`.
+///
+/// # Errors
+/// All errors of the text, in its order.
+pub fn parse_places(text: &str, file_name: &str) -> Result<Vec<Place>, Problems> {
+    let document = super::reader::parse(file_name, text)?;
+    let mut reader = Reader::of_places(file_name, text, &document);
+    let places = places(&mut reader);
+    reader.finish().none_in(places)
+}
 
 /// All places of the description.
 pub(super) fn places(reader: &mut Reader<'_>) -> Vec<Place> {

@@ -168,10 +168,24 @@ pub(super) fn parse<'a>(file: &str, text: &'a str) -> Result<DeTable<'a>, Proble
 }
 
 impl<'a> Reader<'a> {
+    /// For a file that has only sections `[[place]]`. Reports all others.
+    pub(super) fn of_places(file: &'a str, text: &'a str, document: &'a DeTable<'a>) -> Reader<'a> {
+        let mut reader = Reader::of_root(file, text, document);
+        for (key, _) in document.iter().filter(|(key, _)| key.get_ref() != "place") {
+            let message = format!("{} does not belong into a file of places", quoted(key.get_ref()));
+            reader.problem(key.span(), message, "the file has only sections [[place]]");
+        }
+        reader
+    }
+
+    fn of_root(file: &'a str, text: &'a str, document: &'a DeTable<'a>) -> Reader<'a> {
+        let tables = vec![(Section::Root, 0..0, document)];
+        Reader { file, text, tables, excused: Vec::new(), problems: Problems::default() }
+    }
+
     /// Finds the sections of `document`, and reports unknown keys and missing sections.
     pub(super) fn new(file: &'a str, text: &'a str, document: &'a DeTable<'a>) -> Reader<'a> {
-        let tables = vec![(Section::Root, 0..0, document)];
-        let mut reader = Reader { file, text, tables, excused: Vec::new(), problems: Problems::default() };
+        let mut reader = Reader::of_root(file, text, document);
         reader.refuse_unknown(Section::Root);
         reader.open(Section::Application, "application");
         reader.open(Section::Wish, "wish");

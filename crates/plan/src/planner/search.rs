@@ -13,7 +13,7 @@ use crate::numbers::whole;
 use crate::wishes::{Hazard, Wish};
 
 /// Most places of a description with wishes. The time of the search grows with their number.
-pub(super) const PLACES_MAX: usize = 64;
+pub const PLACES_MAX: usize = 64;
 
 /// Spreads of one size are enumerated while they have at most so many replicas together.
 const ENUMERATED_REPLICAS_MAX: usize = 2400;

@@ -17,23 +17,26 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Apply {
     /// The description of a service, or its name to resume an interrupted change.
-    description: PathBuf,
+    pub(super) description: PathBuf,
     /// Show the steps, and change nothing.
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Allow a change after which the service survives less, or a new service beside one of its name.
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
     /// Go back to an earlier version: reverse the migrations that the described program lacks.
     #[arg(long)]
-    reverse_migrations: bool,
+    pub(super) reverse_migrations: bool,
     /// Give up a change of members that is under way, and keep those that the service has now.
     #[arg(long, conflicts_with_all = ["dry_run", "yes"])]
-    withdraw: bool,
+    pub(super) withdraw: bool,
+    #[command(flatten)]
+    pub(super) size: super::size::Size,
 }
 
 impl Apply {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        self.size.check_unused()?;
         let (known, blueprint) = up::asked(&self.description)?;
         let service = services::home()?.service(&blueprint.name);
         let turn = (!self.dry_run).then(|| await_turn(&service, output)).transpose()?;

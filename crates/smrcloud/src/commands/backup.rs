@@ -8,26 +8,26 @@ use clap::Args;
 use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
 use smr_node::files::Secrecy;
 
-use super::deployment_words::listed;
 use crate::destination::{Destination, Target};
 use crate::output::{Output, Trouble, fitted};
 use crate::passphrase::Passphrase;
 use crate::services;
+use smr_cloud::words::listed;
 
 #[derive(Args)]
 pub(crate) struct Backup {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// The file or pipe to write; `-` is standard output. An earlier backup of this name is replaced once the
     /// new one is complete.
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// Add the keys of the service, encrypted with a passphrase. Only with them can a restored service keep
     /// its service key, which clients know.
     #[arg(long)]
-    with_keys: bool,
+    pub(super) with_keys: bool,
     /// Read the passphrase from this file instead of the terminal.
     #[arg(long, value_name = "FILE", requires = "with_keys")]
-    passphrase_file: Option<PathBuf>,
+    pub(super) passphrase_file: Option<PathBuf>,
 }
 
 impl Backup {

@@ -36,7 +36,7 @@ const SECONDS: Quantity =
 #[command(group = ArgGroup::new("load").required(true))]
 pub(crate) struct Bench {
     /// The service's name, or a file with its descriptor.
-    service: String,
+    pub(super) service: String,
     /// A YCSB workload file. The standard workloads, workload_a to workload_f, need no file.
     #[arg(long, group = "load")]
     workload: Option<PathBuf>,
@@ -51,7 +51,7 @@ pub(crate) struct Bench {
     clients: u32,
     /// Give all clients the key in this file, which `smrcloud key FILE` makes. They share one session.
     #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub(super) key: Option<PathBuf>,
     /// Have the clients share so many connections to each contact, as the users of one program do. Those that
     /// share one also share a key and a session.
     #[arg(long, value_name = "N", conflicts_with = "key", value_parser = clap::value_parser!(u32).range(1..=2048))]

@@ -39,7 +39,7 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Call {
     /// The service's name, or a file with its descriptor.
-    service: String,
+    pub(super) service: String,
     /// The command. Several arguments are joined with spaces. For the built-in `kv` and `bank`, and for
     /// programs that declare their commands, one of several arguments stays one word: `put "two words" v`
     /// stores under the key `two words`. That needs a service that was deployed from here, or a file of
@@ -55,7 +55,7 @@ pub(crate) struct Call {
     /// Call with the client key in this file, which `smrcloud key FILE` makes. The application then sees the
     /// same client in each call. Without a key, each call is a new client.
     #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub(super) key: Option<PathBuf>,
     /// Write the bytes of the answer to this file; `-` is standard output. An existing file is replaced.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,

@@ -1,34 +1,11 @@
 //! Changes of members in words.
 
-use std::collections::BTreeSet;
-
+use smr_cloud::Preparation;
 use smr_cloud::apply::{ChangePlan, Move};
-use smr_cloud::{Preparation, Stage};
 use smr_plan::PlaceName;
-use smr_wire::ReplicaId;
 
-use super::deployment_words::listed;
 use crate::output::{Output, Unwritten, fitted};
-
-/// What an order changes.
-pub(super) fn of_stage(stage: &Stage) -> String {
-    let replaced: BTreeSet<ReplicaId> = &stage.leave & &stage.join;
-    let only = |those: &BTreeSet<ReplicaId>| those - &replaced;
-    let named = |verb: &str, those: BTreeSet<ReplicaId>| {
-        (!those.is_empty()).then(|| format!("{verb} {}", listed(&those)))
-    };
-    let changes = [
-        named("replaces", replaced.clone()),
-        named("adds", only(&stage.join)),
-        named("removes", only(&stage.leave)),
-    ];
-    let changes: Vec<String> = changes.into_iter().flatten().collect();
-    if changes.is_empty() {
-        return format!("the same {} replicas get new shares ({})", stage.replicas, stage.protocol);
-    }
-    let Stage { replicas, faults, protocol, .. } = stage;
-    format!("{}; then {replicas} replicas, {faults} may fail ({protocol})", changes.join(", "))
-}
+use smr_cloud::words::listed;
 
 fn of_move(Move { replica, from, to }: &Move) -> String {
     let [from, to] = [from, to].map(|place| place.as_ref().map_or("this machine", PlaceName::as_str));
@@ -84,7 +61,7 @@ pub(super) fn of_plan(plan: &ChangePlan) -> String {
         } else {
             format!("until the new ones have the state, {meanwhile} may fail")
         };
-        format!("  {}. {}\n     {cost}", place + 1, of_stage(stage))
+        format!("  {}. {}\n     {cost}", place + 1, stage.words())
     });
     let opens = plan.opens.then(|| {
         fitted(

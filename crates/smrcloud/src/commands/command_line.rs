@@ -17,6 +17,9 @@ pub(crate) struct Arguments {
     /// Print JSON, for programs.
     #[arg(long, global = true)]
     pub(crate) json: bool,
+    /// Act at this offer, after `smrcloud login`.
+    #[arg(long, global = true, value_name = "URL")]
+    pub(crate) at: Option<String>,
     #[command(subcommand)]
     pub(crate) verb: Verb,
     /// The argument `service` of the verb, if it has one.
@@ -86,7 +89,7 @@ fn asks_for_json(words: &[OsString]) -> bool {
             flag if flag == "--json" || flag.starts_with("--json=") => return true,
             flag if flag.starts_with('-') => {
                 let is_named = |arg: &&Arg| arg.get_long().is_some_and(|long| Some(long) == flag.get(2..));
-                let named = command.get_arguments().find(is_named);
+                let named = command.get_arguments().chain(program.get_arguments()).find(is_named);
                 is_value = named.is_some_and(|arg| arg.get_action().takes_values());
             }
             _ if was_value => {}

@@ -10,10 +10,10 @@ use crate::output::{Output, Trouble};
 #[derive(Args)]
 pub(crate) struct Descriptor {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// Print also the application and the largest command. Clients of release 0.1.0 refuse such a file.
     #[arg(long)]
-    full: bool,
+    pub(super) full: bool,
 }
 
 impl Descriptor {

@@ -9,9 +9,9 @@ use smr_cloud::provider::{Ending, Left};
 use smr_cloud::{Home, Losses, Provider, RecordStore, Removed, remove, running};
 use smr_plan::{Durability, ServiceName};
 
-use super::deployment_words::listed;
 use crate::output::{Output, Trouble, ask, fitted};
 use crate::services;
+use smr_cloud::words::listed;
 
 /// Time limit for replicas to stop in order.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,14 +19,14 @@ pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Args)]
 pub(crate) struct Down {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// Delete everything about it: its state, its keys, its logs.
     #[arg(long)]
-    erase: bool,
+    pub(super) erase: bool,
     /// Give up machines that are out of reach, though the service could continue there. Use this only if
     /// they are lost for good.
     #[arg(long)]
-    abandon: bool,
+    pub(super) abandon: bool,
     /// Do not ask before the state of a service with durability = "memory" is deleted.
     #[arg(long)]
     yes: bool,

@@ -24,14 +24,14 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Gateway {
     /// The service's name, or a file of `smrcloud descriptor --full`.
-    service: String,
+    pub(super) service: String,
     /// The IP address and port for callers. With port 0, the system chooses one.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     listen: SocketAddr,
     /// Call with the client key in this file, which `smrcloud key FILE` makes. Without a key, the gateway
     /// uses gateway.key in the home of smrcloud, and makes it at its first start.
     #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub(super) key: Option<PathBuf>,
     /// Keep an idempotency key for this long after its call has ended, at most 7d. A number alone is seconds.
     /// Without it, the gateway keeps a key for 5m, and the service for its setting `idempotency_ms`.
     #[arg(long, value_name = "TIME")]

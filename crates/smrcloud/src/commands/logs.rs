@@ -10,24 +10,24 @@ use serde_json::{Value, json};
 use smr_cloud::logs::{self, Line};
 use smr_wire::ReplicaId;
 
-use super::deployment_words::listed;
 use crate::output::{Output, Trouble, Unwritten, stream};
 use crate::services;
+use smr_cloud::words::listed;
 
 const POLL: Duration = Duration::from_millis(250);
 
 #[derive(Args)]
 pub(crate) struct Logs {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// The number of a replica; without one, the logs of all replicas are merged.
-    replica: Option<u16>,
+    pub(super) replica: Option<u16>,
     /// Continue with new lines until Ctrl-C.
     #[arg(short, long)]
-    follow: bool,
+    pub(super) follow: bool,
     /// Print at most this many earlier lines.
     #[arg(long, value_name = "N", default_value_t = 100)]
-    lines: usize,
+    pub(super) lines: usize,
 }
 
 impl Logs {

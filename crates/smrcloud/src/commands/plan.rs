@@ -21,10 +21,12 @@ use crate::{input, services};
 #[derive(Args)]
 pub(crate) struct Plan {
     /// The service description.
-    description: PathBuf,
+    pub(super) description: PathBuf,
     /// Show every choice with its whole reason.
     #[arg(long)]
-    why: bool,
+    pub(super) why: bool,
+    #[command(flatten)]
+    pub(super) size: super::size::Size,
 }
 
 #[derive(Serialize)]
@@ -43,10 +45,11 @@ struct Planned {
 
 impl Plan {
     pub(super) fn of(description: PathBuf) -> Plan {
-        Plan { description, why: false }
+        Plan { description, why: false, size: Default::default() }
     }
 
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        self.size.check_unused()?;
         let Planned { description, facts, blueprint } =
             Planned::of(&self.description, read(&self.description)?, Atomicity::Atomic)?;
         let blueprint = completed(blueprint, &self.description)?;

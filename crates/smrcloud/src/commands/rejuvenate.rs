@@ -17,16 +17,16 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Rejuvenate {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// Have the supervisor replace one replica each time that this has passed, such as 30m, 12h or 7d.
     /// `never` ends that.
     #[arg(long, value_name = "TIME", value_parser = interval, allow_hyphen_values = true)]
-    every: Option<Interval>,
+    pub(super) every: Option<Interval>,
 }
 
 /// `None`: never.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Interval(Option<Duration>);
+pub(super) struct Interval(Option<Duration>);
 
 #[derive(Serialize)]
 struct Planned {

@@ -13,7 +13,7 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Releases {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
 }
 
 impl Releases {

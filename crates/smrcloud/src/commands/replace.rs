@@ -6,17 +6,16 @@ use clap::Args;
 use smr_cloud::{ServiceDir, Wish, apply};
 use smr_wire::ReplicaId;
 
-use super::deployment_words;
 use crate::output::{Log, Output, Trouble};
 use crate::services;
 
 #[derive(Args)]
 pub(crate) struct Replace {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// Numbers of replicas, as `status` shows them.
     #[arg(required = true)]
-    replicas: Vec<u16>,
+    pub(super) replicas: Vec<u16>,
 }
 
 impl Replace {
@@ -39,13 +38,13 @@ pub(super) fn fulfil(service: &ServiceDir, wish: Wish, output: Output) -> Result
         Wish::Undrain(place) => (format!("the place {place} in use again"), "the place is in use again"),
     };
     let erases = wish == Wish::Shares;
-    let on_progress = |progress| log.news(&deployment_words::of_progress(&progress));
+    let on_progress = |progress: smr_cloud::Progress| log.news(&progress.words());
     let renewing = apply::fulfil(service, wish, &options, &provider, on_progress, services::stopped());
     let renewed = services::runtime()?.block_on(renewing).map_err(Trouble::new)?;
     let written = output.result(&renewed, |renewed| format!("{} has {has}", renewed.name));
     renewed.warnings().iter().for_each(|warning| output.warning(warning));
     if erases && !renewed.unerased.is_empty() {
-        let replicas = deployment_words::listed(&renewed.unerased);
+        let replicas = smr_cloud::words::listed(&renewed.unerased);
         return Err(Trouble::new(format!("these replicas have not erased their earlier shares: {replicas}"))
             .help("repeat the command when all replicas work"));
     }

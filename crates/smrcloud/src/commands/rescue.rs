@@ -13,7 +13,7 @@ use smr_node::files::{Secrecy, write_atomically};
 use smr_transport::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 
-use super::{deployment_words, down, plan, rescue_words, supervise, transfer_words};
+use super::{down, plan, rescue_words, supervise, transfer_words};
 use crate::input;
 use crate::output::{Log, Output, Trouble, ask, fitted};
 use crate::services;
@@ -23,29 +23,29 @@ const STATEMENT_BYTES_MAX: usize = 4 << 20;
 #[derive(Args)]
 pub(crate) struct Rescue {
     /// The service's name. With --check, a file with its descriptor.
-    service: String,
+    pub(super) service: String,
     /// Continue the service without a question.
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
     /// Count this replica as lost, for example because its machine is gone. If certificates contradict each
     /// other, it decides which ones to believe.
     #[arg(long, value_name = "REPLICA", num_args = 1..)]
-    without: Vec<u16>,
+    pub(super) without: Vec<u16>,
     /// Give up all commands above the last checkpoint, because the program cannot execute them.
     #[arg(long)]
-    from_checkpoint: bool,
+    pub(super) from_checkpoint: bool,
     /// Continue though the commands above the last checkpoint get other results than clients received.
     #[arg(long, conflicts_with = "from_checkpoint")]
-    accept_replay: bool,
+    pub(super) accept_replay: bool,
     /// Make a new service key, though enough shares of the old one are left.
     #[arg(long)]
-    new_key: bool,
+    pub(super) new_key: bool,
     /// Continue at the places of this description, instead of the previous ones.
     #[arg(long, value_name = "DESCRIPTION")]
-    to: Option<PathBuf>,
+    pub(super) to: Option<PathBuf>,
     /// Only check the statement in this file, by which a rescued service names its new key.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["yes", "without", "from_checkpoint", "accept_replay", "new_key", "to"])]
-    check: Option<PathBuf>,
+    pub(super) check: Option<PathBuf>,
 }
 
 /// The result after a confirmation.
@@ -99,7 +99,7 @@ impl Rescue {
             }
         }
         let mut log = Log::new(output);
-        let on_progress = |progress| log.news(&deployment_words::of_progress(&progress));
+        let on_progress = |progress: smr_cloud::Progress| log.news(&progress.words());
         let rescued = runtime
             .block_on(examined.continue_service(&home, &provider, &options, on_progress, services::stopped()))
             .map_err(trouble)?;

@@ -22,22 +22,22 @@ const TWINS: &str = "the restored service has the keys of the old one. Never sta
 #[derive(Args)]
 pub(crate) struct Restore {
     /// The file that `smrcloud backup` wrote, or a pipe with it; `-` is standard input.
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// Restore onto the places of this description, instead of this machine.
     #[arg(long, value_name = "DESCRIPTION")]
-    to: Option<PathBuf>,
+    pub(super) to: Option<PathBuf>,
     /// Another name for the service.
     #[arg(long, value_name = "NEW")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
     /// Make a service with keys of its own, though the file has keys. The old one may run beside it.
     #[arg(long)]
     new_key: bool,
     /// Read the passphrase of the keys from this file instead of the terminal.
     #[arg(long, value_name = "FILE", conflicts_with = "new_key")]
-    passphrase_file: Option<PathBuf>,
+    pub(super) passphrase_file: Option<PathBuf>,
     /// Run this program instead of the one in the backup.
     #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
+    pub(super) program: Option<PathBuf>,
 }
 
 impl Restore {

@@ -13,17 +13,17 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Rollback {
     /// The service's name.
-    service: String,
+    pub(super) service: String,
     /// The number of the release, as `releases` lists it. The default is the previous one.
     #[arg(long, value_name = "N")]
-    to: Option<u32>,
+    pub(super) to: Option<u32>,
     /// Let that release try a copy of the state, and change nothing.
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Return at once, though the current program cannot finish. The earlier one executes the commands since
     /// the last checkpoint again, and may answer them differently from what clients received.
     #[arg(long, conflicts_with = "dry_run")]
-    replace_program: bool,
+    pub(super) replace_program: bool,
 }
 
 impl Rollback {

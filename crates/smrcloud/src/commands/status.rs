@@ -26,11 +26,11 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Status {
     /// The service's name; without one, all services of this user are listed.
-    service: Option<String>,
+    pub(super) service: Option<String>,
     /// Return the state as an exit code, for scripts: 0 healthy, 10 generating its key, 11 degraded, 12
     /// stalled, 13 stopped, 14 replicas disagree, 15 out of reach, 1 unknown.
     #[arg(long, requires = "service")]
-    check: bool,
+    pub(super) check: bool,
 }
 
 impl Status {
@@ -77,7 +77,7 @@ fn shaped(text: &str) -> String {
 /// The exit codes without and with `--check`. The first has the meanings that all commands share; a stalled
 /// service counts as success there, because commands may wait for a moment in a healthy service. Except for
 /// 0, the second differs from all of [`Code`].
-fn codes(verdict: Verdict) -> (u8, u8) {
+pub(super) fn codes(verdict: Verdict) -> (u8, u8) {
     match verdict {
         Verdict::Healthy => (0, 0),
         Verdict::Forming => (0, 10),

@@ -95,7 +95,7 @@ impl Keeper {
     async fn run(&self) -> Result<(), Trouble> {
         let Some(record) = self.first_in_line().await? else { return Ok(()) };
         let stop = Stop::listen();
-        let on_progress = |progress| self.say(&deployment_words::of_progress(&progress));
+        let on_progress = |progress: smr_cloud::Progress| self.say(&progress.words());
         match deploy(&self.home, &record.blueprint, &self.options, &self.provider, on_progress, stop.asked())
             .await
         {

@@ -29,43 +29,46 @@ use crate::services::{self, Stop};
 #[derive(Args)]
 pub(crate) struct Up {
     /// The service description, or the name of a service that exists.
-    description: PathBuf,
+    pub(super) description: PathBuf,
     /// Return when the service is ready. A supervisor continues in the background.
     #[arg(long)]
     detach: bool,
     /// With --detach: start no supervisor. Ended replicas stay down until the next `up`.
     #[arg(long, requires = "detach")]
-    no_supervisor: bool,
+    pub(super) no_supervisor: bool,
     /// After a loss of all trusted cores, continue without replicas that cannot report their last slot. May
     /// lose acknowledged commands that only they know.
     #[arg(long)]
-    rescue: bool,
+    pub(super) rescue: bool,
     /// Accept restored copies of a store. Commands that were acknowledged after the copy was made may be
     /// lost, so use this only if the service has not run since.
     #[arg(long)]
-    trust_copies: bool,
+    pub(super) trust_copies: bool,
     /// Change the program at once, though the old one cannot finish. The new one executes the commands since
     /// the last checkpoint again, and may answer them differently from what clients received.
     #[arg(long)]
-    replace_program: bool,
+    pub(super) replace_program: bool,
     /// Go back to an earlier version: reverse the migrations that the described program lacks.
     #[arg(long)]
-    reverse_migrations: bool,
+    pub(super) reverse_migrations: bool,
     /// Continue though replicas execute the log otherwise than before their restart. Answers that clients
     /// already have may no longer hold.
     #[arg(long)]
-    accept_replay: bool,
+    pub(super) accept_replay: bool,
     /// Allow other members than now even if the service then survives less.
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
     /// The TPM for trusted_hardware = "tpm": a path, or the address of a software TPM such as 127.0.0.1:2321.
     /// The default is the last one of this service, or /dev/tpmrm0.
     #[arg(long)]
-    tpm: Option<Device>,
+    pub(super) tpm: Option<Device>,
+    #[command(flatten)]
+    pub(super) size: super::size::Size,
 }
 
 impl Up {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        self.size.check_unused()?;
         let (known, blueprint) = asked(&self.description)?;
         enter(&blueprint, known.is_none().then_some(&self.description))?;
         if self.tpm.is_some() && blueprint.trusted_hardware != Some(TrustedHardware::Tpm) {
@@ -171,7 +174,7 @@ pub(super) async fn run(
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
     older_supervisor::replace(&home, &home.service(&blueprint.name), &options.tpm, output)?;
     let mut log = Log::new(output);
-    let on_progress = |progress: Progress| log.news(&deployment_words::of_progress(&progress));
+    let on_progress = |progress: Progress| log.news(&progress.words());
     let stop = Stop::listen();
     let ends = async {
         stop.asked().await;

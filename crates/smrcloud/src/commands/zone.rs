@@ -110,7 +110,7 @@ fn grant(
         _ => Kind::Duration.show(valid_ms),
     };
     let words = |shown: &Granted| {
-        let (file, replicas) = (shown.file.display(), deployment_words::listed(&shown.replicas));
+        let (file, replicas) = (shown.file.display(), smr_cloud::words::listed(&shown.replicas));
         format!(
             "{file} lets the supervisor of {zone} start and readmit replicas {replicas} for {valid}.\n\
              On its machine: smrcloud zone supervise {file}"

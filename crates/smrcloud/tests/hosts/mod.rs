@@ -16,7 +16,7 @@
 
 mod delay;
 mod dockerd;
-mod images;
+pub(crate) mod images;
 mod names;
 mod namespace;
 

@@ -7,6 +7,7 @@ mod confined;
 mod cores;
 mod distance;
 mod drill;
+mod offer;
 mod recovery;
 mod tutorial;
 

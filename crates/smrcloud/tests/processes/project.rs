@@ -114,6 +114,10 @@ impl Running {
         self.until(r#""listen":"#)["listen"].as_str().expect("an address").to_owned()
     }
 
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Whether it ends with success after Ctrl-C.
     pub(crate) fn interrupt(&mut self) -> bool {
         if self.child.try_wait().expect("a child").is_none() {

@@ -52,6 +52,8 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         waiting: 0,
         sessions: 0,
         state_bytes: None,
+        admitted_commands: 0,
+        reads_at_rest: 0,
         memory: None,
         clients: 0,
         share: true,

@@ -23,14 +23,14 @@ const STEPS_MAX: usize = 128;
 const HEADER_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Default)]
-pub(super) struct Tree {
-    pub(super) entries: BTreeMap<PathBuf, Entry>,
+pub(in crate::pack) struct Tree {
+    pub(in crate::pack) entries: BTreeMap<PathBuf, Entry>,
     /// The entries of all layers, and the folders that they imply.
     count: usize,
 }
 
 impl Tree {
-    pub(super) fn apply(&mut self, layer: &Part) -> io::Result<()> {
+    pub(in crate::pack) fn apply(&mut self, layer: &Part) -> io::Result<()> {
         let mut added = Vec::new();
         for entry in tar::Archive::new(layer.reader(HEADER_BYTES_MAX)).entries_with_seek()? {
             let entry = entry?;
@@ -61,7 +61,7 @@ impl Tree {
         let Some(path) = self.locate(path)? else { return Ok(()) };
         if let Entry::HardLink(target) = &entry {
             let found = self.locate(target)?.and_then(|target| self.entries.get(&target));
-            entry = found.ok_or_else(|| wrong(&path, "is a hard link to no file of the image"))?.clone();
+            entry = found.ok_or_else(|| wrong(&path, "is a hard link to no file of the archive"))?.clone();
         }
         for folder in path.ancestors().skip(1) {
             match self.entries.insert(folder.to_owned(), Entry::Folder) {
@@ -85,7 +85,7 @@ impl Tree {
     }
 
     /// The path without links. As in the kernel, the root is its own parent.
-    pub(super) fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
+    pub(in crate::pack) fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         let (mut real, mut rest) = (PathBuf::new(), Vec::from_iter(path.iter().rev().map(OsString::from)));
         for _ in 0..STEPS_MAX {
             let Some(name) = rest.pop() else { return short(&real) };
@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn no_name_and_no_link_leaves_the_root() {
         assert_eq!(paths(&["../../a /b up>../.. out>/etc", "up/c out/d"]), "a b c etc etc/d out up");
-        assert_eq!(paths(&["a=../etc/passwd"]), "a is a hard link to no file of the image");
+        assert_eq!(paths(&["a=../etc/passwd"]), "a is a hard link to no file of the archive");
         assert_eq!(paths(&["a>b b>a a/x"]), "a leads through too many folders or links");
         assert_eq!(paths(&["a a/x"]), "a is no folder");
     }

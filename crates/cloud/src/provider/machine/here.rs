@@ -19,6 +19,7 @@ use tokio::time::timeout;
 
 use super::out_of_memory::with_cause_from_log;
 use super::{Beginning, Location, Reply, Request, Seen, Store, deposit, measuring};
+use crate::confinement::processor_time;
 use crate::provider::process::Processes;
 use crate::provider::reachable;
 use crate::provider::rehearsal::rehearse_in;
@@ -72,6 +73,7 @@ pub(crate) async fn perform(
         Request::Measure(durability) => {
             return measuring::measure(dir, durability).await.map(Reply::Measured);
         }
+        Request::ProcessorTime => return Ok(Reply::ProcessorTime(processor_time(handle.pid()))),
         Request::AskToEnd => processes.ask_to_end(handle)?,
         Request::Kill => processes.end(handle)?,
     }

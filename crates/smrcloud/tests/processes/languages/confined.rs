@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::sdk::{GO, JAVA, PYTHON, TYPESCRIPT, clinic};
 use super::service::{Counting, Service, text};
@@ -34,6 +34,16 @@ impl Group {
 
     pub(crate) fn millicores(&self) -> Option<u64> {
         Some(self.read(&["cpu.max", "cpu.cfs_quota_us"])? / 100)
+    }
+
+    pub(crate) fn peak_mib(&self) -> Option<u64> {
+        Some(self.read(&["memory.peak", "memory.max_usage_in_bytes"])? >> 20)
+    }
+
+    pub(crate) fn used(&self) -> Option<Duration> {
+        let stat = self.dirs().flat_map(|dir| fs::read_to_string(dir.join("cpu.stat"))).next()?;
+        let used_us = stat.lines().find_map(|line| line.strip_prefix("usage_usec ")?.parse().ok());
+        used_us.map(Duration::from_micros).or_else(|| self.read(&["cpuacct.usage"]).map(Duration::from_nanos))
     }
 
     pub(crate) fn is_removed(&self) -> bool {

@@ -1,0 +1,106 @@
+//! The commands of the ledger. Each is a type with the type of its reply, and has a line in the list.
+
+mod access;
+mod acting;
+mod leading;
+mod places;
+mod queries;
+mod submit;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+pub use access::{AddToken, Authenticate, Found, RemoveCustomer, RevokeToken, SetCustomer};
+pub use acting::{Acting, Action, Note, Recall, Repeatable};
+pub use leading::{
+    Advance, Duty, Fenced, Finish, Heartbeat, LEASE_MS, Report, Resign, Standing, Store, Write,
+};
+pub use places::{Drain, ListPlaces, PlaceUse, SetPlaces};
+pub use queries::{
+    Account, Blobs, Find, FindBackup, FindOperation, ListAccounts, ListAudit, ListBackups, ListOperations,
+    ListServices, ListTokens, ListUsage, Load, Summary,
+};
+pub use submit::{AddUpload, RemoveBackup, Submit};
+
+use crate::refusal::{Reason, Refusal};
+use crate::state::Ledger;
+
+pub trait Command {
+    type Reply: Serialize + DeserializeOwned;
+
+    /// # Errors
+    /// Why the ledger stays as it is.
+    fn apply(self, ledger: &mut Ledger) -> Result<Self::Reply, Refusal>;
+}
+
+macro_rules! commands {
+    ($($name:ident: $command:ty),+ $(,)?) => {
+        /// The encoding of a command, as JSON. Logs store it, so a name keeps its meaning.
+        #[derive(Serialize, Deserialize)]
+        pub enum Any {
+            $($name(Box<$command>)),+
+        }
+
+        $(impl From<$command> for Any {
+            fn from(command: $command) -> Any {
+                Any::$name(Box::new(command))
+            }
+        })+
+
+        fn dispatch(command: Any, ledger: &mut Ledger) -> Vec<u8> {
+            match command {
+                $(Any::$name(command) => encoded(&command.apply(ledger))),+
+            }
+        }
+    };
+}
+
+commands! {
+    Found: Found,
+    Authenticate: Authenticate,
+    Recall: Recall,
+    Note: Acting<Note>,
+    SetCustomer: Acting<SetCustomer>,
+    RemoveCustomer: Acting<RemoveCustomer>,
+    AddToken: Acting<AddToken>,
+    RevokeToken: Acting<RevokeToken>,
+    SetPlaces: Acting<SetPlaces>,
+    Drain: Acting<Drain>,
+    AddUpload: Acting<AddUpload>,
+    Submit: Acting<Submit>,
+    RemoveBackup: Acting<RemoveBackup>,
+    Heartbeat: Heartbeat,
+    Resign: Fenced<Resign>,
+    Advance: Fenced<Advance>,
+    Store: Fenced<Store>,
+    Report: Fenced<Report>,
+    Finish: Fenced<Finish>,
+    Blobs: Blobs,
+    Load: Load,
+    Find: Find,
+    FindBackup: FindBackup,
+    FindOperation: FindOperation,
+    ListAccounts: ListAccounts,
+    ListAudit: ListAudit,
+    ListBackups: ListBackups,
+    ListOperations: ListOperations,
+    ListPlaces: ListPlaces,
+    ListServices: ListServices,
+    ListTokens: ListTokens,
+    ListUsage: ListUsage,
+}
+
+/// Executes an encoded command. The reply is a `Result` with a [`Refusal`], as JSON.
+pub(crate) fn step(ledger: &mut Ledger, now_ms: u64, command: &[u8]) -> Vec<u8> {
+    ledger.now_ms = now_ms;
+    match serde_json::from_slice(command) {
+        Ok(command) => dispatch(command, ledger),
+        Err(_) => encoded(&Err::<(), _>(Reason::Unavailable.because(
+            "the ledger runs an earlier smrcloud than this server; the provider has to upgrade it",
+        ))),
+    }
+}
+
+fn encoded<T: Serialize>(reply: &Result<T, Refusal>) -> Vec<u8> {
+    serde_json::to_vec(reply).expect("plain data")
+}

@@ -1,0 +1,263 @@
+//! What a customer hands in: uploads, and operations within its quota and the room of the places.
+
+use serde::{Deserialize, Serialize};
+
+use super::Action;
+use crate::customer::{BACKUPS_KEPT, Caller, Customer, Quota};
+use crate::operation::{Operation, Phase, Work};
+use crate::refusal::{Reason, Refusal};
+use crate::room::{Footprint, Room};
+use crate::service::{Open, Plan, Service, State};
+use crate::state::Ledger;
+use crate::usage::Meter;
+use crate::values::{Name, Sha256};
+
+const SERVICES_MAX: usize = 1000;
+
+/// Ended operations that each customer keeps.
+const OPERATIONS_KEPT: usize = 100;
+
+/// Of all services of a customer, also of removed ones.
+const BACKUPS_MAX: usize = 500;
+
+/// Backups may take their number times the quota of state, and this much more for their programs.
+const BACKUP_BASE_BYTES: u64 = 8 << 30;
+
+/// Of the services of a customer whose usage is kept.
+const NAMES_MAX: usize = 2000;
+
+/// How long an upload waits for its service. A customer has at most so many of them, with so many bytes.
+const UPLOAD_MS: u64 = 3_600_000;
+const UPLOADS_MAX: usize = 200;
+const UPLOADED_BYTES_MAX: u64 = 8 << 30;
+
+#[derive(Serialize, Deserialize)]
+pub struct Submit {
+    pub service: Name,
+    /// The version for which the work was planned. `None`: there was no such service.
+    pub version: Option<u64>,
+    pub work: Work,
+    pub plan: Option<Plan>,
+}
+
+/// A file and its bytes.
+#[derive(Serialize, Deserialize)]
+pub struct AddUpload(pub Sha256, pub u64);
+
+#[derive(Serialize, Deserialize)]
+pub struct RemoveBackup(pub u64);
+
+impl Action for Submit {
+    type Reply = Operation;
+
+    fn words(&self) -> String {
+        let upload = self.plan.as_ref().filter(|_| matches!(self.work, Work::Apply { .. }));
+        let upload = upload.and_then(|plan| Some(format!(" with the upload {}", plan.spec.upload.as_ref()?)));
+        format!("{} {}{}", self.work.kind(), self.service, upload.unwrap_or_default())
+    }
+
+    fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<Operation, Refusal> {
+        let customer = caller.customer();
+        ledger.customer(customer)?;
+        let known = ledger.find(customer, &self.service);
+        self.check(known, customer, ledger)?;
+        let (known, id) = (known.map(|service| service.id), ledger.next_id());
+        let operation = Operation::begin(id, self.service.clone(), &self.work, ledger.now_ms);
+        if let (None, Some(plan)) = (known, &self.plan) {
+            let service = Service {
+                id,
+                customer: customer.clone(),
+                name: self.service.clone(),
+                version: id,
+                spec: plan.spec.clone(),
+                open: None,
+                stored: None,
+                is_created: false,
+                status: None,
+                meter: Meter::default(),
+            };
+            ledger.services.insert(id, service);
+        }
+        let service = known.unwrap_or(id);
+        ledger.accrue(service);
+        let open = Open { operation: id, work: self.work, plan: self.plan, memo: None };
+        ledger
+            .services
+            .entry(service)
+            .and_modify(|service| (service.version, service.open) = (id, Some(open)));
+        let customer = ledger.customer(customer)?;
+        customer.services.insert(self.service, service);
+        customer.operations.insert(id, operation.clone());
+        let ended = customer.operations.values().rev().filter(|operation| operation.phase != Phase::Running);
+        for id in Vec::from_iter(ended.skip(OPERATIONS_KEPT).map(|operation| operation.id)) {
+            customer.operations.remove(&id);
+        }
+        Ok(operation)
+    }
+}
+
+impl Submit {
+    fn check(&self, known: Option<&Service>, customer: &Name, ledger: &Ledger) -> Result<(), Refusal> {
+        let (name, own) = (&self.service, &ledger.customers[customer]);
+        if known.map(|service| service.version) != self.version {
+            return Err(Reason::Changed.because(format!("another request has changed {name} meanwhile")));
+        }
+        match known {
+            Some(service) => self.check_state(service).map_err(|why| Reason::Conflict.because(why))?,
+            None if self.plan.is_none() => {
+                return Err(Reason::NotFound.because(format!("there is no service {name}")));
+            }
+            None if ledger.services.len() >= SERVICES_MAX => {
+                return Err(Reason::NoRoom.because(format!("an offer has at most {SERVICES_MAX} services")));
+            }
+            None if own.usage.len() >= NAMES_MAX && !own.usage.contains_key(name) => {
+                return Err(Reason::OverQuota.because(format!(
+                    "the usage of a customer has at most {NAMES_MAX} names of services; use an earlier one"
+                )));
+            }
+            None => {}
+        }
+        if self.work == Work::Backup {
+            check_backups(own)?;
+        }
+        let Some(Plan { spec, footprint, .. }) = &self.plan else { return Ok(()) };
+        // The digest of another customer's file gives no access to it.
+        let is_own = |file: &Sha256| {
+            own.uploads.contains_key(file)
+                || ledger.services_of(customer).any(|service| service.spec.upload.as_ref() == Some(file))
+        };
+        if let Some(file) = spec.upload.as_ref().filter(|file| !is_own(file)) {
+            return Err(
+                Reason::Conflict.because(format!("there is no upload {file}; one expires after an hour"))
+            );
+        }
+        let (id, before) = (known.map(|it| it.id), known.map(Service::reserved).unwrap_or_default());
+        if !matches!(self.work, Work::Move | Work::Rescue(_)) {
+            check_quota(own.terms.quota, ledger.used_quota(customer, id), known.map(|_| &before), footprint)?;
+        }
+        check_room(ledger, &ledger.taken(id), &before, footprint)
+    }
+
+    fn check_state(&self, service: &Service) -> Result<(), String> {
+        let name = &service.name;
+        if let Some(Open { operation, work, .. }) = &service.open {
+            return Err(format!(
+                "the operation {operation} ({}) is under way on {name}; wait for it",
+                work.kind()
+            ));
+        }
+        match (&self.work, service.state()) {
+            (Work::Restore(_), _) => {
+                Err(format!("there is a service {name} already; restore under another name"))
+            }
+            (Work::Move | Work::Replace(_) | Work::Start, State::Running) => Ok(()),
+            _ if service.is_ledger() => {
+                Err("the ledger can only be upgraded, and its replicas replaced".to_owned())
+            }
+            (Work::Remove { .. }, _)
+            | (Work::Apply { .. }, State::Creating | State::Running)
+            | (Work::Rollback(_) | Work::Backup, State::Running)
+            | (Work::Stop { .. }, State::Running | State::Stopped)
+            | (Work::Apply { .. } | Work::Start | Work::Rescue(_), State::Stopped) => Ok(()),
+            (_, State::Creating) => Err(format!("the creation of {name} has failed; apply or remove it")),
+            (_, State::Stopped) => Err(format!("{name} is stopped; start it first")),
+            (_, State::Running) => Err(format!("{name} runs; stop it first")),
+        }
+    }
+}
+
+fn check_backups(own: &Customer) -> Result<(), Refusal> {
+    let open = own.operations.values().filter(|it| it.phase == Phase::Running && it.kind == "backup").count();
+    let bytes_max =
+        own.terms.quota.state_bytes.saturating_mul(BACKUPS_KEPT as u64).saturating_add(BACKUP_BASE_BYTES);
+    let fits = own.backups.len() + open < BACKUPS_MAX
+        && own.backups.values().map(|stored| stored.backup.bytes).sum::<u64>() < bytes_max;
+    let message =
+        format!("this customer keeps at most {BACKUPS_MAX} backups, or {bytes_max} bytes; remove one");
+    fits.then_some(()).ok_or_else(|| Reason::OverQuota.because(message))
+}
+
+/// A service that is beyond a lowered quota may still be changed, as long as it does not grow.
+fn check_quota(
+    quota: Quota,
+    others: Quota,
+    before: Option<&Footprint>,
+    after: &Footprint,
+) -> Result<(), Refusal> {
+    let figures = |footprint: &Footprint| {
+        let Room { millicores, memory_bytes, .. } = footprint.total();
+        [1, millicores, memory_bytes, footprint.state_bytes]
+    };
+    let parts = [
+        ("services", quota.services, others.services),
+        ("millicores", quota.millicores, others.millicores),
+        ("bytes of memory", quota.memory_bytes, others.memory_bytes),
+        ("bytes of state", quota.state_bytes, others.state_bytes),
+    ];
+    let changes = before.map(figures).unwrap_or_default().into_iter().zip(figures(after));
+    for ((what, quota, others), (before, after)) in parts.into_iter().zip(changes) {
+        if after > before && others.saturating_add(after) > quota {
+            return Err(Reason::OverQuota.because(format!(
+                "the quota is {quota} {what}; other services have {others}, and this one needs {after}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_room(
+    ledger: &Ledger,
+    others: &Footprint,
+    before: &Footprint,
+    after: &Footprint,
+) -> Result<(), Refusal> {
+    for (name, &room) in &after.places {
+        let before = before.at(name);
+        let fits = ledger.places.get(name).is_some_and(|place| {
+            place.capacity.fitting(others.at(name), before.covering(room)) > 0
+                && !(place.is_drained && room.replicas > before.replicas)
+        });
+        if !fits && before.covering(room) != before {
+            return Err(
+                Reason::NoRoom.because(format!("the place `{name}` has no room for the replicas now"))
+            );
+        }
+    }
+    Ok(())
+}
+
+impl Action for AddUpload {
+    type Reply = ();
+
+    const IS_CHANGE: bool = false;
+
+    fn words(&self) -> String {
+        format!("upload {}", self.0)
+    }
+
+    fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<(), Refusal> {
+        let (AddUpload(file, bytes), expires_ms) = (self, ledger.now_ms + UPLOAD_MS);
+        let uploads = &mut ledger.customer(caller.customer())?.uploads;
+        let all_bytes = uploads.values().map(|(bytes, _)| bytes).sum::<u64>().saturating_add(bytes);
+        if !uploads.contains_key(&file) && (uploads.len() >= UPLOADS_MAX || all_bytes > UPLOADED_BYTES_MAX) {
+            return Err(Reason::TooMany.because(format!(
+                "a customer uploads at most {UPLOADS_MAX} files or {UPLOADED_BYTES_MAX} bytes in an hour"
+            )));
+        }
+        uploads.insert(file, (bytes, expires_ms));
+        Ok(())
+    }
+}
+
+impl Action for RemoveBackup {
+    type Reply = ();
+
+    fn words(&self) -> String {
+        format!("remove the backup {}", self.0)
+    }
+
+    fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<(), Refusal> {
+        let removed = ledger.customer(caller.customer())?.backups.remove(&self.0);
+        removed.map(drop).ok_or_else(|| Reason::NotFound.because(format!("there is no backup {}", self.0)))
+    }
+}

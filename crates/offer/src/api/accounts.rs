@@ -1,0 +1,57 @@
+//! The routes about customers, their audit logs, and the provider's places.
+
+use smr_ledger::commands::{
+    Account, Drain, ListAccounts, ListAudit, ListPlaces, PlaceUse, RemoveCustomer, SetCustomer,
+};
+use smr_ledger::{AuditEntry, Reason, Terms};
+use smr_plan::PlaceName;
+
+use super::call::Call;
+use super::input::Query;
+use super::reply::Json;
+use crate::documents::{AuditQuery, Draining, Error, Identity, PlaceRoom};
+use crate::planning::definition;
+
+pub(super) async fn get_account(call: Call, (): ()) -> Result<Json<Identity>, Error> {
+    let account = call.ask(ListAccounts { customer: Some(call.customer()) }).await?.pop();
+    let customer = account.ok_or_else(|| Reason::Unauthenticated.because("the customer was removed"))?;
+    Ok(Json(Identity { token: call.token, customer }))
+}
+
+pub(super) async fn get_audit(
+    call: Call,
+    Query(query): Query<AuditQuery>,
+) -> Result<Json<Vec<AuditEntry>>, Error> {
+    let customer = query.customer.unwrap_or(call.customer());
+    call.ask(ListAudit { caller: call.caller(), customer, before: query.before }).await.map(Json)
+}
+
+pub(super) async fn list_customers(call: Call, (): ()) -> Result<Json<Vec<Account>>, Error> {
+    call.ask(ListAccounts { customer: None }).await.map(Json)
+}
+
+pub(super) async fn set_customer(call: Call, Json(terms): Json<Terms>) -> Result<Json<Terms>, Error> {
+    call.act(SetCustomer(call.subject()?, terms)).await.map(Json)
+}
+
+pub(super) async fn remove_customer(call: Call, (): ()) -> Result<(), Error> {
+    call.act(RemoveCustomer(call.subject()?)).await
+}
+
+pub(super) async fn list_places(call: Call, (): ()) -> Result<Json<Vec<PlaceRoom>>, Error> {
+    let room = |place: PlaceUse| PlaceRoom {
+        zone: definition(&place).map(|place| place.zone.to_string()).unwrap_or_default(),
+        name: place.name,
+        capacity: place.place.capacity,
+        reserved: place.taken,
+        drained: place.place.is_drained,
+        obstacles: place.obstacles,
+    };
+    Ok(Json(call.ask(ListPlaces { except: None }).await?.into_iter().map(room).collect()))
+}
+
+pub(super) async fn drain_place(call: Call, Json(Draining { drained }): Json<Draining>) -> Result<(), Error> {
+    let place =
+        PlaceName::new(&call.subject).map_err(|_| Reason::NotFound.because("there is no such place"))?;
+    call.act(Drain { place: place.to_string(), is_drained: drained }).await
+}

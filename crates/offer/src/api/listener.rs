@@ -1,0 +1,123 @@
+//! The connections of the API, with TLS or on loopback.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use rustls::ServerConfig;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use smr_transport::dial::prepare_for;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+
+use super::router::Router;
+use crate::server::{Failure, Server};
+
+/// Further ones wait in the queue of the listener.
+const CONNECTIONS_MAX: usize = 1024;
+
+const HEAD_BYTES_MAX: usize = 64 << 10;
+
+/// For the handshake, and for the head of each request.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A caller that takes no response for so long loses its connection.
+const STALL_MAX: Duration = Duration::from_secs(60);
+
+/// After a failed `accept`, which would fail again at once while no file can be opened.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// What protects tokens on their way.
+pub enum Security {
+    /// Files in PEM: the certificate with its chain, and its key.
+    Tls { certificate: PathBuf, key: PathBuf },
+    /// Plain HTTP, which does not leave this machine.
+    Loopback,
+    /// Plain HTTP at any address, behind a proxy that has TLS.
+    Elsewhere,
+}
+
+pub(crate) struct Listener {
+    socket: TcpListener,
+    address: SocketAddr,
+    tls: Option<TlsAcceptor>,
+}
+
+impl Listener {
+    pub(crate) async fn bind(address: SocketAddr, security: Security) -> Result<Listener, Failure> {
+        let tls = match security {
+            Security::Tls { certificate, key } => Some(acceptor(&certificate, &key)?),
+            Security::Loopback if !address.ip().is_loopback() => {
+                return Err(Failure::of(format!(
+                    "at {address}, tokens would cross the network in plain text. Name a certificate with --tls-cert \
+                     and --tls-key, or add --allow-http behind a proxy that has TLS"
+                )));
+            }
+            Security::Loopback | Security::Elsewhere => None,
+        };
+        let failed = |error| {
+            Failure::of(format!("cannot listen at {address}: {error}. --listen names another address"))
+        };
+        let socket = TcpListener::bind(address).await.map_err(failed)?;
+        Ok(Listener { address: socket.local_addr().map_err(failed)?, socket, tls })
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("{}://{}", if self.tls.is_some() { "https" } else { "http" }, self.address)
+    }
+
+    pub(crate) async fn serve(self, server: Arc<Server>) {
+        let (router, slots) =
+            (Arc::new(Router::new(server, super::routes())), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+        while let Ok(slot) = slots.clone().acquire_owned().await {
+            let Ok((stream, _)) = self.socket.accept().await else {
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            let (router, tls) = (router.clone(), self.tls.clone());
+            tokio::spawn(async move {
+                let _ = prepare_for(&stream, STALL_MAX);
+                match tls {
+                    None => converse(stream, &router).await,
+                    Some(tls) => {
+                        if let Ok(Ok(stream)) = timeout(HEAD_TIMEOUT, tls.accept(stream)).await {
+                            converse(stream, &router).await;
+                        }
+                    }
+                }
+                drop(slot);
+            });
+        }
+    }
+}
+
+/// An error concerns only the caller, which sees it itself.
+async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, router: &Router) {
+    let service = service_fn(|request| async { Ok::<_, Infallible>(router.respond(request).await) });
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
+    let _ = builder.serve_connection(TokioIo::new(stream), service).await;
+}
+
+fn acceptor(certificate: &Path, key: &Path) -> Result<TlsAcceptor, Failure> {
+    let unusable = |file: &Path, what, error: &dyn std::error::Error| {
+        Failure::of(format!("{} is no {what} in PEM: {error}", file.display()))
+    };
+    let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
+    let chain = chain.map_err(|error| unusable(certificate, "certificate", &error))?;
+    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(key, "private key", &error))?;
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, secret))
+        .map_err(|error| unusable(certificate, "certificate of that key", &error))?;
+    Ok(TlsAcceptor::from(Arc::new(config)))
+}

@@ -1,0 +1,96 @@
+//! The routes that open an operation on a service, and those that show operations.
+
+use smr_ledger::commands::{FindBackup, FindOperation, ListOperations, ListPlaces};
+use smr_ledger::{Operation, Rescue, Work};
+
+use super::call::Call;
+use super::input::{Query, within};
+use super::reply::{Accepted, Json};
+use crate::documents::{Error, Replace, Restore, Rollback, TakeDown};
+use crate::planning;
+
+/// No service has more.
+const REPLICAS_MAX: u64 = 16;
+
+pub(super) async fn roll_back(call: Call, Json(Rollback { to }): Json<Rollback>) -> Result<Accepted, Error> {
+    submit(&call, Work::Rollback(to)).await
+}
+
+pub(super) async fn replace(
+    call: Call,
+    Json(Replace { replicas }): Json<Replace>,
+) -> Result<Accepted, Error> {
+    within("the length of replicas", Some(replicas.len() as u64), &(1..=REPLICAS_MAX))?;
+    submit(&call, Work::Replace(Some(replicas.into_iter().collect()))).await
+}
+
+pub(super) async fn rejuvenate(call: Call, (): ()) -> Result<Accepted, Error> {
+    submit(&call, Work::Replace(None)).await
+}
+
+pub(super) async fn start(call: Call, (): ()) -> Result<Accepted, Error> {
+    submit(&call, Work::Start).await
+}
+
+pub(super) async fn stop(
+    call: Call,
+    Query(TakeDown { abandon }): Query<TakeDown>,
+) -> Result<Accepted, Error> {
+    submit(&call, Work::Stop { abandons: abandon }).await
+}
+
+pub(super) async fn remove(
+    call: Call,
+    Query(TakeDown { abandon }): Query<TakeDown>,
+) -> Result<Accepted, Error> {
+    submit(&call, Work::Remove { abandons: abandon }).await
+}
+
+pub(super) async fn back_up(call: Call, (): ()) -> Result<Accepted, Error> {
+    submit(&call, Work::Backup).await
+}
+
+pub(super) async fn restore(call: Call, Json(Restore { backup }): Json<Restore>) -> Result<Accepted, Error> {
+    let call = &call;
+    call.submit(|_| async move {
+        let stored = call.ask(FindBackup { customer: call.customer(), id: backup }).await?;
+        let (old, places) =
+            (call.server.key.open(&stored.blueprint)?, call.ask(ListPlaces { except: None }).await?);
+        let plan = call
+            .server
+            .plan_again(&stored.spec, move |wanted| planning::copied(wanted, &old, &places))
+            .await?;
+        Ok((Work::Restore(stored.backup.sha256), Some(plan)))
+    })
+    .await
+}
+
+/// A service with replicas at drained places continues at others.
+pub(super) async fn rescue(call: Call, Json(rescue): Json<Rescue>) -> Result<Accepted, Error> {
+    within("the length of without", Some(rescue.without.len() as u64), &(0..=REPLICAS_MAX))?;
+    let call = &call;
+    call.submit(|service| async move {
+        let service = service.ok_or_else(|| call.no_service())?;
+        let places = call.ask(ListPlaces { except: Some(service.id) }).await?;
+        let must_move =
+            places.iter().any(|it| it.place.is_drained && service.reserved().at(&it.name).replicas > 0);
+        let plan = match call.server.files_of(&service)?.filter(|_| must_move) {
+            Some(files) => Some(call.server.plan_move(&service, files.record.blueprint, places).await?),
+            None => None,
+        };
+        Ok((Work::Rescue(rescue), plan))
+    })
+    .await
+}
+
+pub(super) async fn list_operations(call: Call, (): ()) -> Result<Json<Vec<Operation>>, Error> {
+    call.ask(ListOperations { customer: call.customer() }).await.map(Json)
+}
+
+pub(super) async fn get_operation(call: Call, (): ()) -> Result<Json<Operation>, Error> {
+    call.ask(FindOperation { customer: call.customer(), id: call.subject()? }).await.map(Json)
+}
+
+async fn submit(call: &Call, work: Work) -> Result<Accepted, Error> {
+    call.submit(|service| async { Ok(service.map(|_| (work, None)).ok_or_else(|| call.no_service())?) }).await
+}

@@ -1,0 +1,54 @@
+//! One route: who may call it, the function that answers, and its part of the OpenAPI document.
+
+use std::pin::Pin;
+
+use hyper::Method;
+use hyper::body::Incoming;
+use schemars::SchemaGenerator;
+use serde_json::Value;
+use smr_ledger::Role;
+
+use super::call::Call;
+use super::input::Input;
+use super::reply::{Reply, Response};
+use crate::documents::Error;
+
+type Answering = Pin<Box<dyn Future<Output = Result<Response, Error>> + Send>>;
+
+pub(super) struct Route {
+    pub(super) method: Method,
+    pub(super) path: &'static str,
+    pub(super) role: Role,
+    pub(super) weight: u32,
+    pub(super) name: &'static str,
+    pub(super) summary: &'static str,
+    /// Each adds its fields to the operation object.
+    pub(super) describe: [fn(&mut SchemaGenerator, &mut Value); 2],
+    pub(super) answer: Box<dyn Fn(Call, Incoming) -> Answering + Send + Sync>,
+}
+
+impl Route {
+    /// `line` has the method and the path.
+    pub(super) fn new<I, R, F>(
+        line: &'static str,
+        role: Role,
+        name: &'static str,
+        summary: &'static str,
+        function: fn(Call, I) -> F,
+    ) -> Route
+    where
+        I: Input + 'static,
+        R: Reply,
+        F: Future<Output = Result<R, Error>> + Send + 'static,
+    {
+        let (method, path) = line.split_once(' ').expect("it has both");
+        let answer = move |mut call: Call, body| -> Answering {
+            Box::pin(async move {
+                let input = I::read(&mut call, body).await?;
+                Ok(function(call, input).await?.respond())
+            })
+        };
+        let (method, describe) = (method.parse().expect("it is a method"), [I::describe, R::describe]);
+        Route { method, path, role, weight: I::WEIGHT, name, summary, describe, answer: Box::new(answer) }
+    }
+}

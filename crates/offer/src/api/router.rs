@@ -1,0 +1,111 @@
+//! Finds the route of a request, and checks its token and role.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, AUTHORIZATION, CACHE_CONTROL, HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::{Method, Request, StatusCode};
+use smr_ledger::commands::{Authenticate, LEASE_MS};
+use smr_ledger::{Name, Reason, Token};
+use tokio::sync::Semaphore;
+
+use super::call::Call;
+use super::openapi::{self, DOCUMENT_PATH, HEALTH_PATH};
+use super::reply::{Json, Reply, Response};
+use super::route::Route;
+use super::tokens::digest_of;
+use crate::documents::{Error, Health};
+use crate::server::Server;
+
+/// Requests of one customer that a server works on at the same time.
+const REQUESTS_MAX: usize = 32;
+
+pub(super) struct Router {
+    server: Arc<Server>,
+    /// The two paths without a token have no routes.
+    paths: matchit::Router<Vec<Route>>,
+    document: serde_json::Value,
+    slots: Mutex<BTreeMap<Name, Arc<Semaphore>>>,
+}
+
+impl Router {
+    pub(super) fn new(server: Arc<Server>, routes: Vec<Route>) -> Router {
+        let (document, mut paths) = (openapi::document(&routes), matchit::Router::new());
+        let mut grouped = BTreeMap::from([(DOCUMENT_PATH, Vec::new()), (HEALTH_PATH, Vec::new())]);
+        routes.into_iter().for_each(|route| grouped.entry(route.path).or_default().push(route));
+        grouped.into_iter().for_each(|(path, routes)| paths.insert(path, routes).expect("the paths differ"));
+        Router { server, paths, document, slots: Mutex::default() }
+    }
+
+    pub(super) async fn respond(&self, request: Request<Incoming>) -> Response {
+        let mut response = self.answer(request).await.unwrap_or_else(Reply::respond);
+        let headers = [(CACHE_CONTROL, "no-store"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
+        response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+        response
+    }
+
+    async fn answer(&self, request: Request<Incoming>) -> Result<Response, Error> {
+        let (head, body) = request.into_parts();
+        let unknown =
+            |_| Reason::NotFound.because(format!("there is no such route; {DOCUMENT_PATH} lists all"));
+        let found = self.paths.at(head.uri.path()).map_err(unknown)?;
+        let Some(route) = found.value.iter().find(|route| route.method == head.method) else {
+            return match (head.uri.path(), &head.method) {
+                (DOCUMENT_PATH, &Method::GET) => Ok(Json(self.document.clone()).respond()),
+                (HEALTH_PATH, &Method::GET) => self.health(),
+                _ => Ok(not_allowed(found.value)),
+            };
+        };
+        let token = self.authenticate(&head.headers).await?;
+        if token.role < route.role {
+            return Err(Reason::Forbidden
+                .because(format!("this needs the role `{}`, and the token has `{}`", route.role, token.role))
+                .into());
+        }
+        let slots = self
+            .slots
+            .lock()
+            .expect("no holder panics")
+            .entry(token.customer.clone())
+            .or_insert_with(|| Arc::new(Semaphore::new(REQUESTS_MAX)))
+            .clone();
+        let busy = |_| {
+            Reason::TooMany
+                .because(format!("a customer has at most {REQUESTS_MAX} requests or 4 uploads at a time"))
+        };
+        let _slot = slots.try_acquire_many(route.weight).map_err(busy)?;
+        let subject = found.params.iter().next().map(|(_, value)| value.to_owned()).unwrap_or_default();
+        (route.answer)(Call::new(self.server.clone(), token, head.clone(), subject), body).await
+    }
+
+    async fn authenticate(&self, headers: &HeaderMap) -> Result<Token, Error> {
+        let (scheme, secret) =
+            headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok()?.split_once(' ')).unwrap_or_default();
+        let digest = digest_of(secret.trim()).filter(|_| scheme.eq_ignore_ascii_case("bearer"));
+        let missing = || {
+            Reason::Unauthenticated
+                .because("this needs the header `Authorization: Bearer TOKEN`, with a whole token")
+        };
+        Ok(self.server.ledger.call(Authenticate(digest.ok_or_else(missing)?)).await?)
+    }
+
+    fn health(&self) -> Result<Response, Error> {
+        let contact = self.server.contact();
+        if !contact.is_within(Duration::from_millis(LEASE_MS)) {
+            return Err(Reason::Unavailable.because("the ledger of the offer does not answer").into());
+        }
+        Ok(Json(Health { leads: contact.leads }).respond())
+    }
+}
+
+fn not_allowed(routes: &[Route]) -> Response {
+    let methods: Vec<&str> = routes.iter().map(|route| route.method.as_str()).collect();
+    let methods = if methods.is_empty() { "GET".to_owned() } else { methods.join(", ") };
+    let mut response =
+        Error::from(Reason::Malformed.because(format!("this route takes {methods}"))).respond();
+    *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
+    response.headers_mut().insert(ALLOW, methods.parse().expect("they are words"));
+    response
+}

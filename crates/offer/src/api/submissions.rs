@@ -1,0 +1,138 @@
+//! Plans a submission, and opens the operation that applies it.
+
+use smr_cloud::Record;
+use smr_cloud::apply::change_plan;
+use smr_crypto::{Digest, PublicKey};
+use smr_ledger::commands::{Find, ListAccounts, ListPlaces};
+use smr_ledger::{Name, Reason, Refusal, Service, Spec, Work};
+use smr_plan::description::name_in;
+use smr_plan::{Application, Blueprint};
+
+use super::call::Call;
+use super::input::{malformed, within};
+use super::reply::{Accepted, Json, Versioned};
+use crate::documents::{Error, MEMORY_BYTES, MILLICORES, Plan, Submission};
+use crate::planning::{self, Planned, Wanted};
+use crate::server::builtins;
+
+const FILE_NAME_CHARS_MAX: usize = 200;
+
+pub(super) async fn plan(call: Call, Json(submission): Json<Submission>) -> Result<Json<Plan>, Error> {
+    let service = match name_in(&submission.description).and_then(|name| name.parse::<Name>().ok()) {
+        Some(name) => call.ask(Find { customer: call.customer(), name }).await?,
+        None => None,
+    };
+    Ok(Json(planned(&call, &submission, service.as_ref()).await?.1))
+}
+
+pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Result<Accepted, Error> {
+    let (call, submission) = (&call, &submission);
+    call.submit(|service| async move {
+        let (blueprint, plan) = planned(call, submission, service.as_ref()).await?;
+        let conflict = |message: String| Err(Reason::Conflict.because(message).into());
+        let is_builtin = matches!(blueprint.application, Application::Builtin(_));
+        match (plan.weaker, &submission.upload) {
+            _ if plan.name != call.subject => {
+                return conflict(format!("the description is of {}, not of {}", plan.name, call.subject));
+            }
+            (Some(why), _) if !submission.allow_less => {
+                return conflict(format!(
+                    "{} would survive less: {why}. `allow_less` or --yes allows that",
+                    plan.name
+                ));
+            }
+            (_, None) if !is_builtin => {
+                return conflict("the application is not built in, so it needs an `upload`".to_owned());
+            }
+            _ => {}
+        }
+        let spec = Spec {
+            description: call.server.key.seal(&submission.description),
+            upload: submission.upload.clone().filter(|_| !is_builtin),
+            millicores: submission.millicores,
+            memory_bytes: submission.memory_bytes,
+        };
+        let work = Work::Apply {
+            allows_less: submission.allow_less,
+            reverses_migrations: submission.reverse_migrations,
+        };
+        Ok((work, Some(call.server.sealed_plan(spec, &blueprint))))
+    })
+    .await
+}
+
+pub(super) async fn get_submission(call: Call, (): ()) -> Result<Versioned<Submission>, Error> {
+    let Service { version, spec: Spec { description, upload, millicores, memory_bytes }, .. } =
+        call.service().await?;
+    let description = call.server.key.open(&description)?;
+    Ok(Versioned(
+        version,
+        Submission { description, upload, millicores, memory_bytes, ..Submission::default() },
+    ))
+}
+
+async fn planned(
+    call: &Call,
+    submission: &Submission,
+    service: Option<&Service>,
+) -> Result<(Blueprint, Plan), Error> {
+    within("millicores", submission.millicores, &MILLICORES)?;
+    within("memory_bytes", submission.memory_bytes, &MEMORY_BYTES)?;
+    let client = submission.client_key.as_deref().map(str::parse::<Digest>).transpose();
+    let client = client
+        .map_err(|_| malformed("body", "`client_key` has 64 hexadecimal digits"))?
+        .map(|key| PublicKey(key.0));
+    let accounts = call.ask(ListAccounts { customer: Some(call.customer()) }).await?;
+    let places = call.ask(ListPlaces { except: service.map(|service| service.id) }).await?;
+    let created = service.filter(|service| service.is_created);
+    let record =
+        created.map(|service| call.server.files_of(service)).transpose()?.flatten().map(|files| files.record);
+    let submission = submission.clone();
+    let plan = move || {
+        let (builtins, file_name) = (
+            builtins(),
+            submission.file_name.map(|name| name.chars().take(FILE_NAME_CHARS_MAX).collect::<String>()),
+        );
+        let mut wanted = Wanted {
+            is_trusted: accounts.iter().any(|account| account.trusted),
+            millicores: submission.millicores,
+            memory_bytes: submission.memory_bytes,
+            client,
+            ..Wanted::of(&submission.description, &builtins)
+        };
+        wanted.file_name = file_name.as_deref().unwrap_or(wanted.file_name);
+        let planned = planning::plan(&wanted, record.as_ref().map(Record::wanted_blueprint), &places)?;
+        let plan = shown(&planned, record)?;
+        Ok((planned.blueprint, plan))
+    };
+    call.server.in_turn(plan).await?
+}
+
+fn shown(Planned { blueprint, prediction }: &Planned, record: Option<Record>) -> Result<Plan, Refusal> {
+    let change = record.map(|mut record| {
+        record.blueprint.name.clone_from(&blueprint.name);
+        change_plan(&record, blueprint).map_err(|error| Reason::Conflict.because(error.to_string()))
+    });
+    let (change, mut warnings) = (change.transpose()?, blueprint.warnings.clone());
+    if blueprint.rights().is_some_and(|rights| rights.is_empty()) {
+        warnings.push("No client is let in: list keys in [access], or name a `client_key`.".to_owned());
+    }
+    Ok(Plan {
+        name: blueprint.name.to_string(),
+        protocol: blueprint.protocol.clone(),
+        faults: blueprint.faults,
+        places: blueprint.spread.iter().map(ToString::to_string).collect(),
+        each: planning::size(blueprint),
+        state_bytes_max: planning::footprint(blueprint).state_bytes,
+        prediction: serde_json::json!(prediction).as_object().cloned(),
+        stages: change.iter().flat_map(|change| &change.stages).map(smr_cloud::Stage::words).collect(),
+        weaker: change.and_then(|change| change.weaker),
+        warnings,
+        summary: prediction.as_ref().map_or_else(|| blueprint.render_short(), |it| it.summary(blueprint)),
+        details: [blueprint.render()]
+            .into_iter()
+            .chain(prediction.iter().map(|it| it.details()))
+            .collect::<Vec<_>>()
+            .join("\n\n"),
+    })
+}

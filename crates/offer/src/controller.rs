@@ -1,0 +1,241 @@
+//! The controller of one service on the leading server. It supervises the service, reports its status and
+//! usage, and performs its operations.
+//!
+//! ```text
+//!   files from the ledger --> supervise and report --> an operation is open --> perform it --> finish it --+
+//!                                      ^                                                                   |
+//!                                      +-------------------------------------------------------------------+
+//! ```
+//!
+//! `cloud` reads and hashes files without yielding, so each controller has a thread of its own.
+
+mod creation;
+mod operations;
+mod reporting;
+mod writer;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use smr_cloud::adopt::adopt;
+use smr_cloud::{Event, Places, Record, RecordStore, ServiceDir, Supervision};
+use smr_ledger::commands::{Duty, Finish, Load, Store};
+use smr_ledger::{Name, Open, Service, Work};
+use tokio::runtime::{self, Handle};
+use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::files::{self, Files};
+use crate::server::{Failure, Server};
+use crate::term::Term;
+use writer::Writer;
+
+/// After a failure of the controller itself, such as a ledger or a disk that does not answer.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// That of a main thread, on which commands run the same code.
+const STACK_BYTES: usize = 8 << 20;
+
+/// A customer's programs are packed and fuzzed one after the other, so that it cannot fill the server.
+#[derive(Default)]
+pub(crate) struct Turns(Mutex<BTreeMap<Name, Arc<tokio::sync::Mutex<()>>>>);
+
+struct Controller {
+    server: Arc<Server>,
+    turns: Arc<Turns>,
+    /// As it was when the controller began. Only its identity counts.
+    service: Service,
+    dir: ServiceDir,
+    provider: Places,
+    writer: Writer,
+    duties: watch::Receiver<Duty>,
+    /// The files that were last sent to the ledger.
+    stored: RefCell<Option<Files>>,
+    /// The last line of progress.
+    said: RefCell<String>,
+    /// Asks for the next report at once.
+    news: Notify,
+    /// When the replicas were last to leave a drained place, and why they have not.
+    last_move: Cell<Option<Instant>>,
+    obstacle: RefCell<Option<String>>,
+}
+
+/// Runs until the term or the service ends.
+pub(crate) fn spawn(
+    server: Arc<Server>,
+    term: Arc<Term>,
+    turns: Arc<Turns>,
+    duties: watch::Receiver<Duty>,
+) -> io::Result<JoinHandle<()>> {
+    let (runtime, id) =
+        (runtime::Builder::new_current_thread().enable_all().build()?, duties.borrow().service);
+    let main = Handle::current();
+    thread::Builder::new().name(format!("service-{id}")).stack_size(STACK_BYTES).spawn(move || {
+        let control = async {
+            let Some(service) = server.ledger.call(Load { service: id }).await? else { return Ok(()) };
+            let controller = Controller {
+                writer: Writer::start(server.clone(), term.clone(), &main),
+                dir: server.dir_of(&service),
+                provider: Places::new(server.home.clone()),
+                stored: RefCell::default(),
+                said: RefCell::default(),
+                news: Notify::new(),
+                last_move: Cell::default(),
+                obstacle: RefCell::default(),
+                server,
+                turns,
+                service,
+                duties,
+            };
+            Box::pin(controller.run()).await
+        };
+        runtime.block_on(term.fenced(async {
+            if let Err(error) = control.await {
+                warn!(%error, service = id, "the controller begins again");
+                sleep(RETRY_AFTER).await;
+            }
+        }));
+        runtime.shutdown_background();
+    })
+}
+
+impl Controller {
+    async fn run(&self) -> Result<(), Failure> {
+        if !self.server.restore(&self.service).await? {
+            // The agents have the current program.
+            self.adopt().await;
+        }
+        let mut finished = 0;
+        loop {
+            let (service, open, _turn) = tokio::select! {
+                biased;
+                next = self.next_operation(finished) => match next? {
+                    Some(next) => next,
+                    None => return Ok(()),
+                },
+                () = self.supervise() => return Ok(()),
+                never = self.keep_up() => match never {},
+            };
+            let (customer, name, kind) = (&service.customer, &service.name, open.work.kind());
+            info!(%customer, %name, operation = open.operation, %kind, "an operation begins");
+            // The counters of the replicas may end with the operation.
+            self.report().await;
+            let outcome = tokio::select! {
+                outcome = Box::pin(self.perform(&service, &open)) => outcome?,
+                never = self.keep_observing() => match never {},
+            };
+            let is_gone = !self.dir.path().exists()
+                && (!service.is_created || matches!(open.work, Work::Remove { .. }));
+            self.report().await;
+            if matches!(open.work, Work::Apply { .. } | Work::Restore(_) | Work::Start) {
+                self.spread_programs().await?;
+            }
+            info!(%customer, %name, operation = open.operation, has_failed = outcome.error.is_some(), "an operation ends");
+            self.writer
+                .write(Finish { service: service.id, operation: open.operation, outcome, is_gone })
+                .await;
+            if is_gone {
+                return Ok(());
+            }
+            finished = open.operation;
+        }
+    }
+
+    /// Waits for an operation after the `finished` one, for its turn, and for the end of a repair.
+    async fn next_operation(
+        &self,
+        mut finished: u64,
+    ) -> Result<Option<(Service, Open, Option<OwnedMutexGuard<()>>)>, Failure> {
+        let mut duties = self.duties.clone();
+        let (service, open) = loop {
+            let Ok(operation) =
+                duties.wait_for(|duty| duty.operation > Some(finished)).await.map(|duty| duty.operation)
+            else {
+                return Ok(None);
+            };
+            let Some(service) = self.load().await? else { return Ok(None) };
+            match service.open.clone() {
+                Some(open) => break (service, open),
+                None => finished = operation.unwrap_or(finished),
+            }
+        };
+        let turn = match open.work {
+            Work::Replace(_) | Work::Move | Work::Start | Work::Stop { .. } | Work::Remove { .. } => None,
+            _ => Some(self.turns.of(&service.customer).lock_owned().await),
+        };
+        self.dir.lock_between_repairs().await.map_err(Failure::of)?;
+        Ok(Some((service, open, turn)))
+    }
+
+    async fn supervise(&self) {
+        let options = self.server.options(self.dir.path());
+        let mut on_event = |event| {
+            let (customer, name) = (&self.service.customer, &self.service.name);
+            match event {
+                Event::Repaired(repair) => info!(%customer, %name, "{}", repair.words()),
+                Event::NotRepaired { error } => warn!(%customer, %name, %error, "a repair fails"),
+                _ => {}
+            }
+            self.news.notify_one();
+        };
+        while self
+            .record()
+            .is_ok_and(|record| record.is_some_and(|it| !it.stopped && it.descriptor.is_some()))
+        {
+            Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new()).run(&mut on_event).await;
+            sleep(RETRY_AFTER).await;
+        }
+        pending::<()>().await;
+    }
+
+    /// Fetches the current record and program from the agents. That makes every other copy an old one.
+    async fn adopt(&self) {
+        let Ok(Some(record)) = self.record() else { return };
+        if let Err(error) = adopt(&self.server.home, &record, None, false, &self.provider).await {
+            warn!(%error, service = self.service.id, "cannot fetch the record from the agents");
+        }
+    }
+
+    async fn spread_programs(&self) -> Result<(), Failure> {
+        let programs = self.load().await?.and_then(|service| service.stored).map(|stored| stored.programs);
+        self.server.peers.spread(&Vec::from_iter(programs.unwrap_or_default())).await;
+        Ok(())
+    }
+
+    /// Sends the files of the service to the ledger, if they have changed. The next leader repeats an
+    /// unfinished rescue, so it needs the files from before that.
+    fn store(&self) -> Result<(), Failure> {
+        let is_news = |files: &Files| {
+            self.stored.borrow().as_ref() != Some(files) && !self.dir.is_being_rescued(&files.record)
+        };
+        let Some(files) = Files::read(&self.dir)?.filter(is_news) else { return Ok(()) };
+        let stored = files.stored(&self.dir, &self.service.name, &self.server.key)?;
+        for name in &stored.programs {
+            // An earlier release may have been lost with a server.
+            let _ = self.server.blobs.add_link(&files::program(&self.dir, name), name);
+        }
+        self.writer.send(Store(self.service.id, stored));
+        self.stored.replace(Some(files));
+        Ok(())
+    }
+
+    fn record(&self) -> Result<Option<Record>, Failure> {
+        self.dir.record().map_err(Failure::of)
+    }
+
+    async fn load(&self) -> Result<Option<Service>, Failure> {
+        Ok(self.server.ledger.call(Load { service: self.service.id }).await?)
+    }
+}
+
+impl Turns {
+    fn of(&self, customer: &Name) -> Arc<tokio::sync::Mutex<()>> {
+        self.0.lock().expect("no holder panics").entry(customer.clone()).or_default().clone()
+    }
+}

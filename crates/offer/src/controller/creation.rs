@@ -1,0 +1,72 @@
+//! Brings an upload or a backup to where a deployment finds it.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+use smr_cloud::DeployOptions;
+use smr_cloud::pack::upload;
+use smr_cloud::restore::{Backup, with_program};
+use smr_ledger::{Open, Outcome, Service, Sha256};
+use smr_plan::{Application, Blueprint};
+
+use super::Controller;
+use crate::planning::{IMAGE_FILE, PROGRAM_FILE};
+use crate::server::Failure;
+
+impl Controller {
+    /// Puts the upload of an operation into the empty directory `base`.
+    pub(super) async fn prepare(
+        &self,
+        service: &Service,
+        open: &Open,
+        blueprint: &Blueprint,
+        base: &Path,
+    ) -> Result<(), Failure> {
+        if !service.is_created {
+            self.erase_unfinished().await?;
+        }
+        let Some(name) = open.plan.as_ref().and_then(|plan| plan.spec.upload.as_ref()) else { return Ok(()) };
+        let file = self.open_blob(name).await?;
+        let link = |to| self.server.blobs.link_to(name, &base.join(to)).map_err(Failure::of);
+        match blueprint.application {
+            Application::Builtin(_) => {}
+            Application::Command(_) => upload::unpack(file, base).map_err(Failure::of)?,
+            Application::Image(_) => link(IMAGE_FILE)?,
+            Application::Program(_) => link(PROGRAM_FILE)?,
+        }
+        self.say("packing and fuzzing the application");
+        Ok(())
+    }
+
+    /// The new service has a key of its own, so the old one may run beside it.
+    pub(super) async fn restore(
+        &self,
+        name: &Sha256,
+        blueprint: &Blueprint,
+        options: DeployOptions,
+    ) -> Result<Outcome, Failure> {
+        self.erase_unfinished().await?;
+        self.say("reading the backup");
+        let file = BufReader::new(self.open_blob(name).await?);
+        let (backup, builds) = Backup::read_with_program(Path::new("the backup"), file, &self.server.home)
+            .map_err(Failure::of)?;
+        let options = DeployOptions {
+            initial: Some(backup.initial_state()),
+            ..with_program(&backup, &builds, blueprint, options)
+        };
+        drop(backup);
+        self.apply(blueprint, &options, false).await
+    }
+
+    /// No client has got the descriptor of an unfinished service, so none has stored anything in it.
+    async fn erase_unfinished(&self) -> Result<(), Failure> {
+        self.take_down(true, false).await.map(drop)
+    }
+
+    async fn open_blob(&self, name: &Sha256) -> Result<File, Failure> {
+        self.server.peers.fetch(name).await;
+        File::open(self.server.blobs.path(name))
+            .map_err(|_| Failure::of(format!("no server that runs has the file {name}")))
+    }
+}

@@ -1,0 +1,263 @@
+//! What the routes of the API take and return, besides the types of the ledger. The comments here are those
+//! of the OpenAPI document.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use smr_ledger::commands::{Account, Summary};
+use smr_ledger::{Capacity, Name, Reason, Release, Role, Room, Sha256, Status, Token};
+
+pub const MILLICORES: std::ops::RangeInclusive<u64> = 100..=1_024_000;
+
+pub const MEMORY_BYTES: std::ops::RangeInclusive<u64> = 128 << 20..=1 << 44;
+
+/// Ten years.
+pub const VALID_SECONDS: std::ops::RangeInclusive<u64> = 1..=315_360_000;
+
+pub const LOG_LINES_MAX: u64 = 2000;
+
+/// A service as its customer wants it.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Submission {
+    /// The service description in TOML, of at most 16 KiB.
+    pub description: String,
+    /// The name of its file, for errors.
+    pub file_name: Option<String>,
+    /// The application: a folder as a tar archive, an image archive, or a Rust program. None if it is built
+    /// in.
+    pub upload: Option<Sha256>,
+    /// The processor limit of each replica, in thousandths of a core. The default is what `load` needs, at
+    /// least 500.
+    #[schemars(range(min = *MILLICORES.start(), max = *MILLICORES.end()))]
+    pub millicores: Option<u64>,
+    /// The memory limit of each replica. The default is what `data` needs, at least 512 MiB.
+    #[schemars(range(min = *MEMORY_BYTES.start(), max = *MEMORY_BYTES.end()))]
+    pub memory_bytes: Option<u64>,
+    /// The public key of the client that a new service lets in if its description has no `[access]`.
+    #[schemars(pattern(r"^[0-9a-fA-F]{64}$"))]
+    pub client_key: Option<String>,
+    /// Allows a change after which the service survives less.
+    #[serde(default)]
+    pub allow_less: bool,
+    /// Reverses the migrations that the program lacks.
+    #[serde(default)]
+    pub reverse_migrations: bool,
+}
+
+/// What a submission would build.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Plan {
+    pub name: String,
+    pub protocol: String,
+    /// Replicas that may fail at the same time.
+    pub faults: u16,
+    /// The place of each replica.
+    pub places: Vec<String>,
+    /// The limits of one replica.
+    pub each: Room,
+    pub state_bytes_max: u64,
+    /// As in `smrcloud plan --json`: availability, latency, throughput and their assumptions.
+    pub prediction: Option<serde_json::Map<String, serde_json::Value>>,
+    /// The changes of members, if the service exists.
+    pub stages: Vec<String>,
+    /// Why the service survives less afterwards.
+    pub weaker: Option<String>,
+    pub warnings: Vec<String>,
+    /// The plan for people, in brief and with every reason.
+    pub summary: String,
+    pub details: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Details {
+    pub service: Summary,
+    pub status: Option<Status>,
+    /// The current one first.
+    pub releases: Vec<Release>,
+}
+
+/// All that a client needs in order to call a service and verify its answers.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Descriptor(pub serde_json::Map<String, serde_json::Value>);
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DescriptorQuery {
+    /// Adds the application and the largest command, as `smrcloud descriptor --full` does.
+    pub full: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Uploaded {
+    pub sha256: Sha256,
+    pub bytes: u64,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Rollback {
+    /// The number of a release. The default is the previous one.
+    pub to: Option<u32>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Replace {
+    #[schemars(length(min = 1, max = 16))]
+    pub replicas: Vec<u16>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Restore {
+    /// The id of a backup.
+    pub backup: u64,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct TakeDown {
+    /// Gives up machines that are out of reach, though the service could continue there.
+    pub abandon: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct LogQuery {
+    /// The default is all replicas.
+    pub replica: Option<u16>,
+    /// The last so many lines. The default is 100.
+    #[schemars(range(max = LOG_LINES_MAX))]
+    pub lines: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Logs {
+    pub lines: Vec<LogLine>,
+    /// Replicas whose machines did not answer.
+    pub out_of_reach: Vec<u16>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct LogLine {
+    /// In UTC, as in RFC 3339.
+    pub timestamp: String,
+    pub replica: u16,
+    pub line: String,
+}
+
+/// The token of the request, and its customer.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Identity {
+    pub token: Token,
+    pub customer: Account,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewToken {
+    /// Says who or what uses it, for the audit log.
+    pub name: Name,
+    pub role: Role,
+    /// The default is 90 days.
+    #[schemars(range(min = *VALID_SECONDS.start(), max = *VALID_SECONDS.end()))]
+    pub valid_seconds: Option<u64>,
+    /// Only the provider may name another customer than its own.
+    pub customer: Option<Name>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct IssuedToken {
+    pub token: Token,
+    /// No other route shows it.
+    pub secret: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct OfCustomer {
+    /// Only the provider may name another customer than its own.
+    pub customer: Option<Name>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct AuditQuery {
+    /// Only the provider may name another customer than its own.
+    pub customer: Option<Name>,
+    /// Continues below the entry with this id. A reply has at most 500 entries, the latest first.
+    pub before: Option<u64>,
+}
+
+/// Both days count, in UTC.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Period {
+    /// The first day, as in `2026-12-01`. The default is the first of this month.
+    #[schemars(pattern(r"^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$"))]
+    pub from: Option<String>,
+    /// The last day. The default is today.
+    #[schemars(pattern(r"^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$"))]
+    pub to: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct UsageReport {
+    pub from: String,
+    pub to: String,
+    pub services: Vec<UsageRow>,
+    /// The sums for each customer.
+    pub customers: Vec<UsageRow>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct UsageRow {
+    pub customer: Name,
+    pub service: Option<Name>,
+    /// Of all replicas, as the next two.
+    pub reserved_core_seconds: f64,
+    pub used_core_seconds: f64,
+    pub reserved_memory_mib_seconds: u64,
+    /// The largest state at a checkpoint.
+    pub state_bytes: u64,
+    /// Each counts once, however many replicas execute it.
+    pub commands: u64,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct PlaceRoom {
+    pub name: String,
+    pub zone: String,
+    pub capacity: Capacity,
+    /// By the services of all customers.
+    pub reserved: Room,
+    pub drained: bool,
+    /// Why some services cannot leave it.
+    pub obstacles: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Draining {
+    /// A drained place gives up its replicas, and takes no new ones.
+    pub drained: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Health {
+    /// Whether this server has the lease.
+    pub leads: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Error {
+    pub error: String,
+    pub reason: Reason,
+    /// The errors of a description.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<Problem>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Problem {
+    pub line: usize,
+    pub column: usize,
+    pub message: String,
+    pub advice: String,
+}

@@ -1,0 +1,120 @@
+//! The administrator's files of a service, on their way into the ledger and back to a server.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use smr_cloud::{DeployError, Record, RecordStore, ServiceDir, releases};
+use smr_ledger::{Name, Release, Service, Sha256, Stored};
+use smr_node::files::{self, FileError, Secrecy};
+use smr_plan::{Application, Commands, ServiceName};
+
+use crate::key::Key;
+use crate::ledger::sha256;
+use crate::planning::footprint;
+
+/// With these and the record, another machine administers the service.
+const NAMES: [&str; 6] = [
+    "admin.key",
+    "genesis.bin",
+    "members.bin",
+    "observations.json",
+    "programs/runs.json",
+    "programs/releases.json",
+];
+
+/// It belongs to an earlier copy of the record.
+const BEHIND_FILE: &str = "behind.json";
+
+const FILE_BYTES_MAX: usize = 4 << 20;
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Files {
+    pub(crate) record: Record,
+    /// By their names, in base64.
+    others: BTreeMap<String, String>,
+}
+
+impl Files {
+    /// `None` if the service has no record here.
+    pub(crate) fn read(dir: &ServiceDir) -> Result<Option<Files>, DeployError> {
+        let Some(mut record) = dir.record()? else { return Ok(None) };
+        // That process means nothing to the next leader.
+        record.watcher = None;
+        let mut others = BTreeMap::new();
+        for name in NAMES {
+            let bytes = files::read(&dir.path().join(name), FILE_BYTES_MAX)?;
+            others.extend(bytes.map(|bytes| (name.to_owned(), BASE64_STANDARD.encode(bytes))));
+        }
+        Ok(Some(Files { record, others }))
+    }
+
+    /// The record comes last, because it says that the service exists.
+    pub(crate) fn write(&self, dir: &ServiceDir) -> Result<(), DeployError> {
+        ["programs", "replicas"].iter().try_for_each(|name| files::private_dir(&dir.path().join(name)))?;
+        for name in NAMES.into_iter().chain([BEHIND_FILE]) {
+            let path = dir.path().join(name);
+            match self.others.get(name).and_then(|text| BASE64_STANDARD.decode(text).ok()) {
+                Some(bytes) => files::write_atomically(&path, &bytes, Secrecy::Secret)?,
+                None if path.exists() => {
+                    fs::remove_file(&path).map_err(|error| FileError::io(&path, error))?;
+                }
+                None => {}
+            }
+        }
+        Ok(dir.keep(&self.record)?)
+    }
+
+    /// What the ledger stores of a service that its customer knows as `name`.
+    pub(crate) fn stored(&self, dir: &ServiceDir, name: &Name, key: &Key) -> Result<Stored, DeployError> {
+        let (record, listed) = (&self.record, releases::list(dir, &self.record)?);
+        let release = |it: &releases::Listed| Release {
+            number: it.number,
+            time_ms: it.time.0,
+            digest: it.digest.to_string(),
+            runs: it.runs,
+            rollback_to: it.rollback_to,
+        };
+        Ok(Stored {
+            files: key.seal(self),
+            programs: listed.iter().flat_map(|release| &release.programs).copied().map(sha256).collect(),
+            footprint: footprint(&record.blueprint).covering(&footprint(record.wanted_blueprint())),
+            is_stopped: record.stopped,
+            descriptor: descriptor(record, name),
+            releases: listed.iter().map(release).collect(),
+        })
+    }
+}
+
+/// The name of a service on the provider's machines. Its fixed length keeps it from being part of another
+/// one.
+pub(crate) fn internal_name(service: &Service) -> ServiceName {
+    let name =
+        if service.is_ledger() { smr_ledger::NAME.to_owned() } else { format!("service-{:010}", service.id) };
+    ServiceName::new(&name).expect("it is a name")
+}
+
+/// The id of a customer's service, from its [internal name](internal_name).
+pub(crate) fn id_in(name: &ServiceName) -> Option<u64> {
+    name.as_str().strip_prefix("service-")?.parse().ok()
+}
+
+pub(crate) fn program(dir: &ServiceDir, name: &Sha256) -> PathBuf {
+    dir.path().join("programs").join(name.to_string())
+}
+
+/// As `smrcloud descriptor --full` prints it, without the variables of the application.
+fn descriptor(record: &Record, name: &Name) -> Option<serde_json::Value> {
+    let mut descriptor = json!(record.descriptor.as_ref()?);
+    descriptor["name"] = json!(name);
+    descriptor["command_bytes_max"] = json!(record.blueprint.command_bytes_max());
+    descriptor["application"] = json!(match record.blueprint.application.clone() {
+        Application::Command(commands) =>
+            Application::Command(Commands { env: Default::default(), ..commands }),
+        application => application,
+    });
+    Some(descriptor)
+}

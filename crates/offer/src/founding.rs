@@ -1,0 +1,81 @@
+//! Creates the ledger of a new offer.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::time::Duration;
+
+use smr_cloud::apply::occupied_place;
+use smr_cloud::{DeployOptions, Home, Places, Progress, RecordStore, ServiceDir, deploy, remove_unfinished};
+use smr_ledger::commands::PlaceUse;
+use smr_ledger::{Room, Spec};
+use smr_plan::{Place, ServiceName};
+use tracing::info;
+
+use crate::key::{self, Key, KeyFile};
+use crate::planning::{self, Wanted};
+use crate::server::Failure;
+
+/// With so many zones, the ledger survives an intruder on one machine.
+const BYZANTINE_ZONES: usize = 4;
+
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) fn ledger_dir(home: &Home) -> ServiceDir {
+    home.service(&ServiceName::new(smr_ledger::NAME).expect("it is a name"))
+}
+
+/// Deploys the ledger, and completes the key file. `begun` is the key of an attempt that was interrupted.
+pub(crate) async fn found(home: &Home, begun: Option<Key>, places: &[Place]) -> Result<KeyFile, Failure> {
+    let (is_first, key) = (begun.is_none(), begun.unwrap_or_else(Key::fresh));
+    let (dir, provider) = (ledger_dir(home), Places::new(home.clone()));
+    let zones: BTreeSet<_> = places.iter().map(|place| &place.zone).collect();
+    let text = description(zones.len() >= BYZANTINE_ZONES);
+    let wanted = Wanted { client: Some(key.client().public()), ..Wanted::of(&text, &[smr_ledger::NAME]) };
+    let planned = planning::plan(&wanted, None, &Vec::from_iter(places.iter().map(empty)));
+    let mut blueprint =
+        planned.map_err(|it| Failure::of(format!("cannot plan the ledger: {}", it.refusal)))?.blueprint;
+    planning::lift_limits(&mut blueprint);
+    if is_first && let Some(place) = occupied_place(&blueprint, &provider).await {
+        return Err(Failure::of(format!(
+            "the place `{}` has the ledger of an offer already. To join it, name a copy of its {} with --join",
+            place.name,
+            key::FILE
+        )));
+    }
+    let mut file = KeyFile { secret: key, ledger: None };
+    file.write(home.path()).map_err(Failure::of)?;
+    remove_unfinished(&dir, &provider, STOP_TIMEOUT).await.map_err(Failure::of)?;
+    if !dir.path().exists() {
+        let options = DeployOptions::new(smr_node::program::this(), dir.path());
+        let on_progress = |progress: Progress| info!("the ledger: {}", progress.words());
+        Box::pin(deploy(home, &blueprint, &options, &provider, on_progress, pending())).await?;
+    }
+    file.ledger = dir.record().map_err(Failure::of)?.and_then(|record| record.descriptor);
+    file.write(home.path()).map_err(Failure::of)?;
+    Ok(file)
+}
+
+/// The ledger as a service of the provider.
+pub(crate) fn spec(key: &Key, replicas: u16) -> Spec {
+    let description = key.seal(&description(usize::from(replicas) >= BYZANTINE_ZONES));
+    Spec { description, upload: None, millicores: None, memory_bytes: None }
+}
+
+/// A place as the ledger stores it, without replicas.
+pub(crate) fn empty(place: &Place) -> PlaceUse {
+    let (capacity, definition) =
+        (planning::capacity(place), serde_json::to_string(place).expect("plain data"));
+    PlaceUse {
+        name: place.name.to_string(),
+        place: smr_ledger::Place { capacity, is_drained: false, definition },
+        taken: Room::default(),
+        obstacles: Vec::new(),
+    }
+}
+
+fn description(is_byzantine: bool) -> String {
+    let (name, against) = (smr_ledger::NAME, if is_byzantine { "byzantine" } else { "crash" });
+    format!(
+        "name = {name:?}\n\n[application]\nbuiltin = {name:?}\n\n[wish]\nfaults = 1\nagainst = {against:?}\n"
+    )
+}

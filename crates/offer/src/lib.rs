@@ -1,0 +1,32 @@
+//! The provider's side of the offer: `smrcloud serve`.
+//!
+//! ```text
+//!   customer --HTTP--> api (any server) --> the ledger, a replicated service
+//!                                               |  lease and epoch
+//!                      leadership (one server) --> a controller for each service --> cloud --> agents
+//! ```
+//!
+//! The ledger has all small facts. Uploads, programs and backups are *blobs*, which every server keeps.
+//! So the directory of a server is only a cache, unless the replicas run on its machine.
+
+#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
+
+mod api;
+mod blobs;
+mod controller;
+pub mod documents;
+mod files;
+mod founding;
+mod key;
+mod leadership;
+mod ledger;
+mod peers;
+mod planning;
+mod redaction;
+mod server;
+mod start;
+mod term;
+mod upkeep;
+
+pub use api::listener::Security;
+pub use start::{Config, StartError, Started};

@@ -1,0 +1,249 @@
+//! Starts a server: it creates an offer, joins one, or continues.
+
+use std::fs::{self, File};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use smr_cloud::{Home, confinement};
+use smr_ledger::commands::{AddToken, Found, ListPlaces, SetPlaces};
+use smr_ledger::{DAY_MS, Name, Role};
+use smr_node::files::{Secrecy, private_dir, write_atomically};
+use smr_plan::{Place, PlaceKind, PlaceName};
+use smr_wire::Descriptor;
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, Semaphore};
+
+use crate::api::listener::{Listener, Security};
+use crate::api::tokens::new_token;
+use crate::blobs::Blobs;
+use crate::files::Files;
+use crate::founding::{self, ledger_dir};
+use crate::key::{self, KeyFile};
+use crate::leadership::Leadership;
+use crate::ledger::Ledger;
+use crate::peers::Peers;
+use crate::server::{Contact, Failure, SCRATCH_DIR, Server};
+use crate::{planning, upkeep};
+
+const TOKEN_VALID_MS: u64 = 365 * DAY_MS;
+
+/// Plans that are computed at the same time.
+const PLANNERS: usize = 2;
+
+const ID_FILE: &str = "server.id";
+
+pub struct Config {
+    pub dir: PathBuf,
+    pub listen: SocketAddr,
+    pub security: Security,
+    /// `None`: the offer keeps its places, and a new one has only this machine.
+    pub places: Option<Vec<Place>>,
+    /// A copy of `offer.key`, for the first start of a further server.
+    pub join: Option<PathBuf>,
+    /// Where other servers reach this one. `None`: its address towards the ledger, with any port.
+    pub peer_address: Option<SocketAddr>,
+    pub interpreters: Vec<String>,
+    /// Whether the provider needs another token.
+    pub adds_token: bool,
+}
+
+/// A server that listens, and answers once it [runs](Started::run).
+pub struct Started {
+    pub url: String,
+    /// A new token of the provider.
+    pub token: Option<String>,
+    server: Arc<Server>,
+    listener: Listener,
+    leadership: Leadership,
+    _lock: File,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct StartError(#[from] Failure);
+
+impl Started {
+    /// # Errors
+    /// Why there is no server, with advice.
+    pub async fn start(config: Config) -> Result<Started, StartError> {
+        Ok(Box::pin(start(config)).await?)
+    }
+
+    /// Serves until `stop`. The services and the ledger run on without it.
+    pub async fn run(self, stop: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(self.listener.serve(self.server.clone()));
+        tokio::select! {
+            _ = tokio::spawn(self.leadership.run(stop)) => {}
+            () = upkeep::run(&self.server) => {}
+        }
+    }
+}
+
+async fn start(config: Config) -> Result<Started, Failure> {
+    config.places.as_deref().map_or(Ok(()), check_places)?;
+    if config.peer_address.is_some_and(|address| address.ip().is_unspecified()) {
+        return Err(Failure::of(
+            "other servers dial --peer-address, so it has to name one address of this machine",
+        ));
+    }
+    let listener = Listener::bind(config.listen, config.security).await?;
+    confinement::check().map_err(Failure::of)?;
+    let (home, lock) = open(&config.dir)?;
+    let this_machine = vec![Place::here(PlaceName::new("this-machine").expect("it is a name"))];
+    let places = config.places.as_ref().unwrap_or(&this_machine);
+    let KeyFile { secret: key, ledger } = match key_file(&home, config.join.as_deref())? {
+        Some(file) if file.ledger.is_some() => file,
+        begun => founding::found(&home, begun.map(|file| file.secret), places).await?,
+    };
+    let descriptor = ledger.ok_or_else(|| Failure::of("the ledger has no key"))?;
+    let peer_address = config.peer_address.unwrap_or((own_address(&descriptor), 0).into());
+    let failed = |error| Failure::of(format!("cannot listen for other servers at {peer_address}: {error}"));
+    let peer_listener = TcpListener::bind(peer_address).await.map_err(failed)?;
+    let peer_address = peer_listener.local_addr().map_err(failed)?;
+    let blobs = Arc::new(Blobs::open(home.path().join("blobs")).map_err(Failure::of)?);
+    let server = Arc::new(Server {
+        ledger: Ledger::connect(descriptor, key.clone()).map_err(Failure::of)?,
+        peers: Arc::new(Peers::new(key.channel(), blobs.clone())),
+        interpreters: config.interpreters,
+        news: Notify::new(),
+        planners: Arc::new(Semaphore::new(PLANNERS)),
+        contact: Mutex::new(Contact { at: Instant::now(), leads: false }),
+        home,
+        key,
+        blobs,
+    });
+    let token = register(&server, places, config.places.is_some(), config.adds_token).await?;
+    tokio::spawn(server.peers.clone().serve(peer_listener));
+    let name = format!("{}:{}:{}", id(server.home.path())?, peer_address.ip(), server.home.path().display());
+    let mut leadership = Leadership::new(server.clone(), name, peer_address.to_string());
+    leadership.beat().await;
+    Ok(Started { url: listener.url(), token, server, listener, leadership, _lock: lock })
+}
+
+/// Brings the provider and its places into the ledger. Returns a new token.
+async fn register(
+    server: &Server,
+    places: &[Place],
+    are_stated: bool,
+    adds_token: bool,
+) -> Result<Option<String>, Failure> {
+    let (dir, provider) = (ledger_dir(&server.home), Name::provider());
+    let has_ended = |files: &Files| files.record.stopped || crate::server::runs_here(files);
+    if Files::read(&dir)?.as_ref().is_some_and(has_ended)
+        || server.ledger.call(ListPlaces { except: None }).await.is_err()
+    {
+        upkeep::revive(server).await?;
+    }
+    let add_token = || -> (AddToken, String) {
+        new_token(
+            &server.key,
+            "first".parse().expect("it is a name"),
+            provider.clone(),
+            Role::Provider,
+            TOKEN_VALID_MS,
+        )
+    };
+    let (known, files, mut secret) =
+        (server.ledger.call(ListPlaces { except: None }).await?, Files::read(&dir)?, None);
+    if let Some(files) = files.as_ref().filter(|_| known.is_empty()) {
+        let stored = files.stored(&dir, &smr_ledger::NAME.parse().expect("it is a name"), &server.key)?;
+        let (spec, (token, text)) =
+            (founding::spec(&server.key, files.record.blueprint.replicas), add_token());
+        secret = server.ledger.call(Found { spec, stored, token }).await?.then_some(text);
+    }
+    let are_here = |places: &[Place]| places.iter().any(|place| place.kind == PlaceKind::Here);
+    let before: Vec<Place> = known.iter().filter_map(planning::definition).collect();
+    if are_here(&before) && files.is_none() {
+        return Err(Failure::of(
+            "that offer runs its replicas beside its only server, so no other one can join it",
+        ));
+    }
+    if !before.is_empty() && are_stated && are_here(&before) != are_here(places) {
+        return Err(Failure::of("an offer has either `ssh` places or places of this machine, for good"));
+    }
+    if are_stated || known.is_empty() {
+        let places =
+            places.iter().map(founding::empty).map(|it| (it.name, (it.place.capacity, it.place.definition)));
+        server.ledger.act(provider.clone(), SetPlaces(places.collect())).await?;
+    }
+    if secret.is_none() && (adds_token || known.is_empty()) {
+        let (token, text) = add_token();
+        server.ledger.act(provider, token).await?;
+        secret = Some(text);
+    }
+    Ok(secret)
+}
+
+fn check_places(places: &[Place]) -> Result<(), Failure> {
+    let count = |is_it: fn(&PlaceKind) -> bool| places.iter().filter(|place| is_it(&place.kind)).count();
+    let kinds = [count(|kind| matches!(kind, PlaceKind::Ssh(_))), count(|kind| *kind == PlaceKind::Here)];
+    match places.len() {
+        0 => Err(Failure::of("the file has no section [[place]]")),
+        all if kinds.contains(&all) => Ok(()),
+        _ => Err(Failure::of(
+            "either all places have `ssh`, or all are this machine. A Docker place cannot confine an application",
+        )),
+    }
+}
+
+/// Locks the directory of a server, and removes what an earlier process has left.
+fn open(dir: &Path) -> Result<(Home, File), Failure> {
+    private_dir(dir).map_err(Failure::of)?;
+    let failed = |error: std::io::Error| Failure::of(format!("{}: {error}", dir.display()));
+    let (dir, lock) = (dir.canonicalize().map_err(failed)?, File::open(dir).map_err(failed)?);
+    lock.try_lock().map_err(|_| Failure::of(format!("another server uses {}", dir.display())))?;
+    let _ = fs::remove_dir_all(dir.join(SCRATCH_DIR));
+    fs::create_dir(dir.join(SCRATCH_DIR)).map_err(failed)?;
+    Ok((Home::at(dir), lock))
+}
+
+/// The key file of this server. That is a copy of the one to `join` at its first start, and after the ledger
+/// was rescued under a new key.
+fn key_file(home: &Home, join: Option<&Path>) -> Result<Option<KeyFile>, Failure> {
+    let dir = home.path();
+    let own = KeyFile::read(&dir.join(key::FILE)).map_err(Failure::of)?;
+    let Some(path) = join else { return Ok(own) };
+    let joined = KeyFile::read(path).map_err(Failure::of)?.filter(|file| file.ledger.is_some());
+    let joined = joined
+        .ok_or_else(|| Failure::of(format!("{} is missing, or its offer has never run", path.display())))?;
+    let ledger = |file: &KeyFile| file.ledger.as_ref().map(|descriptor| descriptor.service);
+    match own {
+        Some(own) if own.secret.client().public() != joined.secret.client().public() => {
+            Err(Failure::of(format!("{} belongs to another offer; name another --dir", dir.display())))
+        }
+        Some(own) if ledger(&own) == ledger(&joined) || !is_newer(path, &dir.join(key::FILE)) => {
+            Ok(Some(own))
+        }
+        _ => {
+            let _ = fs::remove_dir_all(ledger_dir(home).path());
+            joined.write(dir).map(|()| Some(joined)).map_err(Failure::of)
+        }
+    }
+}
+
+/// A start script may still name the copy from before a rescue.
+fn is_newer(file: &Path, other: &Path) -> bool {
+    let changed = |file: &Path| fs::metadata(file).and_then(|it| it.modified()).ok();
+    changed(file) > changed(other)
+}
+
+/// It distinguishes servers whose addresses and directories look alike, as in containers.
+fn id(dir: &Path) -> Result<String, Failure> {
+    let path = dir.join(ID_FILE);
+    fs::read_to_string(&path).or_else(|_| {
+        let id = key::random().to_string();
+        write_atomically(&path, id.as_bytes(), Secrecy::Secret).map(|()| id).map_err(Failure::of)
+    })
+}
+
+/// The address from which this machine reaches the ledger. Connecting a UDP socket sends nothing.
+fn own_address(ledger: &Descriptor) -> IpAddr {
+    let towards = |endpoint: &String| {
+        let connected =
+            |any| UdpSocket::bind(any).and_then(|socket| socket.connect(endpoint).and(socket.local_addr()));
+        connected("0.0.0.0:0").or_else(|_| connected("[::]:0")).ok()
+    };
+    ledger.endpoints.iter().find_map(towards).map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip())
+}

@@ -1,0 +1,111 @@
+//! What every server does by itself: it keeps all blobs, and what it takes to start the ledger again.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::future::pending;
+use std::time::{Duration, Instant};
+
+use smr_cloud::adopt::adopt;
+use smr_cloud::{DeployError, DeployOptions, Places, RecordStore, deploy, health};
+use smr_ledger::commands::{Blobs, Find, Load};
+use smr_ledger::{Name, Sealed};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::files::{self, Files};
+use crate::founding::ledger_dir;
+use crate::key::KeyFile;
+use crate::server::{Failure, Server, runs_here};
+
+const EVERY: Duration = Duration::from_secs(5);
+
+const SWEEP_EVERY: Duration = Duration::from_secs(600);
+
+/// By then no server leads, so the ledger has no supervisor.
+const REVIVE_AFTER: Duration = Duration::from_secs(20);
+
+const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) async fn run(server: &Server) {
+    let (mut copied, mut swept) = (None, None::<Instant>);
+    loop {
+        if swept.is_none_or(|swept| swept.elapsed() > SWEEP_EVERY) {
+            swept = Some(Instant::now());
+            sweep(server).await.unwrap_or_else(|error| warn!(%error, "cannot delete old files"));
+        }
+        let done = match server.contact().is_within(REVIVE_AFTER) {
+            true => keep_up(server, &mut copied).await,
+            false => revive(server).await,
+        };
+        done.unwrap_or_else(|error| warn!(%error, "the upkeep fails"));
+        sleep(EVERY).await;
+    }
+}
+
+/// Starts the replicas of the ledger that have ended, as `smrcloud up` does, if this server has its files.
+pub(crate) async fn revive(server: &Server) -> Result<(), Failure> {
+    let (dir, provider) = (ledger_dir(&server.home), Places::new(server.home.clone()));
+    let record = || dir.record().map_err(Failure::of);
+    let Some(known) = record()? else { return Ok(()) };
+    if health(&dir, &known, &provider, ASK_TIMEOUT).await.map_err(Failure::of)?.is_behind {
+        adopt(&server.home, &known, None, false, &provider).await.map_err(Failure::of)?;
+    }
+    let (options, blueprint) = (
+        DeployOptions { keeps_program: true, ..server.options(dir.path()) },
+        record()?.unwrap_or(known).blueprint,
+    );
+    let on_progress = |progress: smr_cloud::Progress| info!("the ledger: {}", progress.words());
+    match Box::pin(deploy(&server.home, &blueprint, &options, &provider, on_progress, pending())).await {
+        Ok(_) | Err(DeployError::Running { .. }) => follow(server),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `copied` has the files of the ledger that this server has written last.
+async fn keep_up(server: &Server, copied: &mut Option<Sealed>) -> Result<(), Failure> {
+    let find = Find { customer: Name::provider(), name: smr_ledger::NAME.parse().expect("it is a name") };
+    let ledger =
+        server.ledger.call(find).await?.ok_or_else(|| Failure::of("the ledger does not list itself"))?;
+    let files = ledger.stored.as_ref().map(|stored| stored.files.clone());
+    if !server.contact().leads && files != *copied && server.restore(&ledger).await? {
+        *copied = files;
+    }
+    follow(server)?;
+    let mut named = BTreeSet::new();
+    while let page @ [_, ..] = &server.ledger.call(Blobs { after: named.last().cloned() }).await?[..] {
+        named.extend(page.iter().cloned());
+    }
+    for name in &named {
+        server.peers.fetch(name).await;
+    }
+    server.blobs.collect(&named, Instant::now()).map_err(Failure::of)
+}
+
+/// Deletes the verdicts of the fuzzer, and the keys and states of services that another leader has removed.
+async fn sweep(server: &Server) -> Result<(), Failure> {
+    smr_cloud::forget_verdicts(&server.home);
+    for name in server.home.services().map_err(Failure::of)? {
+        let (dir, Some(service)) = (server.home.service(&name), files::id_in(&name)) else { continue };
+        // The directory of a replica on this machine is no cache.
+        if Files::read(&dir).is_ok_and(|files| files.is_some_and(|files| !runs_here(&files)))
+            && server.ledger.call(Load { service }).await?.is_none()
+        {
+            let _ = fs::remove_dir_all(dir.rescued());
+            fs::remove_dir_all(dir.path()).map_err(Failure::of)?;
+        }
+    }
+    Ok(())
+}
+
+/// Follows the ledger to other endpoints, also in the file with which servers join.
+fn follow(server: &Server) -> Result<(), Failure> {
+    let ledger = ledger_dir(&server.home).record().map_err(Failure::of)?.and_then(|record| record.descriptor);
+    if ledger
+        .as_ref()
+        .map_or(Ok(false), |descriptor| server.ledger.follow(descriptor))
+        .map_err(Failure::of)?
+    {
+        KeyFile { secret: server.key.clone(), ledger }.write(server.home.path()).map_err(Failure::of)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,156 @@
+//! What a customer's description may say. The provider chooses the places, and every program is fuzzed and
+//! confined.
+
+use std::path::{Component, Path};
+
+use smr_replica::settings::CHANGEABLE;
+
+use super::reader::{Reader, Section};
+use super::{Application, Clients, Description, Fuzzing, Transport, TrustedHardware};
+use crate::place::Place;
+use crate::words::{enumeration, quoted};
+
+/// The settings that concern only the customer's own service. Others decide how much disk or network it
+/// takes.
+const SETTINGS: [&str; 6] = [
+    "state_bytes_max",
+    "command_bytes_max",
+    "session_idle_ms",
+    "idempotency_ms",
+    "idempotency_bytes_max",
+    "certified_replies",
+];
+
+/// What a provider offers to one customer.
+#[derive(Clone, Debug)]
+pub struct Offer {
+    pub places: Vec<Place>,
+    /// Whether the customer may run a Rust `program`, which is the replica itself.
+    pub is_trusted: bool,
+}
+
+impl Offer {
+    /// Reports each key that a customer may not state, and adds what every offered service has.
+    pub(super) fn admit(&self, reader: &mut Reader<'_>, mut description: Description) -> Description {
+        let mut refuse = |section, key, message: &str, help: &str| {
+            if let Some(span) = reader.stated(section, key) {
+                reader.problem(span, message, help);
+            }
+        };
+        let by_wishes = "leave it out; `survives` and `clients_in` in [wish] decide where replicas run";
+        refuse(Section::Root, "place", "the provider chooses the places", by_wishes);
+        for (section, key) in [(Section::Root, "backups"), (Section::Wish, "lose_at_most")] {
+            let help = "leave it out, and run `smrcloud backup --at URL` on a schedule of your own";
+            refuse(section, key, "the offer takes no backups on a schedule", help);
+        }
+        for key in ["commands", "programs"] {
+            refuse(Section::Application, key, "the offer runs one build of an application", "name one");
+        }
+        for key in CHANGEABLE.iter().filter(|key| !SETTINGS.contains(key)) {
+            let help = format!("customers may set {}", enumeration(&SETTINGS));
+            refuse(Section::Settings, key, &format!("`{key}` is a setting of the provider"), &help);
+        }
+        if description.trusted_hardware == Some(TrustedHardware::Tpm) {
+            let message = "the TPMs of the machines are the provider's";
+            refuse(Section::Wish, "trusted_hardware", message, "say \"software\", or leave it out");
+        }
+        if description.clients == Some(Clients::All) {
+            let help = "list their keys; `smrcloud gateway` serves callers that have none";
+            refuse(Section::Access, "clients", "an offered service lets in only listed clients", help);
+        }
+        match &description.application {
+            Application::Program(_) if !self.is_trusted => refuse(
+                Section::Application,
+                "program",
+                "a Rust program is the replica itself, with keys and a network, so it cannot be confined",
+                "use a `command` or an `image`, or ask the provider to trust you",
+            ),
+            Application::Command(commands) => {
+                if commands.transport == Transport::Tcp {
+                    let message = "a confined application has no network";
+                    refuse(Section::Application, "transport", message, "leave `transport` out");
+                }
+                if let Some(word) = outside(&commands.builds[0]) {
+                    let message = format!("{} is a path outside of the application's folder", quoted(word));
+                    let help =
+                        "name an interpreter as in \"python3\", and files by their paths in the folder";
+                    refuse(Section::Application, "command", &message, help);
+                }
+            }
+            Application::Builtin(_) | Application::Program(_) | Application::Image(_) => {}
+        }
+        description.fuzz = Fuzzing::Required;
+        description.is_confined = !matches!(description.application, Application::Program(_));
+        description
+    }
+}
+
+/// The name in a description, which may have errors elsewhere. A plan depends on the service of that name.
+#[must_use]
+pub fn name_in(text: &str) -> Option<String> {
+    let document = super::reader::parse("", text).ok()?;
+    Some(Reader::new("", text, &document).text(Section::Root, "name")?.value.to_owned())
+}
+
+/// The application in a description that an offer has accepted, if it needs an upload.
+#[must_use]
+pub fn application_in(text: &str) -> Option<Application> {
+    let document = super::reader::parse("", text).ok()?;
+    Some(super::application::application(&mut Reader::new("", text, &document), &[])?.0)
+}
+
+/// The first word that names a file of the machine. An absolute argument means a file of the sandbox.
+fn outside(words: &[String]) -> Option<&String> {
+    let climbs = |word: &&String| Path::new(word).components().any(|part| part == Component::ParentDir);
+    words.first().filter(|program| program.starts_with('/')).or_else(|| words.iter().find(climbs))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::description::parse_places;
+
+    fn parse(application: &str, rest: &str, is_trusted: bool) -> Result<Description, String> {
+        let places = parse_places("[[place]]\nname = \"a\"\nssh = \"a\"\nregion = \"paris\"", "p").unwrap();
+        let text = format!("name = \"s\"\n[application]\n{application}\n[wish]\n{rest}");
+        Description::parse_for(Some(&Offer { places, is_trusted }), &text, "s.toml", &["kv"])
+            .map_err(|problems| problems.problems[0].message.clone())
+    }
+
+    #[test]
+    fn an_offered_program_is_fuzzed_and_confined_at_the_places_of_the_provider() {
+        let application = "command = [\"python3\", \"a.py\", \"/tmp\"]\nfuzz = \"off\"\nconfine = false";
+        let description = parse(application, "clients_in = \"paris\"", false).unwrap();
+        assert_eq!((description.fuzz, description.is_confined), (Fuzzing::Required, true));
+        assert_eq!(description.places[0].name.as_str(), "a");
+        assert!(!parse("program = \"p\"", "", true).unwrap().is_confined);
+    }
+
+    #[test]
+    fn a_customer_names_no_path_host_or_setting_of_the_provider() {
+        let kv = "builtin = \"kv\"";
+        for (application, rest, refusal) in [
+            (kv, "[[place]]\nname = \"b\"\nssh = \"b\"", "chooses the places"),
+            (kv, "[backups]\nevery = \"1h\"\ncommand = [\"sh\"]", "no backups"),
+            (kv, "lose_at_most = \"1h\"", "no backups"),
+            (kv, "trusted_hardware = \"tpm\"", "TPMs"),
+            (kv, "[settings]\ncheckpoint_slots = 1000", "setting of the provider"),
+            (kv, "[access]\nclients = \"all\"", "only listed clients"),
+            ("program = \"p\"", "", "cannot be confined"),
+            ("programs = [\"p\", \"q\"]", "", "one build"),
+            ("commands = [[\"./a\"], [\"/bin/b\"]]", "", "one build"),
+            ("command = [\"/bin/sh\"]", "", "outside"),
+            ("command = [\"python3\", \"a/../../b\"]", "", "outside"),
+            ("command = [\"./a\"]\ntransport = \"tcp\"", "", "no network"),
+        ] {
+            let message = parse(application, rest, false).unwrap_err();
+            assert!(message.contains(refusal), "{application} {rest}: {message}");
+        }
+    }
+
+    #[test]
+    fn a_file_of_places_has_nothing_else() {
+        let problems = parse_places("name = \"kv\"\n[[place]]\nname = \"a\"", "p").unwrap_err();
+        assert_eq!(problems.problems[0].message, "\"name\" does not belong into a file of places");
+    }
+}

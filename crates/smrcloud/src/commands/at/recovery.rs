@@ -1,0 +1,114 @@
+//! `backup`, `restore` and `rescue` at an offer.
+
+use std::io::{self, Read, Write};
+use std::process::ExitCode;
+
+use smr_cloud::backup::check_replaceable;
+use smr_crypto::Digest;
+use smr_ledger::{Backup, Rescue};
+use smr_node::files::Secrecy;
+use smr_offer::documents::Restore;
+use ureq::http::Method;
+
+use super::super::{backup, rescue, restore};
+use super::{At, path, refuse_flags};
+use crate::destination::{Destination, Target};
+use crate::input;
+use crate::offer::Payload;
+use crate::output::{Channel, Output, Trouble, fitted};
+
+impl At<'_> {
+    pub(super) fn back_up(&self, arguments: &backup::Backup) -> Result<ExitCode, Trouble> {
+        refuse_flags([("--with-keys", arguments.with_keys)])?;
+        let (file, target) = (&arguments.file, Target::of(&arguments.file)?);
+        target.replaces().map_or(Ok(()), check_replaceable).map_err(Trouble::new)?;
+        let to = || Destination::open(file, &target, Secrecy::Secret)?.for_binary();
+        // A draft that is open meanwhile would outlast Ctrl-C.
+        target.replaces().map(|_| to()).transpose()?;
+        // No progress may precede the file on standard output.
+        let quiet =
+            At { output: Output { json: self.output.json || target.channel() == Channel::Stderr }, ..*self };
+        let id =
+            quiet.operate(&Method::POST, &path(&arguments.service, "/backup")?, &Payload::Nothing)?.backup;
+        let made = self.backups()?.into_iter().find(|backup| Some(backup.id) == id);
+        let made = made.ok_or_else(|| Trouble::new("another command has removed the backup"))?;
+        let (bar, mut to) = (self.output.bar(Some(made.bytes), "{bar:30} {bytes}/{total_bytes}"), to()?);
+        let copied = Digest::of_stream(Tee(
+            bar.wrap_read(self.offer.download(&format!("backups/{}", made.id))?),
+            &mut to,
+        ));
+        bar.finish_and_clear();
+        if copied.map_err(|error| Trouble::new(format!("{}: {error}", file.display())))?.to_string()
+            != made.sha256.to_string()
+        {
+            return Err(Trouble::new("the backup has arrived damaged"));
+        }
+        to.finish()?;
+        let words = |made: &Backup| {
+            fitted(&format!(
+                "{} has the state of {}, {} bytes. The offer keeps it as backup {}.\nIt has no keys, so a restored service gets a new service key.",
+                file.display(),
+                made.service,
+                made.bytes,
+                made.id
+            ))
+        };
+        self.output
+            .result_on(target.channel(), &made, words)
+            .map_err(|lost| lost.but(format!("{} is complete", file.display())))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// The argument is the id of a backup, or a file that the offer has made and still keeps.
+    pub(super) fn restore(&self, restore: &restore::Restore) -> Result<ExitCode, Trouble> {
+        refuse_flags([
+            ("--to", restore.to.is_some()),
+            ("--passphrase-file", restore.passphrase_file.is_some()),
+            ("--program", restore.program.is_some()),
+        ])?;
+        let id = restore
+            .file
+            .to_str()
+            .and_then(|text| text.parse::<u64>().ok())
+            .filter(|_| !restore.file.exists());
+        let digest =
+            || Digest::of_stream(input::open(&restore.file).map_err(Trouble::new)?).map_err(Trouble::new);
+        let digest = id.is_none().then(digest).transpose()?.map(|digest| digest.to_string());
+        let found =
+            self.backups()?.into_iter().find(|it| Some(it.id) == id || Some(it.sha256.to_string()) == digest);
+        let found = found.ok_or_else(|| {
+            Trouble::new(format!("the offer keeps no backup {}", restore.file.display()))
+                .help("it restores only those that `smrcloud backups` lists. Without --at, any backup is restored here")
+        })?;
+        let route = path(restore.name.as_deref().unwrap_or(found.service.as_str()), "/restore")?;
+        self.ready(self.operate(&Method::POST, &route, &Payload::of(&Restore { backup: found.id }))?)
+    }
+
+    pub(super) fn rescue(&self, arguments: rescue::Rescue) -> Result<ExitCode, Trouble> {
+        refuse_flags([("--to", arguments.to.is_some()), ("--check", arguments.check.is_some())])?;
+        let rescue::Rescue {
+            service, yes: confirm, without, from_checkpoint, accept_replay, new_key, ..
+        } = arguments;
+        let payload = Payload::of(&Rescue { confirm, without, from_checkpoint, accept_replay, new_key });
+        let operation = self.operate(&Method::POST, &path(&service, "/rescue")?, &payload)?;
+        if confirm {
+            self.ready(operation)
+        } else {
+            self.done(&operation, "is as it was; with --yes, a rescue continues it")
+        }
+    }
+
+    fn backups(&self) -> Result<Vec<Backup>, Trouble> {
+        self.offer.get("backups")
+    }
+}
+
+/// A reader that also writes all that it reads.
+struct Tee<R, W>(R, W);
+
+impl<R: Read, W: Write> Read for Tee<R, W> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.0.read(buffer)?;
+        self.1.write_all(&buffer[..read]).map(|()| read)
+    }
+}

@@ -1,0 +1,149 @@
+//! `plan`, `up` and `apply` at an offer.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use serde::Serialize;
+use serde_json::Value;
+use smr_cloud::pack::upload::export;
+use smr_ledger::{Operation, Sha256};
+use smr_offer::documents::{Plan, Submission, Uploaded};
+use smr_plan::Application;
+use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, name_in};
+use ureq::http::Method;
+
+use super::super::size::{Size, bytes_in_words, cores_in_words};
+use super::super::{apply, plan, up};
+use super::{At, path, refuse_flags};
+use crate::arguments::own_name;
+use crate::client_key::ClientKey;
+use crate::offer::{Payload, client_key_file};
+use crate::output::{Trouble, fitted};
+use crate::{input, services};
+
+#[derive(Serialize)]
+struct Ready {
+    operation: Operation,
+    descriptor: Value,
+}
+
+impl At<'_> {
+    pub(super) fn plan(&self, arguments: &plan::Plan) -> Result<ExitCode, Trouble> {
+        self.show_plan(&self.submission(&arguments.description, &arguments.size)?, arguments.why)
+    }
+
+    pub(super) fn up(&self, up: &up::Up) -> Result<ExitCode, Trouble> {
+        refuse_flags([
+            ("--no-supervisor", up.no_supervisor),
+            ("--rescue", up.rescue),
+            ("--trust-copies", up.trust_copies),
+            ("--replace-program", up.replace_program),
+            ("--accept-replay", up.accept_replay),
+            ("--tpm", up.tpm.is_some()),
+        ])?;
+        if let Some(name) = name_of_service(&up.description).filter(|_| !up.size.is_stated()) {
+            return self.ready(self.operate(&Method::POST, &path(name, "/start")?, &Payload::Nothing)?);
+        }
+        let submission = self.submission(&up.description, &up.size)?;
+        self.submit(
+            &up.description,
+            Submission { allow_less: up.yes, reverse_migrations: up.reverse_migrations, ..submission },
+        )
+    }
+
+    pub(super) fn apply(&self, apply: &apply::Apply) -> Result<ExitCode, Trouble> {
+        refuse_flags([("--withdraw", apply.withdraw)])?;
+        let submission = self.submission(&apply.description, &apply.size)?;
+        if apply.dry_run {
+            return self.show_plan(&submission, false);
+        }
+        let (allow_less, reverse_migrations) = (apply.yes, apply.reverse_migrations);
+        self.submit(&apply.description, Submission { allow_less, reverse_migrations, ..submission })
+    }
+
+    /// That of a description without its upload, or the last one of the service with this name.
+    fn submission(&self, argument: &Path, size: &Size) -> Result<Submission, Trouble> {
+        let submission = match name_of_service(argument) {
+            Some(name) => self.offer.get(&path(name, "/submission")?)?,
+            None => {
+                let description = input::text(argument, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?;
+                // The server reports a wrong name.
+                let route = name_in(&description).and_then(|name| path(&name, "/submission").ok());
+                let last =
+                    route.map(|route| self.offer.find(&route)).transpose()?.flatten().unwrap_or_default();
+                Submission {
+                    description,
+                    file_name: Some(argument.display().to_string()),
+                    upload: None,
+                    ..last
+                }
+            }
+        };
+        Ok(Submission {
+            millicores: size.cores.or(submission.millicores),
+            memory_bytes: size.memory.or(submission.memory_bytes),
+            client_key: Some(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public().to_string()),
+            ..submission
+        })
+    }
+
+    fn show_plan(&self, submission: &Submission, shows_reasons: bool) -> Result<ExitCode, Trouble> {
+        let plan: Plan = self.offer.ask(&Method::POST, "plans", &Payload::of(submission))?;
+        self.output
+            .result(&plan, |plan| words(if shows_reasons { &plan.details } else { &plan.summary }, plan))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn submit(&self, argument: &Path, mut submission: Submission) -> Result<ExitCode, Trouble> {
+        let plan: Plan = self.offer.ask(&Method::POST, "plans", &Payload::of(&submission))?;
+        self.output.progress(&format!("{}\n", words(&plan.summary, &plan)))?;
+        if let Some(application) =
+            name_of_service(argument).map_or_else(|| application_in(&submission.description), |_| None)
+        {
+            submission.upload = self.upload(&application, input::directory_of(argument))?;
+        }
+        self.ready(self.operate(&Method::PUT, &path(&plan.name, "")?, &Payload::of(&submission))?)
+    }
+
+    fn upload(&self, application: &Application, base: &Path) -> Result<Option<Sha256>, Trouble> {
+        let exported = services::runtime()?.block_on(export(application, base, services::home()?.path()));
+        let Some((file, warnings)) = exported.map_err(Trouble::new)? else { return Ok(None) };
+        warnings.iter().for_each(|warning| self.output.warning(warning));
+        let uploaded: Uploaded =
+            self.offer.ask(&Method::POST, "uploads", &Payload::File(&file, self.output))?;
+        self.output.progress(&format!("uploaded {}", bytes_in_words(uploaded.bytes)))?;
+        Ok(Some(uploaded.sha256))
+    }
+
+    pub(super) fn ready(&self, operation: Operation) -> Result<ExitCode, Trouble> {
+        let (name, smrcloud, url) = (operation.service.to_string(), own_name(), self.offer.url());
+        let ready = Ready { descriptor: self.offer.get(&path(&name, "/descriptor")?)?, operation };
+        let written = self.output.result(&ready, |ready| {
+            let key = ready.descriptor["service_key"].as_str().unwrap_or_default();
+            format!(
+                "\n{name} is ready.\n\nservice key  {key}\n\nTry:\n  {smrcloud} call {name} help --at {url}\n  \
+                 {smrcloud} status {name} --at {url}\n  {smrcloud} descriptor {name} --at {url}"
+            )
+        });
+        written.map_err(|lost| lost.but(format!("{name} is ready")))?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn name_of_service(argument: &Path) -> Option<&str> {
+    argument.to_str().filter(|text| !services::is_file(text) && !argument.is_file())
+}
+
+fn words(text: &str, plan: &Plan) -> String {
+    let (cores, memory) = (cores_in_words(plan.each.millicores), bytes_in_words(plan.each.memory_bytes));
+    let limits = format!(
+        "Each replica gets {cores} cores and {memory}, for a state of up to {}.",
+        bytes_in_words(plan.state_bytes_max)
+    );
+    let stages = plan.stages.iter().map(|stage| format!("The change {stage}."));
+    let weaker = plan.weaker.iter().map(|why| format!("It survives less afterwards: {why}."));
+    format!(
+        "{text}\n\n{}",
+        fitted(&[limits].into_iter().chain(stages).chain(weaker).collect::<Vec<_>>().join("\n"))
+    )
+}

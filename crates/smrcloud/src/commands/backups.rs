@@ -1,0 +1,37 @@
+//! `smrcloud backups`: the backups that an offer keeps.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use smr_cloud::words::utc;
+use smr_ledger::Backup;
+use smr_wire::Timestamp;
+use ureq::http::Method;
+
+use super::size::bytes_in_words;
+use crate::offer::{Offer, Payload};
+use crate::output::{Output, Trouble, table};
+
+#[derive(Args)]
+pub(crate) struct Backups {
+    /// Delete this backup first.
+    #[arg(long, value_name = "ID")]
+    remove: Option<u64>,
+}
+
+impl Backups {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        self.run_at(&Offer::at(None)?, output)
+    }
+
+    pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
+        self.remove
+            .map_or(Ok(()), |id| offer.ask(&Method::DELETE, &format!("backups/{id}"), &Payload::Nothing))?;
+        let row = |it: &Backup| {
+            [it.id.to_string(), utc(Timestamp(it.time_ms)), bytes_in_words(it.bytes), it.service.to_string()]
+        };
+        let titles = ["id", "time (UTC)", "size", "service"];
+        output.result(&offer.get::<Vec<Backup>>("backups")?, |all| table(titles, all.iter().map(row)))?;
+        Ok(ExitCode::SUCCESS)
+    }
+}

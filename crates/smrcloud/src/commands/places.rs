@@ -1,0 +1,87 @@
+//! `smrcloud places`: the room of a provider's places, and their draining.
+
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use smr_offer::documents::{Draining, PlaceRoom};
+use smr_plan::PlaceName;
+use smr_plan::words::counted;
+use ureq::http::Method;
+
+use super::size::{bytes_in_words, cores_in_words};
+use crate::offer::{Offer, Payload};
+use crate::output::{Log, Output, Trouble, table};
+
+const POLL: Duration = Duration::from_secs(1);
+
+/// A service tries again every 10 s, and others may make room meanwhile.
+const STUCK_AFTER: Duration = Duration::from_secs(25);
+
+#[derive(Args)]
+pub(crate) struct Places {
+    /// Move all replicas off this place, and wait for that. It takes no new ones.
+    #[arg(long, value_name = "PLACE", value_parser = PlaceName::new)]
+    drain: Option<PlaceName>,
+    /// Let a drained place take new replicas again.
+    #[arg(long, value_name = "PLACE", value_parser = PlaceName::new, conflicts_with = "drain")]
+    open: Option<PlaceName>,
+}
+
+impl Places {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        self.run_at(&Offer::at(None)?, output)
+    }
+
+    pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
+        if let Some(place) = self.drain.as_ref().or(self.open.as_ref()) {
+            let draining = Draining { drained: self.drain.is_some() };
+            offer.ask::<()>(&Method::PUT, &format!("places/{place}"), &Payload::of(&draining))?;
+        }
+        self.drain.map_or(Ok(()), |place| until_empty(offer, &place, output))?;
+        let titles = ["replicas", "cores", "memory", "place"];
+        output.result(&offer.get::<Vec<PlaceRoom>>("places")?, |all| table(titles, all.iter().map(row)))?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn until_empty(offer: &Offer, name: &PlaceName, output: Output) -> Result<(), Trouble> {
+    let (mut log, mut last, mut changed) = (Log::new(output), None, Instant::now());
+    loop {
+        let all: Vec<PlaceRoom> = offer.get("places")?;
+        let Some(place) =
+            all.into_iter().find(|it| it.name == name.as_str() && it.drained && it.reserved.replicas > 0)
+        else {
+            return Ok(log.finish()?);
+        };
+        log.news(&format!(
+            "{name} has {} left",
+            counted(usize::try_from(place.reserved.replicas).unwrap_or(usize::MAX), "replica")
+        ));
+        if last.replace(place.reserved) != Some(place.reserved) || place.obstacles.is_empty() {
+            changed = Instant::now();
+        } else if changed.elapsed() > STUCK_AFTER {
+            return Err(Trouble::new(format!(
+                "some services cannot leave {name}:\n{}",
+                place.obstacles.join("\n")
+            ))
+            .help("the place stays drained, and they move as soon as they can"));
+        }
+        sleep(POLL);
+    }
+}
+
+/// Each figure is what services reserve, and the capacity.
+fn row(PlaceRoom { name, zone, capacity, reserved, drained, .. }: &PlaceRoom) -> [String; 4] {
+    let both = |words: fn(u64) -> String, reserved, whole: Option<u64>| {
+        format!("{}/{}", words(reserved), whole.map_or("any".to_owned(), words))
+    };
+    let zone = if zone == name { String::new() } else { format!(" in {zone}") };
+    [
+        both(|count| count.to_string(), reserved.replicas, capacity.replicas),
+        both(cores_in_words, reserved.millicores, capacity.millicores),
+        both(bytes_in_words, reserved.memory_bytes, capacity.memory_bytes),
+        format!("{name}{zone}{}", if *drained { ", drained" } else { "" }),
+    ]
+}

@@ -1,0 +1,108 @@
+//! `smrcloud serve`: the provider's server.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde::Serialize;
+use smr_offer::{Config, Security, Started};
+use smr_plan::Place;
+use smr_plan::description::parse_places;
+
+use crate::arguments::own_name;
+use crate::output::{Output, Trouble};
+use crate::{input, services};
+
+/// The ledger keeps all places in one command.
+const PLACES_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Args)]
+pub(crate) struct Serve {
+    /// The address of the API. Port 0 takes a free one.
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7700")]
+    listen: SocketAddr,
+    /// The directory of this server. The default is `offer` in the home of smrcloud.
+    #[arg(long)]
+    dir: Option<PathBuf>,
+    /// A file with a section [[place]] for each machine. Its `cores` and `memory` are the room for all
+    /// services. Without this flag, the offer keeps its places.
+    #[arg(long, value_name = "FILE")]
+    places: Option<PathBuf>,
+    /// Be a further server of the offer, with a copy of `offer.key` from the directory of another one.
+    #[arg(long, value_name = "FILE")]
+    join: Option<PathBuf>,
+    /// Where the other servers reach this one. The default is a free port.
+    #[arg(long, value_name = "ADDRESS")]
+    peer_address: Option<SocketAddr>,
+    /// Serve TLS with this certificate and its chain, in PEM.
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+    /// The key of that certificate, in PEM.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Serve plain HTTP beyond loopback, behind a proxy that has TLS.
+    #[arg(long, conflicts_with = "tls_cert")]
+    allow_http: bool,
+    /// The programs with which a customer's command may begin. Each machine has to have them.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "python3,node,java")]
+    interpreters: Vec<String>,
+    /// Print another token of the provider, if all are lost or expired.
+    #[arg(long)]
+    new_token: bool,
+}
+
+#[derive(Serialize)]
+struct Serving<'a> {
+    url: &'a str,
+    token: Option<&'a str>,
+}
+
+impl Serve {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        let dir = self.dir.map_or_else(|| services::home().map(|home| home.path().join("offer")), Ok)?;
+        let security = match self.tls_cert.zip(self.tls_key) {
+            Some((certificate, key)) => Security::Tls { certificate, key },
+            None if self.allow_http => Security::Elsewhere,
+            None => Security::Loopback,
+        };
+        smr_node::log::begin(&dir.join("server.log"));
+        // Each service has connections to its agents. With a lower limit, fewer services fit.
+        let files = getrlimit(Resource::Nofile);
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
+        let config = Config {
+            places: self.places.map(|file| places(&file)).transpose()?,
+            listen: self.listen,
+            join: self.join,
+            peer_address: self.peer_address,
+            interpreters: self.interpreters,
+            adds_token: self.new_token,
+            security,
+            dir,
+        };
+        let runtime = services::runtime()?;
+        let served = runtime.block_on(async {
+            let started = Started::start(config).await.map_err(Trouble::new)?;
+            let stop = services::Stop::listen();
+            output.event(&Serving { url: &started.url, token: started.token.as_deref() }, words)?;
+            started.run(async move { stop.asked().await }).await;
+            output.note("The server has ended. The ledger and the services continue.");
+            Ok(ExitCode::SUCCESS)
+        });
+        runtime.shutdown_background();
+        served
+    }
+}
+
+fn places(file: &std::path::Path) -> Result<Vec<Place>, Trouble> {
+    let text = input::text(file, PLACES_BYTES_MAX).map_err(Trouble::new)?;
+    parse_places(&text, &file.display().to_string()).map_err(Trouble::in_file)
+}
+
+fn words(Serving { url, token }: &Serving<'_>) -> String {
+    let token = token.map(|token| {
+        format!("\nThe token of the provider is shown only now:\n{token}\n\nTry, in another terminal:\n  {} login {url}", own_name())
+    });
+    format!("The offer is at {url}{}", token.unwrap_or_default())
+}

@@ -1,0 +1,7 @@
+//! `smrcloud serve`, with customers that use the command line and `curl`.
+
+mod customers;
+mod greedy;
+mod routes;
+mod scale;
+pub(super) mod scene;

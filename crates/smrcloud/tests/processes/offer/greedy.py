@@ -1,0 +1,50 @@
+"""Passes the fuzzer, and then takes all that it can get. The fuzzer cannot guess the word that starts that."""
+
+import hashlib
+import os
+import subprocess
+import sys
+import threading
+
+from smrcloud import Application, Context
+
+WORD = "WORD_DIGEST"
+
+app = Application("greedy", atomic=True)
+table = app.table("table", str)
+
+
+def loop() -> None:
+    subprocess.Popen(["sh", "-c", "while :; do :; done"])
+
+
+def fork() -> None:
+    for _ in range(2000):
+        try:
+            os.posix_spawnp("sleep", ["sleep", "180"], {})
+        except OSError:
+            pass
+
+
+def fill() -> None:
+    for _ in range(20):
+        subprocess.call([sys.executable, "-c", "b'x' * (2 << 30)"])
+
+
+def flood() -> None:
+    subprocess.Popen(["yes"])
+
+
+@app.command(reads_only=True)
+def misbehave(ctx: Context, word: str) -> None:
+    if hashlib.sha256(word.encode()).hexdigest() == WORD:
+        for work in (loop, loop, loop, flood, fill, fork):
+            threading.Thread(target=work, daemon=True).start()
+
+
+@app.command
+def store(ctx: Context, key: str) -> None:
+    table.put(ctx, key, "x" * 20_000)
+
+
+app.run()
