@@ -20,7 +20,7 @@ pub use queries::{
     Account, Blobs, Find, FindBackup, FindOperation, ListAccounts, ListAudit, ListBackups, ListOperations,
     ListServices, ListTokens, ListUsage, Load, Summary,
 };
-pub use submit::{AddUpload, RemoveBackup, Submit};
+pub use submit::{AddUpload, CheckQuota, RemoveBackup, Submit};
 
 use crate::refusal::{Reason, Refusal};
 use crate::state::Ledger;
@@ -75,6 +75,7 @@ commands! {
     Store: Fenced<Store>,
     Report: Fenced<Report>,
     Finish: Fenced<Finish>,
+    CheckQuota: CheckQuota,
     Blobs: Blobs,
     Load: Load,
     Find: Find,

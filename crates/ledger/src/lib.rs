@@ -13,6 +13,7 @@
 mod audit;
 pub mod commands;
 mod customer;
+mod hour;
 mod operation;
 mod refusal;
 mod replicated;
@@ -26,13 +27,14 @@ mod values;
 
 pub use audit::AuditEntry;
 pub use customer::{Backup, Caller, Quota, Role, StoredBackup, Terms, Token};
+pub use hour::Interval;
 pub use operation::{Operation, Outcome, Phase, Rescue, Work};
 pub use refusal::{Reason, Refusal};
 pub use replicated::Replicated;
 pub use room::{Capacity, Footprint, Place, Room};
 pub use service::{Open, Plan, Promise, Release, Replica, Service, Spec, State, Status, Stored};
 pub use state::Ledger;
-pub use usage::{DAY_MS, DAYS_KEPT, Process, Reading, Usage};
+pub use usage::{DAY_MS, DAYS_KEPT, Meter, Process, Reading, Usage};
 pub use values::{Name, Sealed, Sha256};
 
 /// The name of the application, and of its service among those of the provider.

@@ -26,7 +26,7 @@ pub struct Service {
     /// Whether its creation has ended. Until then no client knows it, and it may be erased.
     pub is_created: bool,
     pub status: Option<Status>,
-    pub(crate) meter: Meter,
+    pub meter: Meter,
 }
 
 /// What a customer has handed in.
@@ -87,7 +87,7 @@ pub struct Release {
     pub rollback_to: Option<u32>,
 }
 
-/// The health of a service, as the leader saw it last. It looks every 10 s, and after each change.
+/// The health of a service at one moment.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Status {
     pub observed_ms: u64,
@@ -97,7 +97,15 @@ pub struct Status {
     pub protocol: String,
     /// Replicas that may fail at the same time.
     pub faults: u16,
+    /// Replicas that may still fail before the service stops.
+    pub tolerates: usize,
+    /// The events that it would survive now, one at a time, in the words of `survives` in a description.
+    pub survives: Vec<String>,
+    /// Whether all replicas run on one machine, which only stands for their places.
+    pub is_trial: bool,
     pub replicas: Vec<Replica>,
+    /// Pairs of replicas that answer, but do not reach each other.
+    pub broken_links: Vec<[u16; 2]>,
     pub promises: Vec<Promise>,
     /// At the last checkpoint.
     pub state_bytes: Option<u64>,
@@ -109,10 +117,13 @@ pub struct Status {
 pub struct Replica {
     pub id: u16,
     pub place: String,
+    pub zone: String,
     pub state: String,
     pub primary: bool,
     pub slot: Option<u64>,
     pub restarts: u32,
+    /// Since the start of its process.
+    pub uptime_ms: Option<u64>,
     pub trouble: Option<String>,
 }
 

@@ -280,3 +280,17 @@ fn the_longest_outcome_fits_into_a_command() {
     let outcome = Outcome { error, report, warnings: vec![text; 20], backup: None }.shortened();
     assert!(serde_json::to_vec(&outcome).unwrap().len() < 200 << 10);
 }
+
+#[test]
+fn a_rollback_withdraws_the_upload_of_the_submission() {
+    let mut world = World::new();
+    world.act("ann", AddUpload(digest(1), 5)).unwrap();
+    let plan =
+        Plan { spec: spec(Some(digest(1))), blueprint: Sealed(String::new()), footprint: footprint(&[]) };
+    let uploads = [(APPLY, Some(plan)), (Work::Rollback(None), None)].map(|(work, plan)| {
+        world.submit("ann", "s", work, plan).unwrap();
+        world.finish("ann", "s", false);
+        world.find("ann", "s").unwrap().spec.upload
+    });
+    assert_eq!(uploads, [Some(digest(1)), None]);
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::hour::{Hour, Interval};
 use crate::room::Room;
 
 pub const DAY_MS: u64 = 86_400_000;
@@ -31,6 +32,7 @@ pub struct Reading {
     pub log: String,
     pub commands: u64,
     pub state_bytes: u64,
+    pub latency_us: Option<u64>,
     /// By replica.
     pub processes: BTreeMap<u16, Process>,
 }
@@ -46,9 +48,11 @@ pub struct Process {
 
 /// What has been counted for a service. It is in the ledger, so a new leader counts nothing twice.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Meter {
+pub struct Meter {
     reserved_until_ms: Option<u64>,
     last: Reading,
+    read_ms: Option<u64>,
+    pub hour: Hour,
 }
 
 impl Usage {
@@ -88,8 +92,12 @@ impl Meter {
         }
     }
 
-    /// Counts what the counters have gained.
-    pub(crate) fn read(&mut self, reading: Reading, now_ms: u64, days: &mut Days) {
+    pub(crate) fn count(&mut self, reading: Reading, now_ms: u64, days: &mut Days) {
+        add(days, now_ms / DAY_MS, self.read(reading, now_ms));
+    }
+
+    /// Returns what the counters have gained.
+    pub fn read(&mut self, reading: Reading, now_ms: u64) -> Usage {
         let last = &mut self.last;
         if last.log != reading.log {
             (last.log, last.commands) = (reading.log, 0);
@@ -106,7 +114,17 @@ impl Meter {
                 (now.processor_us - before.processor_us, now.reads.saturating_sub(before.reads));
             used = used.and(Usage { used_core_us, commands, ..Usage::default() });
         }
-        add(days, now_ms / DAY_MS, used);
+        if let Some(from_ms) = self.read_ms.replace(now_ms).filter(|from_ms| *from_ms <= now_ms) {
+            let latency_us = reading.latency_us.filter(|_| used.commands > 0);
+            self.hour.add(Interval {
+                from_ms,
+                to_ms: now_ms,
+                commands: used.commands,
+                core_us: used.used_core_us,
+                latency_us,
+            });
+        }
+        used
     }
 }
 
@@ -134,7 +152,11 @@ mod tests {
         let readings = [("a", 10, 1, 50), ("a", 7, 1, 70), ("a", 12, 2, 90), ("a", 12, 2, 5), ("b", 3, 2, 5)];
         for (log, commands, pid, us) in readings {
             let processes = [(0, Process { pid, processor_us: us, reads: us * 100 })].into();
-            meter.read(Reading { log: log.into(), commands, state_bytes: commands, processes }, 0, &mut days);
+            meter.count(
+                Reading { log: log.into(), commands, state_bytes: commands, latency_us: None, processes },
+                0,
+                &mut days,
+            );
         }
         let Usage { commands, used_core_us, state_bytes, .. } = days[&0];
         assert_eq!((commands, used_core_us, state_bytes), (16_515, 165, 12));

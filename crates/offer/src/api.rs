@@ -1,11 +1,15 @@
 //! The HTTP API. One table has each route with its role, and the OpenAPI document follows from it.
 
 mod accounts;
+mod backend;
 mod call;
 mod input;
 pub(crate) mod listener;
+pub(crate) mod local;
 mod openapi;
 mod operations;
+mod pages;
+mod replicas;
 mod reply;
 mod route;
 mod router;
@@ -15,86 +19,106 @@ pub(crate) mod tokens;
 mod transfers;
 mod usage;
 
+use std::sync::Arc;
+
 use smr_ledger::Role::{Deploy, Own, Provider, View};
 
-use route::Route;
+use crate::server::Server;
+use listener::Listener;
+use route::{Route, routes};
+use router::Router;
 
-/// Lists routes: the method and path, the least role, the function, and a summary.
-macro_rules! routes {
-    ($($line:literal $role:ident $module:ident::$function:ident $summary:literal)+) => {
-        fn routes() -> Vec<Route> {
-            vec![$(Route::new($line, $role, stringify!($function), $summary, $module::$function)),+]
-        }
-    };
+pub(crate) async fn serve(listener: Listener, server: Arc<Server>) {
+    listener.serve(Router::new(server, all_routes())).await;
 }
 
-routes! {
-    "GET /v1/account" View accounts::get_account
-        "The token of the request, and the quota of its customer"
-    "POST /v1/uploads" Deploy transfers::upload
-        "Stores an application for an hour, or as long as a service has it"
-    "POST /v1/plans" Deploy submissions::plan
-        "Plans a service or its change, with predictions, and changes nothing"
-    "GET /v1/services" View services::list_services
-        "The services of the customer"
-    "GET /v1/services/{service}" View services::get_service
-        "The status and the releases of a service"
-    "PUT /v1/services/{service}" Deploy submissions::apply
-        "Creates a service, changes it, or releases a program"
-    "DELETE /v1/services/{service}" Own operations::remove
-        "Deletes a service with its state and its keys"
-    "GET /v1/services/{service}/submission" Deploy submissions::get_submission
-        "The submission that was last applied, as it was written"
-    "GET /v1/services/{service}/descriptor" View services::get_descriptor
-        "The service key and the endpoints, for clients"
-    "GET /v1/services/{service}/logs" Deploy services::get_logs
-        "The last lines in the logs of the replicas"
-    "POST /v1/services/{service}/rollback" Deploy operations::roll_back
-        "Returns to an earlier release, and keeps the state"
-    "POST /v1/services/{service}/replace" Deploy operations::replace
-        "Replaces these replicas by new ones"
-    "POST /v1/services/{service}/rejuvenate" Deploy operations::rejuvenate
-        "Replaces all replicas in turn"
-    "POST /v1/services/{service}/start" Deploy operations::start
-        "Continues a stopped service"
-    "POST /v1/services/{service}/stop" Own operations::stop
-        "Stops a service, which keeps its state and its room"
-    "POST /v1/services/{service}/backup" Own operations::back_up
-        "Takes a backup, without keys"
-    "POST /v1/services/{service}/restore" Own operations::restore
-        "Creates a service from a backup, with a new service key"
-    "POST /v1/services/{service}/rescue" Own operations::rescue
-        "Examines a stopped service that has lost too many replicas, or continues it"
-    "GET /v1/operations" View operations::list_operations
-        "The last operations, without their progress"
-    "GET /v1/operations/{operation}" View operations::get_operation
-        "The progress and the outcome of an operation"
-    "GET /v1/backups" Own transfers::list_backups
-        "The backups of the customer"
-    "GET /v1/backups/{backup}" Own transfers::download_backup
-        "The file of a backup, which `smrcloud restore` takes anywhere"
-    "DELETE /v1/backups/{backup}" Own transfers::remove_backup
-        "Deletes a backup"
-    "GET /v1/tokens" Own tokens::list_tokens
-        "The tokens of a customer, without their secrets"
-    "POST /v1/tokens" Own tokens::add_token
-        "Makes a token"
-    "DELETE /v1/tokens/{token}" Own tokens::revoke_token
-        "Revokes a token"
-    "GET /v1/audit" Own accounts::get_audit
-        "The audit log of a customer"
-    "GET /v1/usage" View usage::get_usage
-        "The usage of each service and customer; the provider sees all"
-    "GET /v1/usage.csv" View usage::get_usage_csv
-        "The same as CSV; a row without a service is the sum of its customer"
-    "GET /v1/customers" Provider accounts::list_customers
-        "All customers, with their quotas"
-    "PUT /v1/customers/{customer}" Provider accounts::set_customer
-        "Adds a customer, or changes its quota"
-    "DELETE /v1/customers/{customer}" Provider accounts::remove_customer
-        "Removes a customer without services, with its tokens, usage and audit log"
-    "GET /v1/places" Provider accounts::list_places
-        "The room of each place"
-    "PUT /v1/places/{place}" Provider accounts::drain_place
-        "Drains a place, or opens it again"
+fn all_routes() -> Vec<Route<Server>> {
+    routes! {
+        "GET /v1/account" View accounts::get_account
+            "The token of the request, and the quota of its customer"
+        "POST /v1/uploads" Deploy transfers::upload
+            "Stores an application for an hour, or as long as a service has it"
+        "POST /v1/plans" Deploy submissions::plan
+            "Plans a service or its change, with predictions, and changes nothing"
+        "GET /v1/services" View services::list_services
+            "The services of the customer"
+        "GET /v1/services/{service}" View services::get_service
+            "The status and the releases of a service"
+        "PUT /v1/services/{service}" Deploy submissions::apply
+            "Creates a service, changes it, or releases a program"
+        "DELETE /v1/services/{service}" Own operations::remove
+            "Deletes a service with its state and its keys"
+        "GET /v1/services/{service}/submission" Deploy submissions::get_submission
+            "The submission that was last applied, as it was written"
+        "GET /v1/services/{service}/descriptor" View services::get_descriptor
+            "The service key and the endpoints, for clients"
+        "GET /v1/services/{service}/logs" Deploy replicas::get_logs
+            "The last lines in the logs of the replicas"
+        "GET /v1/services/{service}/data" Own replicas::get_data
+            "The containers and timers of a service, or the entries of a container"
+        "POST /v1/services/{service}/call" Deploy replicas::call
+            "Sends a command as the client of trial calls, and returns the answer with its proof"
+        "POST /v1/services/{service}/rollback" Deploy operations::roll_back
+            "Returns to an earlier release, and keeps the state"
+        "POST /v1/services/{service}/replace" Deploy operations::replace
+            "Replaces these replicas by new ones"
+        "POST /v1/services/{service}/rejuvenate" Deploy operations::rejuvenate
+            "Replaces all replicas in turn"
+        "POST /v1/services/{service}/start" Deploy operations::start
+            "Continues a stopped service"
+        "POST /v1/services/{service}/stop" Own operations::stop
+            "Stops a service, which keeps its state and its room"
+        "POST /v1/services/{service}/backup" Own operations::back_up
+            "Takes a backup, without keys"
+        "POST /v1/services/{service}/restore" Own operations::restore
+            "Creates a service from a backup, with a new service key"
+        "POST /v1/services/{service}/rescue" Own operations::rescue
+            "Examines a stopped service that has lost too many replicas, or continues it"
+        "GET /v1/operations" View operations::list_operations
+            "The last operations, without their progress"
+        "GET /v1/operations/{operation}" View operations::get_operation
+            "The progress and the outcome of an operation"
+        "GET /v1/backups" Own transfers::list_backups
+            "The backups of the customer"
+        "GET /v1/backups/{backup}" Own transfers::download_backup
+            "The file of a backup, which `smrcloud restore` takes anywhere"
+        "DELETE /v1/backups/{backup}" Own transfers::remove_backup
+            "Deletes a backup"
+        "GET /v1/tokens" Own tokens::list_tokens
+            "The tokens of a customer, without their secrets"
+        "POST /v1/tokens" Own tokens::add_token
+            "Makes a token"
+        "DELETE /v1/tokens/{token}" Own tokens::revoke_token
+            "Revokes a token"
+        "GET /v1/audit" Own accounts::get_audit
+            "The audit log of a customer"
+        "GET /v1/usage" View usage::get_usage
+            "The usage of each service and customer; the provider sees all"
+        "GET /v1/usage.csv" View usage::get_usage_csv
+            "The same as CSV; a row without a service is the sum of its customer"
+        "GET /v1/customers" Provider accounts::list_customers
+            "All customers, with their quotas"
+        "PUT /v1/customers/{customer}" Provider accounts::set_customer
+            "Adds a customer, or changes its quota"
+        "DELETE /v1/customers/{customer}" Provider accounts::remove_customer
+            "Removes a customer without services, with its tokens, usage and audit log"
+        "GET /v1/places" Provider accounts::list_places
+            "The room of each place"
+        "PUT /v1/places/{place}" Provider accounts::drain_place
+            "Drains a place, or opens it again"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// The types of the console are generated from that file. `RECORD=1` writes it.
+    #[test]
+    fn the_manual_has_the_current_document() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/offer/openapi.json");
+        let document = format!("{:#}\n", super::openapi::document(&super::all_routes()));
+        if std::env::var_os("RECORD").is_some() {
+            std::fs::write(path, &document).unwrap();
+        }
+        assert!(std::fs::read_to_string(path).unwrap() == document, "{path} is outdated; RECORD=1 writes it");
+    }
 }

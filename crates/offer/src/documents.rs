@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_ledger::commands::{Account, Summary};
-use smr_ledger::{Capacity, Name, Reason, Release, Role, Room, Sha256, Status, Token};
+use smr_ledger::{Capacity, Interval, Name, Reason, Release, Role, Room, Sha256, Status, Token};
 
 pub const MILLICORES: std::ops::RangeInclusive<u64> = 100..=1_024_000;
 
@@ -71,9 +71,90 @@ pub struct Plan {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Details {
     pub service: Summary,
+    /// Up to 10 s old, unless the query has `now`.
     pub status: Option<Status>,
     /// The current one first.
     pub releases: Vec<Release>,
+    /// The last hour, the earliest interval first.
+    pub hour: Vec<Interval>,
+    /// With `now`: the commands since the start of the replica that has run longest.
+    pub verbs: Vec<Verb>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DetailsQuery {
+    /// Asks the replicas, which takes up to a few seconds while one of them hangs.
+    pub now: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Verb {
+    pub verb: String,
+    pub count: u64,
+    pub refusals: u64,
+    pub faults: u64,
+    /// From the start of each command to its end, without consensus.
+    pub total_us: u64,
+    /// Bounds of a histogram. There is none above 5 s.
+    pub median_within_us: Option<u64>,
+    pub p99_within_us: Option<u64>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DataQuery {
+    /// Lists the entries of this container. Without it, the reply has the containers and the timers.
+    pub container: Option<String>,
+    /// Only keys, or names of timers, that begin with this.
+    pub prefix: Option<String>,
+}
+
+/// A part of a certified state.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Data {
+    /// The last one in the state.
+    pub slot: u64,
+    /// An application with a snapshot of its own has none.
+    pub containers: Vec<Container>,
+    /// The first 100 entries or timers, with texts of at most 2,000 characters. Other bytes are in hex, after
+    /// `0x`.
+    pub entries: Vec<Entry>,
+    /// The number of all that match.
+    pub total: u64,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Container {
+    pub name: String,
+    pub entries: u64,
+    pub bytes: u64,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Entry {
+    /// For a timer: its name.
+    pub key: String,
+    /// For a timer: its command.
+    pub value: String,
+    pub due_ms: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TrialCall {
+    pub command: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct TrialAnswer {
+    /// Bytes that are no UTF-8 are replaced. The proof has the exact ones.
+    pub reply: String,
+    pub slot: u64,
+    pub took_us: u64,
+    /// As `smrcloud call --proof` writes it. It is a text, because it has integers of 64 bits. A service that
+    /// survives only crashes gives none, unless it has `certified_replies`.
+    pub proof: Option<String>,
 }
 
 /// All that a client needs in order to call a service and verify its answers.
@@ -145,11 +226,18 @@ pub struct LogLine {
     pub line: String,
 }
 
-/// The token of the request, and its customer.
+/// The token of the request, its customer, and what the server offers.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Identity {
     pub token: Token,
-    pub customer: Account,
+    /// `smrcloud console` has none, and changes nothing.
+    pub customer: Option<Account>,
+    /// The public key of the client that makes trial calls. A service has to list it in `[access]`.
+    pub trial_key: String,
+    /// The programs with which a command may begin.
+    pub interpreters: Vec<String>,
+    /// Those of them that bring packages of the provider, as a rule the SDK.
+    pub with_packages: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

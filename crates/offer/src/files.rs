@@ -6,15 +6,15 @@ use std::path::PathBuf;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use smr_cloud::{DeployError, Record, RecordStore, ServiceDir, releases};
-use smr_ledger::{Name, Release, Service, Sha256, Stored};
+use smr_ledger::{Name, Service, Sha256, Stored};
 use smr_node::files::{self, FileError, Secrecy};
-use smr_plan::{Application, Commands, ServiceName};
+use smr_plan::ServiceName;
 
 use crate::key::Key;
 use crate::ledger::sha256;
 use crate::planning::footprint;
+use crate::views;
 
 /// With these and the record, another machine administers the service.
 const NAMES: [&str; 6] = [
@@ -71,20 +71,13 @@ impl Files {
     /// What the ledger stores of a service that its customer knows as `name`.
     pub(crate) fn stored(&self, dir: &ServiceDir, name: &Name, key: &Key) -> Result<Stored, DeployError> {
         let (record, listed) = (&self.record, releases::list(dir, &self.record)?);
-        let release = |it: &releases::Listed| Release {
-            number: it.number,
-            time_ms: it.time.0,
-            digest: it.digest.to_string(),
-            runs: it.runs,
-            rollback_to: it.rollback_to,
-        };
         Ok(Stored {
             files: key.seal(self),
             programs: listed.iter().flat_map(|release| &release.programs).copied().map(sha256).collect(),
             footprint: footprint(&record.blueprint).covering(&footprint(record.wanted_blueprint())),
             is_stopped: record.stopped,
-            descriptor: descriptor(record, name),
-            releases: listed.iter().map(release).collect(),
+            descriptor: views::descriptor(record, name),
+            releases: listed.iter().map(views::release).collect(),
         })
     }
 }
@@ -104,17 +97,4 @@ pub(crate) fn id_in(name: &ServiceName) -> Option<u64> {
 
 pub(crate) fn program(dir: &ServiceDir, name: &Sha256) -> PathBuf {
     dir.path().join("programs").join(name.to_string())
-}
-
-/// As `smrcloud descriptor --full` prints it, without the variables of the application.
-fn descriptor(record: &Record, name: &Name) -> Option<serde_json::Value> {
-    let mut descriptor = json!(record.descriptor.as_ref()?);
-    descriptor["name"] = json!(name);
-    descriptor["command_bytes_max"] = json!(record.blueprint.command_bytes_max());
-    descriptor["application"] = json!(match record.blueprint.application.clone() {
-        Application::Command(commands) =>
-            Application::Command(Commands { env: Default::default(), ..commands }),
-        application => application,
-    });
-    Some(descriptor)
 }

@@ -10,7 +10,7 @@ use ring::hkdf::{HKDF_SHA256, Salt};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey};
-use smr_ledger::{Reason, Refusal, Sealed};
+use smr_ledger::{Name, Reason, Refusal, Sealed};
 use smr_node::files::{self, FileError, Secrecy};
 use smr_transport::tls::{ChannelKey, system_seed};
 use smr_wire::Descriptor;
@@ -57,6 +57,11 @@ impl Key {
     /// The only client that the ledger lets in.
     pub(crate) fn client(&self) -> IdentityKey {
         IdentityKey::from_seed(&self.derived("client"))
+    }
+
+    /// The client that makes the trial calls of a customer, at those of its services that list it.
+    pub(crate) fn trial_client(&self, customer: &Name) -> IdentityKey {
+        IdentityKey::from_seed(&self.derived(&format!("trial/{customer}")))
     }
 
     /// By which servers recognise each other.

@@ -1,4 +1,4 @@
-//! The provider's side of the offer: `smrcloud serve`.
+//! The provider's side of the offer: `smrcloud serve`. `smrcloud console` uses some of its routes.
 //!
 //! ```text
 //!   customer --HTTP--> api (any server) --> the ledger, a replicated service
@@ -27,6 +27,8 @@ mod server;
 mod start;
 mod term;
 mod upkeep;
+mod views;
 
 pub use api::listener::Security;
+pub use api::local::Console;
 pub use start::{Config, StartError, Started};

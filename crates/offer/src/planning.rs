@@ -99,8 +99,9 @@ pub(crate) fn plan(
         let needed = unlimited.prediction.map(|prediction| Millicores::from_cores(prediction.cores).0);
         each.millicores = u64::from(needed.unwrap_or(0)).next_multiple_of(100).max(MILLICORES);
     }
-    if description.clients.is_none() && existing.is_none() {
-        description.clients = Some(Clients::Listed(wanted.client.into_iter().collect()));
+    if description.clients.is_none() {
+        let first = || Some(Clients::Listed(wanted.client.into_iter().collect()));
+        description.clients = existing.map_or_else(first, |blueprint| blueprint.clients.clone());
     }
     let mut planned = place(wanted, &description, each, before, places)?;
     match &mut planned.blueprint.application {
@@ -235,6 +236,7 @@ fn place(
     };
     if let Some(Ok((mut blueprint, description))) = attempt(candidates(places, each, before)) {
         let prediction = smr_plan::predict(&description, &facts, &blueprint);
+        let prediction = prediction.map(|prediction| Prediction { machines_to_rent: None, ..prediction });
         blueprint.places.retain(|place| blueprint.spread.contains(&place.name));
         blueprint.places.iter_mut().for_each(|place| place.replicas_max = None);
         blueprint.places.sort_by(|one, other| one.name.cmp(&other.name));
@@ -244,7 +246,14 @@ fn place(
     let unlimited = places.iter().filter_map(|place| sized(place, each, None)).take(PLACES_MAX).collect();
     match attempt(unlimited) {
         Some(Err::<_, smr_plan::Refusal>(refusal)) => {
-            Err(Problems::from(refusal.problem(wanted.file_name, wanted.description)).into())
+            let mut problem = refusal.problem(wanted.file_name, wanted.description);
+            if let Some(at) = problem.message.find(". For a trial") {
+                problem.message.truncate(at);
+            }
+            if let Some(at) = ["Or rent ", "Or add "].iter().find_map(|advice| problem.help.find(advice)) {
+                problem.help.replace_range(at.., "Or ask the provider for more places.");
+            }
+            Err(Problems::from(problem).into())
         }
         _ => Err(Reason::NoRoom.because("the provider's places have no room for these replicas now").into()),
     }
@@ -356,6 +365,23 @@ mod tests {
             );
             assert_eq!((footprint(&blueprint).state_bytes, blueprint.rights()), (64 * MIB, Some([].into())));
         }
+    }
+
+    #[test]
+    fn a_change_keeps_the_clients_and_a_refusal_advises_no_place() {
+        let (places, wish) = (places(&[("a", 0)]), text("faults = 0"));
+        let first = plan(&Wanted { client: Some(PublicKey([1; 32])), ..wanted(&wish) }, None, &places)
+            .unwrap()
+            .blueprint;
+        assert_eq!(plan(&wanted(&wish), Some(&first), &places).unwrap().blueprint.clients, first.clients);
+        let help = &plan(&wanted(&text("survives = [\"zone\"]")), None, &places)
+            .err()
+            .unwrap()
+            .problems
+            .unwrap()
+            .problems[0]
+            .help;
+        assert!(help.starts_with("The nearest") && help.ends_with("more places."), "{help}");
     }
 
     #[test]

@@ -25,7 +25,7 @@ use crate::leadership::Leadership;
 use crate::ledger::Ledger;
 use crate::peers::Peers;
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server};
-use crate::{planning, upkeep};
+use crate::{api, planning, upkeep};
 
 const TOKEN_VALID_MS: u64 = 365 * DAY_MS;
 
@@ -73,7 +73,7 @@ impl Started {
 
     /// Serves until `stop`. The services and the ledger run on without it.
     pub async fn run(self, stop: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.listener.serve(self.server.clone()));
+        tokio::spawn(api::serve(self.listener, self.server.clone()));
         tokio::select! {
             _ = tokio::spawn(self.leadership.run(stop)) => {}
             () = upkeep::run(&self.server) => {}

@@ -17,6 +17,7 @@ mod change_words;
 pub(crate) mod command_line;
 mod command_times;
 mod completion;
+mod console;
 mod core_use;
 mod customers;
 mod deployment_words;
@@ -106,6 +107,11 @@ verbs! {
         Call: call;
         /// Show the replicas of a service, or list all services.
         Status: status;
+        /// Show the services in a browser.
+        ///
+        /// It listens on loopback, and prints an address with a token. `serve` has the same pages for an
+        /// offer.
+        Console: console;
         /// Print the logs of a service's replicas, in the order of time.
         Logs: logs;
         /// Show the containers, entries, timers and waiting commands.

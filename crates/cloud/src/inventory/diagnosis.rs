@@ -8,7 +8,7 @@ use smr_crypto::PublicKey;
 use smr_crypto::threshold::ServiceKey;
 use smr_node::{NodeStatus, ProgramFault};
 use smr_plan::words::counted;
-use smr_plan::{Blueprint, FaultModel, ServiceName};
+use smr_plan::{Blueprint, FaultModel, Hazard, ServiceName};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::{BrokenLinks, Link};
@@ -222,6 +222,11 @@ impl Diagnosis {
     /// Whether no replica can be asked from here, so that the fault may lie with this machine.
     pub(crate) fn is_blind(&self) -> bool {
         self.verdict == Verdict::Unknown && statuses(&self.replicas).next().is_none()
+    }
+
+    /// Whether the service would continue after `hazard`, with the replicas on which it can rely now.
+    pub fn survives(&self, blueprint: &Blueprint, hazard: Hazard) -> bool {
+        blueprint.survives(hazard, &self.absent.iter().map(|replica| replica.index()).collect())
     }
 
     pub(crate) fn decided(&self) -> Option<Slot> {

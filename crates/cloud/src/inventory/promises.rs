@@ -131,8 +131,7 @@ impl Evidence<'_> {
             return Finding::unmeasured("the service is stopped, or out of reach from here");
         }
         let blueprint = &self.record.blueprint;
-        let down = self.diagnosis.absent.iter().map(|replica| replica.index()).collect();
-        let survives = blueprint.survives(hazard, &down);
+        let survives = self.diagnosis.survives(blueprint, hazard);
         let note = match (self.diagnosis.absent.is_empty(), blueprint.is_trial()) {
             (false, _) => "one more such event, now that replicas are missing",
             (true, true) => "a trial: all replicas fail with this machine",

@@ -1,11 +1,11 @@
-//! What a service has used: commands, bytes of state and processor time.
+//! What a service has used: commands, bytes of state and processor time; and how fast it answers.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use smr_wire::ReplicaId;
 
-use super::diagnosis::Diagnosis;
+use super::diagnosis::{Diagnosis, statuses};
 use super::replica_health::ReplicaHealth;
 use super::reports::Reports;
 use crate::provider::Provider;
@@ -18,6 +18,8 @@ pub struct Usage {
     pub commands: Option<u64>,
     /// At the last checkpoint.
     pub state_bytes: Option<u64>,
+    /// The median from a request to its reply, at the slowest contact that has had recent requests.
+    pub latency_us: Option<u64>,
     /// Of the replicas that answer.
     pub processes: Vec<ProcessUse>,
 }
@@ -50,6 +52,9 @@ impl Usage {
         Usage {
             commands: reports.reached(|status| status.admitted_commands),
             state_bytes: reports.reached(|status| status.state_bytes).flatten(),
+            latency_us: statuses(&diagnosis.replicas)
+                .filter_map(|status| status.commands.answer_median_us)
+                .max(),
             processes: processes.into_iter().flatten().collect(),
         }
     }

@@ -27,7 +27,7 @@ use super::manifest::{CommandLine, Runtime};
 use super::rootfs::tree::Tree;
 use super::sources::{OWN_DIR, PACKAGES, Sources};
 use super::spool::Spool;
-use super::{Draft, PackError, Packer, image};
+use super::{Draft, PackError, Packer, image, python};
 
 const START_FILE: &str = ".smrcloud/start.json";
 const START_BYTES_MAX: usize = 1 << 20;
@@ -108,11 +108,15 @@ pub fn unpack(archive: impl Read, dir: &Path) -> Result<(), PackError> {
     unpacked().map_err(|error| refused(format!("{error}; a folder is a tar archive, plain or with gzip")))
 }
 
-/// The confined pack of a folder that was [unpacked](unpack) into `base`. It has no other file.
+/// The confined pack of a folder that was [unpacked](unpack) into `base`. It has no other file, but
+/// for the packages of an offered virtual environment if the folder was not uploaded by the command line.
 pub(crate) fn draft(base: &Path, commands: &Commands, interpreters: &[String]) -> Result<Draft, PackError> {
     let base = real(base)?;
     let start = read_json(&base.join(START_FILE), START_BYTES_MAX);
-    let start = start.map_err(|_| refused(format!("{START_FILE} is damaged")))?.unwrap_or_else(|| {
+    let start: Option<Start> = start.map_err(|_| refused(format!("{START_FILE} is damaged")))?;
+    let lent = offered(&commands.builds[0][0], interpreters)
+        .filter(|_| start.is_none() && !base.join(PACKAGES).exists());
+    let start = start.unwrap_or_else(|| {
         let (program, arguments) = commands.builds[0].split_first().expect("a command names a program");
         Start { program: program.clone(), arguments: arguments.to_vec(), class_path: None, runtime: None }
     });
@@ -121,7 +125,7 @@ pub(crate) fn draft(base: &Path, commands: &Commands, interpreters: &[String]) -
         packages.add(Path::new(""), &real(&base.join(PACKAGES))?, Origin::Installed)?;
         packages.finish()?;
     }
-    Sources {
+    let mut sources = Sources {
         line: start.line(commands, interpreters)?,
         files: [PathBuf::new()].into(),
         imported: [].into(),
@@ -129,8 +133,21 @@ pub(crate) fn draft(base: &Path, commands: &Commands, interpreters: &[String]) -
         warnings: Vec::new(),
         packages,
         base,
+    };
+    if let Some(python) = lent.map(Path::new).filter(|path| has_packages(path)) {
+        python::add(&mut sources, &python::environment_of(python).unwrap_or_default(), python)?;
     }
-    .into_draft()
+    sources.into_draft()
+}
+
+/// Whether the provider offers this interpreter with the packages of its virtual environment.
+pub fn has_packages(interpreter: &Path) -> bool {
+    interpreter.is_absolute() && python::environment_of(interpreter).is_some()
+}
+
+/// The name by which customers start an interpreter that the provider has given as a name or a path.
+pub fn name_of(interpreter: &str) -> &str {
+    interpreter.rsplit('/').next().unwrap_or(interpreter)
 }
 
 impl Start {
@@ -182,13 +199,18 @@ impl Start {
     }
 }
 
-/// The real path of an offered interpreter. So a virtual environment of the provider adds no packages.
-fn interpreter(name: &str, offered: &[String]) -> Result<PathBuf, PackError> {
+fn offered<'a>(name: &str, interpreters: &'a [String]) -> Option<&'a str> {
+    interpreters.iter().map(String::as_str).find(|it| name_of(it) == name)
+}
+
+/// The real path of an offered interpreter. So a virtual environment in the provider's `PATH` adds no
+/// packages.
+fn interpreter(name: &str, interpreters: &[String]) -> Result<PathBuf, PackError> {
     let search = std::env::var_os("PATH").unwrap_or_default();
     let installed = |name: &str| find(name, &search)?.canonicalize().ok();
-    offered.iter().find(|it| *it == name).and_then(|name| installed(name)).ok_or_else(|| {
+    offered(name, interpreters).and_then(installed).ok_or_else(|| {
         let offered: Vec<&str> =
-            offered.iter().map(String::as_str).filter(|it| installed(it).is_some()).collect();
+            interpreters.iter().filter(|it| installed(it).is_some()).map(|it| name_of(it)).collect();
         let begins =
             alternatives(&[&offered[..], &["an executable of the folder as in \"./name\""]].concat());
         refused(format!(

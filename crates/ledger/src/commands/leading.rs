@@ -158,7 +158,11 @@ impl Write for Report {
         if let Some((reading, service)) = reading.zip(ledger.services.get_mut(&id))
             && let Some(customer) = ledger.customers.get_mut(&service.customer)
         {
-            service.meter.read(reading, observed_ms, customer.usage.entry(service.name.clone()).or_default());
+            service.meter.count(
+                reading,
+                observed_ms,
+                customer.usage.entry(service.name.clone()).or_default(),
+            );
         }
         Ok(())
     }
@@ -169,6 +173,10 @@ impl Write for Finish {
         let (Finish { service: id, operation: ended, mut outcome, is_gone }, now_ms) = (self, ledger.now_ms);
         let service = accrued(ledger, id)?;
         let Some(open) = service.open.take_if(|open| open.operation == ended) else { return Ok(()) };
+        if outcome.error.is_none() && matches!(open.work, Work::Rollback(_)) {
+            // A later change without an upload would release the withdrawn program again.
+            service.spec.upload = None;
+        }
         if outcome.error.is_none()
             && let (Work::Apply { .. } | Work::Restore(_), Some(plan)) = (open.work, open.plan)
         {

@@ -14,7 +14,7 @@ use crate::customer::{Backup, Caller, Quota, StoredBackup, Token};
 use crate::operation::Operation;
 use crate::refusal::{Reason, Refusal};
 use crate::room::Room;
-use crate::service::{Service, State};
+use crate::service::{Service, State, Status};
 use crate::state::Ledger;
 use crate::usage::Usage;
 use crate::values::{Name, Sha256, shortened};
@@ -69,15 +69,25 @@ pub struct Account {
 impl Summary {
     #[must_use]
     pub fn of(service: &Service) -> Summary {
-        let status = service.status.as_ref();
         Summary {
-            name: service.name.clone(),
             version: service.version,
-            state: service.state(),
-            verdict: status.map(|status| status.verdict.clone()),
-            summary: status.map(|status| shortened(status.summary.clone(), SUMMARY_BYTES_MAX)),
             operation: service.open.as_ref().map(|open| open.operation),
             reserved: service.reserved().total(),
+            ..Summary::new(service.name.clone(), service.state(), service.status.as_ref())
+        }
+    }
+
+    /// Without the facts that only a ledger has.
+    #[must_use]
+    pub fn new(name: Name, state: State, status: Option<&Status>) -> Summary {
+        Summary {
+            name,
+            version: 0,
+            state,
+            verdict: status.map(|status| status.verdict.clone()),
+            summary: status.map(|status| shortened(status.summary.clone(), SUMMARY_BYTES_MAX)),
+            operation: None,
+            reserved: Room::default(),
         }
     }
 }

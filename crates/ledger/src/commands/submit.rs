@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Action;
-use crate::customer::{BACKUPS_KEPT, Caller, Customer, Quota};
+use super::{Action, Command};
+use crate::customer::{BACKUPS_KEPT, Caller, Customer};
 use crate::operation::{Operation, Phase, Work};
 use crate::refusal::{Reason, Refusal};
 use crate::room::{Footprint, Room};
@@ -46,6 +46,20 @@ pub struct AddUpload(pub Sha256, pub u64);
 
 #[derive(Serialize, Deserialize)]
 pub struct RemoveBackup(pub u64);
+
+/// Whether the quota of a customer allows this footprint for its service of this name.
+#[derive(Serialize, Deserialize)]
+pub struct CheckQuota(pub Name, pub Name, pub Footprint);
+
+impl Command for CheckQuota {
+    type Reply = ();
+
+    fn apply(self, ledger: &mut Ledger) -> Result<(), Refusal> {
+        let CheckQuota(customer, name, footprint) = self;
+        ledger.customer(&customer)?;
+        check_quota(ledger, &customer, ledger.find(&customer, &name), &footprint)
+    }
+}
 
 impl Action for Submit {
     type Reply = Operation;
@@ -133,7 +147,7 @@ impl Submit {
         }
         let (id, before) = (known.map(|it| it.id), known.map(Service::reserved).unwrap_or_default());
         if !matches!(self.work, Work::Move | Work::Rescue(_)) {
-            check_quota(own.terms.quota, ledger.used_quota(customer, id), known.map(|_| &before), footprint)?;
+            check_quota(ledger, customer, known, footprint)?;
         }
         check_room(ledger, &ledger.taken(id), &before, footprint)
     }
@@ -179,24 +193,29 @@ fn check_backups(own: &Customer) -> Result<(), Refusal> {
 
 /// A service that is beyond a lowered quota may still be changed, as long as it does not grow.
 fn check_quota(
-    quota: Quota,
-    others: Quota,
-    before: Option<&Footprint>,
+    ledger: &Ledger,
+    customer: &Name,
+    known: Option<&Service>,
     after: &Footprint,
 ) -> Result<(), Refusal> {
+    let (quota, others) =
+        (ledger.customers[customer].terms.quota, ledger.used_quota(customer, known.map(|it| it.id)));
     let figures = |footprint: &Footprint| {
         let Room { millicores, memory_bytes, .. } = footprint.total();
         [1, millicores, memory_bytes, footprint.state_bytes]
     };
     let parts = [
-        ("services", quota.services, others.services),
-        ("millicores", quota.millicores, others.millicores),
-        ("bytes of memory", quota.memory_bytes, others.memory_bytes),
-        ("bytes of state", quota.state_bytes, others.state_bytes),
+        ("services", 1, quota.services, others.services),
+        ("cores", 1000, quota.millicores, others.millicores),
+        ("MiB of memory", 1 << 20, quota.memory_bytes, others.memory_bytes),
+        ("MiB of state", 1 << 20, quota.state_bytes, others.state_bytes),
     ];
-    let changes = before.map(figures).unwrap_or_default().into_iter().zip(figures(after));
-    for ((what, quota, others), (before, after)) in parts.into_iter().zip(changes) {
+    let changes =
+        known.map(|service| figures(&service.reserved())).unwrap_or_default().into_iter().zip(figures(after));
+    for ((what, unit, quota, others), (before, after)) in parts.into_iter().zip(changes) {
         if after > before && others.saturating_add(after) > quota {
+            let [quota, others, after] =
+                [quota, others, after].map(|it| (it as f64 * 1000.0 / f64::from(unit)).round() / 1000.0);
             return Err(Reason::OverQuota.because(format!(
                 "the quota is {quota} {what}; other services have {others}, and this one needs {after}"
             )));

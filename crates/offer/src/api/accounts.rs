@@ -1,5 +1,8 @@
 //! The routes about customers, their audit logs, and the provider's places.
 
+use std::path::Path;
+
+use smr_cloud::pack::upload;
 use smr_ledger::commands::{
     Account, Drain, ListAccounts, ListAudit, ListPlaces, PlaceUse, RemoveCustomer, SetCustomer,
 };
@@ -15,7 +18,17 @@ use crate::planning::definition;
 pub(super) async fn get_account(call: Call, (): ()) -> Result<Json<Identity>, Error> {
     let account = call.ask(ListAccounts { customer: Some(call.customer()) }).await?.pop();
     let customer = account.ok_or_else(|| Reason::Unauthenticated.because("the customer was removed"))?;
-    Ok(Json(Identity { token: call.token, customer }))
+    let names = |is_listed: fn(&Path) -> bool| {
+        let listed = call.server.interpreters.iter().filter(|it| is_listed(Path::new(it)));
+        listed.map(|it| upload::name_of(it).to_owned()).collect()
+    };
+    Ok(Json(Identity {
+        trial_key: call.server.key.trial_client(&customer.name).public().to_string(),
+        interpreters: names(|_| true),
+        with_packages: names(upload::has_packages),
+        customer: Some(customer),
+        token: call.token,
+    }))
 }
 
 pub(super) async fn get_audit(

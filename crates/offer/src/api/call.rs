@@ -16,8 +16,8 @@ use crate::server::Server;
 
 pub(super) const KEY_BYTES_MAX: usize = 255;
 
-pub(super) struct Call {
-    pub(super) server: Arc<Server>,
+pub(super) struct Call<B = Server> {
+    pub(super) server: Arc<B>,
     pub(super) token: Token,
     pub(super) head: Parts,
     /// The one parameter of the path.
@@ -26,22 +26,44 @@ pub(super) struct Call {
     pub(super) body: Digest,
 }
 
-impl Call {
-    pub(super) fn new(server: Arc<Server>, token: Token, head: Parts, subject: String) -> Call {
+impl<B> Call<B> {
+    pub(super) fn new(server: Arc<B>, token: Token, head: Parts, subject: String) -> Call<B> {
         Call { server, token, head, subject, body: Digest::default() }
     }
 
+    /// The name or id in the path.
+    pub(super) fn subject<T: FromStr>(&self) -> Result<T, Refusal> {
+        self.subject.parse().map_err(|_| Reason::NotFound.because("the path has no valid name or id"))
+    }
+
+    pub(super) fn repeatable(&self) -> Result<Option<Repeatable>, Refusal> {
+        let Some(key) = self.head.headers.get("idempotency-key").filter(|_| !self.head.method.is_safe())
+        else {
+            return Ok(None);
+        };
+        if !(1..=KEY_BYTES_MAX).contains(&key.len()) || !key.as_bytes().iter().all(u8::is_ascii_graphic) {
+            return Err(Reason::Malformed.because(format!(
+                "an idempotency key has 1 to {KEY_BYTES_MAX} characters of ASCII, and no space"
+            )));
+        }
+        // A key belongs to its token and its route, so that callers need not agree on theirs.
+        let scope = format!("{} {} {}", self.token.id, self.head.method, self.head.uri.path());
+        let key = Digest::of("SMRCLOUD-OFFER-KEY-V1", &[scope.as_bytes(), key.as_bytes()]).to_string();
+        let query = self.head.uri.query().unwrap_or_default();
+        Ok(Some(Repeatable {
+            key,
+            request: sha256(Digest::of("SMRCLOUD-OFFER-REQUEST-V1", &[query.as_bytes(), &self.body.0])),
+        }))
+    }
+}
+
+impl Call {
     pub(super) fn customer(&self) -> Name {
         self.token.customer.clone()
     }
 
     pub(super) fn caller(&self) -> Caller {
         Caller::Token(self.token.clone())
-    }
-
-    /// The name or id in the path.
-    pub(super) fn subject<T: FromStr>(&self) -> Result<T, Refusal> {
-        self.subject.parse().map_err(|_| Reason::NotFound.because("the path has no valid name or id"))
     }
 
     pub(super) async fn ask<C: Command + Into<Any>>(&self, command: C) -> Result<C::Reply, Error> {
@@ -113,25 +135,5 @@ impl Call {
             })),
             conditions => Ok(conditions != (None, None)),
         }
-    }
-
-    fn repeatable(&self) -> Result<Option<Repeatable>, Refusal> {
-        let Some(key) = self.head.headers.get("idempotency-key").filter(|_| !self.head.method.is_safe())
-        else {
-            return Ok(None);
-        };
-        if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
-            return Err(
-                Reason::Malformed.because(format!("an idempotency key has 1 to {KEY_BYTES_MAX} bytes"))
-            );
-        }
-        // A key belongs to its token and its route, so that callers need not agree on theirs.
-        let scope = format!("{} {} {}", self.token.id, self.head.method, self.head.uri.path());
-        let key = Digest::of("SMRCLOUD-OFFER-KEY-V1", &[scope.as_bytes(), key.as_bytes()]).to_string();
-        let query = self.head.uri.query().unwrap_or_default();
-        Ok(Some(Repeatable {
-            key,
-            request: sha256(Digest::of("SMRCLOUD-OFFER-REQUEST-V1", &[query.as_bytes(), &self.body.0])),
-        }))
     }
 }

@@ -14,6 +14,7 @@ use smr_ledger::{Reason, Refusal};
 use smr_transport::untrusted::one_line;
 use tokio::time::timeout;
 
+use super::backend::Backend;
 use super::call::Call;
 use super::reply::Json;
 
@@ -22,6 +23,9 @@ const JSON_BYTES_MAX: usize = 128 << 10;
 /// For a body in JSON, and for each part of a file.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The weight of a request that transfers a program or a state.
+pub(super) const HEAVY: u32 = 8;
+
 pub(super) trait Input: Sized + Send {
     /// It counts as so many of its customer's requests.
     const WEIGHT: u32 = 1;
@@ -29,20 +33,25 @@ pub(super) trait Input: Sized + Send {
     /// Adds its parameters or its body to an operation object.
     fn describe(schemas: &mut SchemaGenerator, operation: &mut Value);
 
-    fn read(call: &mut Call, body: Incoming) -> impl Future<Output = Result<Self, Refusal>> + Send;
+    fn read<B: Backend>(
+        call: &mut Call<B>,
+        body: Incoming,
+    ) -> impl Future<Output = Result<Self, Refusal>> + Send;
 }
 
-pub(super) struct Query<T>(pub(super) T);
+pub(super) struct Query<T, const WEIGHT: u32 = 1>(pub(super) T);
 
 impl Input for () {
     fn describe(_: &mut SchemaGenerator, _: &mut Value) {}
 
-    async fn read(_: &mut Call, _: Incoming) -> Result<(), Refusal> {
+    async fn read<B: Backend>(_: &mut Call<B>, _: Incoming) -> Result<(), Refusal> {
         Ok(())
     }
 }
 
-impl<T: DeserializeOwned + JsonSchema + Send> Input for Query<T> {
+impl<T: DeserializeOwned + JsonSchema + Send, const WEIGHT: u32> Input for Query<T, WEIGHT> {
+    const WEIGHT: u32 = WEIGHT;
+
     fn describe(schemas: &mut SchemaGenerator, operation: &mut Value) {
         let schema = T::json_schema(schemas).to_value();
         for (name, schema) in schema["properties"].as_object().into_iter().flatten() {
@@ -57,7 +66,7 @@ impl<T: DeserializeOwned + JsonSchema + Send> Input for Query<T> {
         }
     }
 
-    async fn read(call: &mut Call, _: Incoming) -> Result<Query<T>, Refusal> {
+    async fn read<B: Backend>(call: &mut Call<B>, _: Incoming) -> Result<Self, Refusal> {
         let query = serde_urlencoded::from_str(call.head.uri.query().unwrap_or_default());
         query.map(Query).map_err(|error| malformed("query", error))
     }
@@ -71,7 +80,7 @@ impl<T: DeserializeOwned + JsonSchema + Send> Input for Json<T> {
     }
 
     /// An empty body stands for an object without fields.
-    async fn read(call: &mut Call, body: Incoming) -> Result<Json<T>, Refusal> {
+    async fn read<B: Backend>(call: &mut Call<B>, body: Incoming) -> Result<Json<T>, Refusal> {
         let collected = timeout(BODY_TIMEOUT, Limited::new(body, JSON_BYTES_MAX).collect()).await;
         let bytes = collected.map_err(|late| malformed("body", late))?.map_err(|error| match error
             .is::<LengthLimitError>(
@@ -96,14 +105,14 @@ impl<T: DeserializeOwned + JsonSchema + Send> Input for Json<T> {
 }
 
 impl Input for Incoming {
-    const WEIGHT: u32 = 8;
+    const WEIGHT: u32 = HEAVY;
 
     fn describe(_: &mut SchemaGenerator, operation: &mut Value) {
         let schema = json!({ "type": "string", "format": "binary" });
         operation["requestBody"] = json!({ "content": { "application/octet-stream": { "schema": schema } } });
     }
 
-    async fn read(_: &mut Call, body: Incoming) -> Result<Incoming, Refusal> {
+    async fn read<B: Backend>(_: &mut Call<B>, body: Incoming) -> Result<Incoming, Refusal> {
         Ok(body)
     }
 }

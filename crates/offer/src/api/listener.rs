@@ -19,8 +19,9 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use super::backend::Backend;
 use super::router::Router;
-use crate::server::{Failure, Server};
+use crate::server::Failure;
 
 /// Further ones wait in the queue of the listener.
 const CONNECTIONS_MAX: usize = 1024;
@@ -75,9 +76,8 @@ impl Listener {
         format!("{}://{}", if self.tls.is_some() { "https" } else { "http" }, self.address)
     }
 
-    pub(crate) async fn serve(self, server: Arc<Server>) {
-        let (router, slots) =
-            (Arc::new(Router::new(server, super::routes())), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+    pub(super) async fn serve<B: Backend>(self, router: Router<B>) {
+        let (router, slots) = (Arc::new(router), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
         while let Ok(slot) = slots.clone().acquire_owned().await {
             let Ok((stream, _)) = self.socket.accept().await else {
                 sleep(ACCEPT_PAUSE).await;
@@ -101,7 +101,7 @@ impl Listener {
 }
 
 /// An error concerns only the caller, which sees it itself.
-async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, router: &Router) {
+async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, router: &Router<impl Backend>) {
     let service = service_fn(|request| async { Ok::<_, Infallible>(router.respond(request).await) });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);

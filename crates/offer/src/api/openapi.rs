@@ -16,7 +16,7 @@ pub(super) const DOCUMENT_PATH: &str = "/v1/openapi.json";
 
 pub(super) const HEALTH_PATH: &str = "/v1/health";
 
-pub(super) fn document(routes: &[Route]) -> Value {
+pub(super) fn document<B>(routes: &[Route<B>]) -> Value {
     let settings =
         SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     let (mut schemas, mut paths) =
@@ -43,7 +43,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
     })
 }
 
-fn operation(route: &Route, schemas: &mut SchemaGenerator) -> Value {
+fn operation<B>(route: &Route<B>, schemas: &mut SchemaGenerator) -> Value {
     let subject = route.path.split(['{', '}']).nth(1).map(|name| {
         let schema = match name {
             "service" | "customer" => schemas.subschema_for::<Name>(),

@@ -148,7 +148,7 @@ impl Reply for Download {
 
 impl Reply for Error {
     fn describe(_: &mut SchemaGenerator, operation: &mut Value) {
-        for status in ["400", "401", "403", "404", "409", "413", "422", "429", "503"] {
+        for status in ["400", "401", "403", "404", "409", "413", "429", "503"] {
             operation["responses"][status] = json!({ "$ref": "#/components/responses/Error" });
         }
     }
@@ -159,12 +159,13 @@ impl Reply for Error {
             Reason::Unauthenticated => (StatusCode::UNAUTHORIZED, Some((WWW_AUTHENTICATE, "Bearer"))),
             Reason::Forbidden => (StatusCode::FORBIDDEN, None),
             Reason::NotFound => (StatusCode::NOT_FOUND, None),
-            Reason::Conflict | Reason::Unplannable | Reason::OverQuota | Reason::NoRoom => {
-                (StatusCode::CONFLICT, None)
-            }
+            Reason::Conflict
+            | Reason::KeyReused
+            | Reason::Unplannable
+            | Reason::OverQuota
+            | Reason::NoRoom => (StatusCode::CONFLICT, None),
             Reason::Changed => (StatusCode::PRECONDITION_FAILED, None),
             Reason::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, None),
-            Reason::KeyReused => (StatusCode::UNPROCESSABLE_ENTITY, None),
             Reason::TooMany => (StatusCode::TOO_MANY_REQUESTS, None),
             Reason::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "2"))),
         };
@@ -220,7 +221,10 @@ fn json(status: StatusCode, value: &impl Serialize) -> Response {
     response
 }
 
-fn typed(media_type: &'static str, body: Either<Full<Bytes>, Channel<Bytes, io::Error>>) -> Response {
+pub(super) fn typed(
+    media_type: &'static str,
+    body: Either<Full<Bytes>, Channel<Bytes, io::Error>>,
+) -> Response {
     let mut response = Response::new(body);
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
     response

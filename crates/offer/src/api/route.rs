@@ -8,6 +8,7 @@ use schemars::SchemaGenerator;
 use serde_json::Value;
 use smr_ledger::Role;
 
+use super::backend::Backend;
 use super::call::Call;
 use super::input::Input;
 use super::reply::{Reply, Response};
@@ -15,7 +16,16 @@ use crate::documents::Error;
 
 type Answering = Pin<Box<dyn Future<Output = Result<Response, Error>> + Send>>;
 
-pub(super) struct Route {
+/// Lists routes: the method and path, the least role, the function, and a summary.
+macro_rules! routes {
+    ($($line:literal $role:ident $module:ident::$function:ident $summary:literal)+) => {
+        vec![$($crate::api::route::Route::new($line, $role, stringify!($function), $summary, $module::$function)),+]
+    };
+}
+
+pub(super) use routes;
+
+pub(super) struct Route<B> {
     pub(super) method: Method,
     pub(super) path: &'static str,
     pub(super) role: Role,
@@ -24,25 +34,25 @@ pub(super) struct Route {
     pub(super) summary: &'static str,
     /// Each adds its fields to the operation object.
     pub(super) describe: [fn(&mut SchemaGenerator, &mut Value); 2],
-    pub(super) answer: Box<dyn Fn(Call, Incoming) -> Answering + Send + Sync>,
+    pub(super) answer: Box<dyn Fn(Call<B>, Incoming) -> Answering + Send + Sync>,
 }
 
-impl Route {
+impl<B: Backend> Route<B> {
     /// `line` has the method and the path.
     pub(super) fn new<I, R, F>(
         line: &'static str,
         role: Role,
         name: &'static str,
         summary: &'static str,
-        function: fn(Call, I) -> F,
-    ) -> Route
+        function: fn(Call<B>, I) -> F,
+    ) -> Route<B>
     where
         I: Input + 'static,
         R: Reply,
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
         let (method, path) = line.split_once(' ').expect("it has both");
-        let answer = move |mut call: Call, body| -> Answering {
+        let answer = move |mut call: Call<B>, body| -> Answering {
             Box::pin(async move {
                 let input = I::read(&mut call, body).await?;
                 Ok(function(call, input).await?.respond())

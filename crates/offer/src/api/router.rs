@@ -2,36 +2,38 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, AUTHORIZATION, CACHE_CONTROL, HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderMap, HeaderValue,
+    X_CONTENT_TYPE_OPTIONS,
+};
 use hyper::{Method, Request, StatusCode};
-use smr_ledger::commands::{Authenticate, LEASE_MS};
 use smr_ledger::{Name, Reason, Token};
 use tokio::sync::Semaphore;
 
+use super::backend::Backend;
 use super::call::Call;
 use super::openapi::{self, DOCUMENT_PATH, HEALTH_PATH};
+use super::pages;
 use super::reply::{Json, Reply, Response};
 use super::route::Route;
 use super::tokens::digest_of;
-use crate::documents::{Error, Health};
-use crate::server::Server;
+use crate::documents::Error;
 
 /// Requests of one customer that a server works on at the same time.
 const REQUESTS_MAX: usize = 32;
 
-pub(super) struct Router {
-    server: Arc<Server>,
+pub(super) struct Router<B> {
+    server: Arc<B>,
     /// The two paths without a token have no routes.
-    paths: matchit::Router<Vec<Route>>,
+    paths: matchit::Router<Vec<Route<B>>>,
     document: serde_json::Value,
     slots: Mutex<BTreeMap<Name, Arc<Semaphore>>>,
 }
 
-impl Router {
-    pub(super) fn new(server: Arc<Server>, routes: Vec<Route>) -> Router {
+impl<B: Backend> Router<B> {
+    pub(super) fn new(server: Arc<B>, routes: Vec<Route<B>>) -> Router<B> {
         let (document, mut paths) = (openapi::document(&routes), matchit::Router::new());
         let mut grouped = BTreeMap::from([(DOCUMENT_PATH, Vec::new()), (HEALTH_PATH, Vec::new())]);
         routes.into_iter().for_each(|route| grouped.entry(route.path).or_default().push(route));
@@ -41,20 +43,27 @@ impl Router {
 
     pub(super) async fn respond(&self, request: Request<Incoming>) -> Response {
         let mut response = self.answer(request).await.unwrap_or_else(Reply::respond);
-        let headers = [(CACHE_CONTROL, "no-store"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
+        let headers = [
+            (CACHE_CONTROL, "no-store"),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (CONTENT_SECURITY_POLICY, pages::POLICY),
+        ];
         response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
         response
     }
 
     async fn answer(&self, request: Request<Incoming>) -> Result<Response, Error> {
         let (head, body) = request.into_parts();
+        if let Some(page) = pages::respond(head.uri.path()).filter(|_| head.method.is_safe()) {
+            return Ok(page);
+        }
         let unknown =
             |_| Reason::NotFound.because(format!("there is no such route; {DOCUMENT_PATH} lists all"));
         let found = self.paths.at(head.uri.path()).map_err(unknown)?;
         let Some(route) = found.value.iter().find(|route| route.method == head.method) else {
             return match (head.uri.path(), &head.method) {
                 (DOCUMENT_PATH, &Method::GET) => Ok(Json(self.document.clone()).respond()),
-                (HEALTH_PATH, &Method::GET) => self.health(),
+                (HEALTH_PATH, &Method::GET) => Ok(Json(self.server.health()?).respond()),
                 _ => Ok(not_allowed(found.value)),
             };
         };
@@ -72,8 +81,9 @@ impl Router {
             .or_insert_with(|| Arc::new(Semaphore::new(REQUESTS_MAX)))
             .clone();
         let busy = |_| {
-            Reason::TooMany
-                .because(format!("a customer has at most {REQUESTS_MAX} requests or 4 uploads at a time"))
+            Reason::TooMany.because(format!(
+                "a customer has at most {REQUESTS_MAX} requests at a time, or 4 for uploads and data"
+            ))
         };
         let _slot = slots.try_acquire_many(route.weight).map_err(busy)?;
         let subject = found.params.iter().next().map(|(_, value)| value.to_owned()).unwrap_or_default();
@@ -86,21 +96,13 @@ impl Router {
         let digest = digest_of(secret.trim()).filter(|_| scheme.eq_ignore_ascii_case("bearer"));
         let missing = || {
             Reason::Unauthenticated
-                .because("this needs the header `Authorization: Bearer TOKEN`, with a whole token")
+                .because("the token is missing or cut off; a request has it in `Authorization: Bearer TOKEN`")
         };
-        Ok(self.server.ledger.call(Authenticate(digest.ok_or_else(missing)?)).await?)
-    }
-
-    fn health(&self) -> Result<Response, Error> {
-        let contact = self.server.contact();
-        if !contact.is_within(Duration::from_millis(LEASE_MS)) {
-            return Err(Reason::Unavailable.because("the ledger of the offer does not answer").into());
-        }
-        Ok(Json(Health { leads: contact.leads }).respond())
+        self.server.authenticate(digest.ok_or_else(missing)?).await
     }
 }
 
-fn not_allowed(routes: &[Route]) -> Response {
+fn not_allowed<B>(routes: &[Route<B>]) -> Response {
     let methods: Vec<&str> = routes.iter().map(|route| route.method.as_str()).collect();
     let methods = if methods.is_empty() { "GET".to_owned() } else { methods.join(", ") };
     let mut response =

@@ -3,7 +3,7 @@
 use smr_cloud::Record;
 use smr_cloud::apply::change_plan;
 use smr_crypto::{Digest, PublicKey};
-use smr_ledger::commands::{Find, ListAccounts, ListPlaces};
+use smr_ledger::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
 use smr_ledger::{Name, Reason, Refusal, Service, Spec, Work};
 use smr_plan::description::name_in;
 use smr_plan::{Application, Blueprint};
@@ -22,7 +22,10 @@ pub(super) async fn plan(call: Call, Json(submission): Json<Submission>) -> Resu
         Some(name) => call.ask(Find { customer: call.customer(), name }).await?,
         None => None,
     };
-    Ok(Json(planned(&call, &submission, service.as_ref()).await?.1))
+    let (blueprint, plan) = planned(&call, &submission, service.as_ref()).await?;
+    let name = plan.name.parse().map_err(|rule| malformed("body", rule))?;
+    call.ask(CheckQuota(call.customer(), name, planning::footprint(&blueprint))).await?;
+    Ok(Json(plan))
 }
 
 pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Result<Accepted, Error> {
@@ -42,7 +45,7 @@ pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Res
                 ));
             }
             (_, None) if !is_builtin => {
-                return conflict("the application is not built in, so it needs an `upload`".to_owned());
+                return conflict("the application needs an `upload`, also after a rollback; on the command line, name its description".to_owned());
             }
             _ => {}
         }

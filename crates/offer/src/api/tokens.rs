@@ -25,9 +25,14 @@ pub(crate) fn new_token(
     role: Role,
     valid_ms: u64,
 ) -> (AddToken, String) {
+    let (secret, digest) = new_secret();
+    (AddToken { name, customer, role, valid_ms, digest, secret: key.seal(&secret) }, secret)
+}
+
+pub(super) fn new_secret() -> (String, Sha256) {
     let secret = format!("{PREFIX}{}", random());
     let digest = digest_of(&secret).expect("it is a token");
-    (AddToken { name, customer, role, valid_ms, digest, secret: key.seal(&secret) }, secret)
+    (secret, digest)
 }
 
 /// `None` if the text is no token.

@@ -3,17 +3,15 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use smr_cloud::promises::Promise;
-use smr_cloud::status::{ReplicaStatus, ServiceStatus};
-use smr_cloud::{Diagnosis, ProcessUse, Record, Usage, health};
+use smr_cloud::{Diagnosis, Record, health};
 use smr_ledger::commands::{ListPlaces, Report, Submit};
-use smr_ledger::{Process, Reading, Replica, State, Status, Work};
-use smr_transport::untrusted::one_line;
+use smr_ledger::{State, Status, Work};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Controller;
 use crate::server::Failure;
+use crate::views;
 
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
@@ -25,9 +23,6 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// After a move that was begun and has failed.
 const MOVE_AGAIN_AFTER: Duration = Duration::from_secs(300);
-
-/// Of a text that a replica or its application has chosen.
-const TEXT_CHARS_MAX: usize = 300;
 
 impl Controller {
     /// Between operations.
@@ -76,51 +71,17 @@ impl Controller {
     }
 
     async fn send_report(&self, record: &Record, diagnosis: Diagnosis) {
-        let reading = reading(record, &Usage::of(record, &diagnosis, &self.provider).await);
-        self.writer
-            .write(Report { service: self.service.id, status: self.status(record, diagnosis), reading })
-            .await;
+        let reading = views::reading(record, &diagnosis, &self.provider).await;
+        let shown = |text: &str| self.server.for_customer(&self.service, text);
+        let obstacle = self.obstacle.borrow().as_deref().map(|why| views::line(&shown(why)));
+        let status = Status { obstacle, ..views::status(&self.dir, record, diagnosis, &shown) };
+        self.writer.write(Report { service: self.service.id, status, reading }).await;
     }
 
     async fn look(&self) -> Result<Option<(Record, Diagnosis)>, Failure> {
         let Some(record) = self.record()? else { return Ok(None) };
         let diagnosis = health(&self.dir, &record, &self.provider, ASK_TIMEOUT).await.map_err(Failure::of)?;
         Ok(Some((record, diagnosis)))
-    }
-
-    fn status(&self, record: &Record, diagnosis: Diagnosis) -> Status {
-        let shown = |text: &str| {
-            self.server.for_customer(&self.service, &one_line(text)).chars().take(TEXT_CHARS_MAX).collect()
-        };
-        let promise = |promise: Promise| smr_ledger::Promise {
-            verdict: serde_json::json!(promise.verdict).as_str().unwrap_or_default().to_owned(),
-            promised: promise.promised.to_string(),
-            measured: promise.measured.map(|amount| amount.to_string()),
-            note: shown(&promise.note),
-            promise: promise.name,
-        };
-        let replica = |replica: ReplicaStatus| Replica {
-            id: replica.id.0,
-            place: replica.place.map(|place| place.to_string()).unwrap_or_default(),
-            state: replica.state,
-            primary: replica.primary,
-            slot: replica.slot.map(|slot| slot.0),
-            restarts: replica.restarts,
-            trouble: replica.trouble.as_deref().map(shown),
-        };
-        let promises = Promise::read(&self.dir, record, &diagnosis).into_iter().map(promise).collect();
-        let ServiceStatus { group, replicas, state, .. } = ServiceStatus::new(diagnosis, record);
-        Status {
-            observed_ms: 0,
-            verdict: group.verdict.to_string(),
-            summary: shown(&group.summary),
-            protocol: group.protocol,
-            faults: group.f,
-            replicas: replicas.into_iter().map(replica).collect(),
-            promises,
-            state_bytes: state.map(|state| state.bytes),
-            obstacle: self.obstacle.borrow().as_deref().map(shown),
-        }
     }
 
     /// Opens an operation that takes the replicas to places that are not drained.
@@ -147,17 +108,4 @@ impl Controller {
         self.server.news.notify_one();
         Ok(())
     }
-}
-
-fn reading(record: &Record, usage: &Usage) -> Option<Reading> {
-    let process = |used: &ProcessUse| {
-        let processor_us = u64::try_from(used.time.as_micros()).unwrap_or(u64::MAX);
-        (used.replica.0, Process { pid: used.pid, processor_us, reads: used.reads })
-    };
-    Some(Reading {
-        log: record.service?.to_string(),
-        commands: usage.commands.unwrap_or(0),
-        state_bytes: usage.state_bytes.unwrap_or(0),
-        processes: usage.processes.iter().map(process).collect(),
-    })
 }

@@ -45,7 +45,8 @@ pub(crate) struct Serve {
     /// Serve plain HTTP beyond loopback, behind a proxy that has TLS.
     #[arg(long, conflicts_with = "tls_cert")]
     allow_http: bool,
-    /// The programs with which a customer's command may begin. Each machine has to have them.
+    /// The programs with which a customer's command may begin. Each machine has to have them. The path of
+    /// `python3` in a virtual environment also offers its packages, to folders that bring none.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "python3,node,java")]
     interpreters: Vec<String>,
     /// Print another token of the provider, if all are lost or expired.
@@ -102,7 +103,7 @@ fn places(file: &std::path::Path) -> Result<Vec<Place>, Trouble> {
 
 fn words(Serving { url, token }: &Serving<'_>) -> String {
     let token = token.map(|token| {
-        format!("\nThe token of the provider is shown only now:\n{token}\n\nTry, in another terminal:\n  {} login {url}", own_name())
+        format!("\nThe token of the provider is shown only now:\n{token}\n\nOpen the address in a browser, or type in another terminal:\n  {} login {url}", own_name())
     });
     format!("The offer is at {url}{}", token.unwrap_or_default())
 }

@@ -37,7 +37,7 @@ async fn a_folder_is_planned_fuzzed_and_deployed_and_a_program_with_a_clock_is_r
     let said = scene.refused("ann", "up clinic.toml");
     assert!(said.contains("is a path outside"), "{said}");
     describe(&scene, "command = ['python3', 'clinic.py']", "faults = 0");
-    assert!(scene.refused("ann", "up clinic.toml --cores 3").contains("the quota is 2000 millicores"));
+    assert!(scene.refused("ann", "plan clinic.toml --cores 3").contains("the quota is 2 cores"));
     assert!(scene.json("ann", "plan clinic.toml")["prediction"]["latency_ms"]["expected"].is_number());
     scene.run("ann", "up clinic.toml --cores 2");
     assert_eq!(scene.json("ann", "call clinic create 9:00 Lee")["verified"], true);

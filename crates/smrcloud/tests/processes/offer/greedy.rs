@@ -47,7 +47,7 @@ async fn extended_a_greedy_customer_stays_within_its_quota_and_another_one_loses
             .project
             .output(&scene.line("eve", "bench greedy --commands commands.txt --clients 8 --seconds 2"));
         String::from_utf8_lossy(&scene.project.output(&scene.line("eve", "call greedy store last")).stderr)
-            .contains("full")
+            .contains("the state exceeds")
     };
     until("the table is full", is_full).await;
     until("the size is reported", || {

@@ -13,7 +13,9 @@ fn least_role(line: &str) -> &'static str {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
     match line {
         _ if has(&["/customers", "/places"]) => "provider",
-        _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "DELETE"]) => "own",
+        _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
+            "own"
+        }
         _ if has(&["/logs", "/submission", "POST", "PUT"]) => "deploy",
         _ => "view",
     }
@@ -56,7 +58,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 34);
+    assert_eq!(lines.len(), 36);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -67,6 +69,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
     let body = |line: &str| match line.rsplit('/').next() {
         Some("restore") => format!("-d '{}'", json!({ "backup": backup })),
         Some("replace") => r#"-d '{"replicas":[0]}'"#.to_owned(),
+        Some("call") => r#"-d '{"command":"size"}'"#.to_owned(),
         _ => String::new(),
     };
     for line in &lines {

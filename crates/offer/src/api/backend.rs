@@ -1,0 +1,80 @@
+//! What the router and the routes that ask replicas need from a server of an offer, or from a local console.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use smr_cloud::{Home, Places, Record, ServiceDir};
+use smr_crypto::IdentityKey;
+use smr_ledger::commands::{Acting, Authenticate, LEASE_MS, Note};
+use smr_ledger::{Reason, Service, Sha256, Token};
+use tempfile::TempDir;
+
+use super::call::Call;
+use super::reply::internal;
+use crate::documents::{Error, Health};
+use crate::files::internal_name;
+use crate::server::{Server, runs_here};
+
+pub(super) trait Backend: Send + Sync + Sized + 'static {
+    fn authenticate(&self, secret: Sha256) -> impl Future<Output = Result<Token, Error>> + Send;
+
+    fn health(&self) -> Result<Health, Error>;
+
+    /// The service of the path. An audit log gets the `purpose`, followed by the name of the service.
+    fn open(call: &Call<Self>, purpose: &str) -> impl Future<Output = Result<Opened, Error>> + Send;
+
+    fn trial_client(call: &Call<Self>) -> IdentityKey;
+}
+
+/// The administrator's files of a service.
+pub(super) struct Opened {
+    pub(super) dir: ServiceDir,
+    pub(super) record: Record,
+    pub(super) provider: Places,
+    /// Removes from a text what the caller may not see.
+    pub(super) shown: Box<dyn Fn(&str) -> String + Send + Sync>,
+    pub(super) _copy: Option<TempDir>,
+}
+
+impl Backend for Server {
+    async fn authenticate(&self, secret: Sha256) -> Result<Token, Error> {
+        Ok(self.ledger.call(Authenticate(secret)).await?)
+    }
+
+    fn health(&self) -> Result<Health, Error> {
+        let contact = self.contact();
+        let silent = || Reason::Unavailable.because("the ledger of the offer does not answer").into();
+        contact
+            .is_within(Duration::from_millis(LEASE_MS))
+            .then_some(Health { leads: contact.leads })
+            .ok_or_else(silent)
+    }
+
+    async fn open(call: &Call, purpose: &str) -> Result<Opened, Error> {
+        let service = call.service().await?;
+        let action = Note(format!("{purpose} {}", service.name));
+        call.ask(Acting { caller: call.caller(), repeatable: None, action }).await?;
+        let early = || Reason::Conflict.because(format!("{} has no replicas yet", call.subject)).into();
+        Opened::of(&call.server, service)?.ok_or_else(early)
+    }
+
+    fn trial_client(call: &Call) -> IdentityKey {
+        call.server.key.trial_client(&call.token.customer)
+    }
+}
+
+impl Opened {
+    /// Any server can ask the agents, with a temporary copy of the files. `None` while there are no files.
+    pub(super) fn of(server: &Arc<Server>, service: Service) -> Result<Option<Opened>, Error> {
+        let Some(files) = server.files_of(&service)? else { return Ok(None) };
+        let copy = (!runs_here(&files)).then(|| server.scratch()).transpose().map_err(internal)?;
+        let home = copy.as_ref().map_or(server.home.clone(), |copy| Home::at(copy.path().to_owned()));
+        let (dir, server) = (home.service(&internal_name(&service)), server.clone());
+        let record = match copy {
+            Some(_) => files.write(&dir).map(|()| Some(files.record)).map_err(internal)?,
+            None => smr_cloud::RecordStore::record(&dir).map_err(internal)?,
+        };
+        let shown = Box::new(move |text: &str| server.for_customer(&service, text));
+        Ok(record.map(|record| Opened { dir, record, provider: Places::new(home), shown, _copy: copy }))
+    }
+}
