@@ -73,6 +73,11 @@ pub(crate) trait Observer {
     fn observed(&mut self, _record: &Record, _inventory: &Inventory) {}
 
     fn round_ended(&mut self) {}
+
+    /// The least pause before the next round.
+    fn rest(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 impl<F: FnMut(Progress)> Observer for F {
@@ -129,7 +134,7 @@ impl<'a, E: Executor> Reconciler<'a, E> {
                 Goal::Change(_) | Goal::Rekey => 100,
                 Goal::Supervise | Goal::Zone => 1000,
             };
-            self.executor.pause(Duration::from_millis(pause_ms)).await;
+            self.executor.pause(Duration::from_millis(pause_ms).max(self.observer.rest())).await;
         }
     }
 

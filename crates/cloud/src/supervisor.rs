@@ -73,6 +73,8 @@ pub struct Supervision<'a> {
     facts: Vec<String>,
     /// The supervisor that the record named at the last round.
     named: Option<Handle>,
+    /// The least pause after a look at a healthy service. A process with many services raises it.
+    pub rest: &'a (dyn Fn() -> Duration + Sync),
 }
 
 impl<'a> Supervision<'a> {
@@ -83,7 +85,7 @@ impl<'a> Supervision<'a> {
         provider: &'a dyn Provider,
         facts: Vec<String>,
     ) -> Self {
-        Supervision { service, options, provider, facts, named: None }
+        Supervision { service, options, provider, facts, named: None, rest: &|| Duration::ZERO }
     }
 
     /// Repairs the service and reports events, until another command stops it.
@@ -102,6 +104,7 @@ impl<'a> Supervision<'a> {
             events,
             trend: Trend::default(),
             began: Instant::now(),
+            is_healthy: false,
         };
         // The loop of a supervisor returns no error.
         let _ = Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run().await;
@@ -142,6 +145,7 @@ struct Watcher<'a, 'b> {
     events: Events<'a>,
     trend: Trend,
     began: Instant,
+    is_healthy: bool,
 }
 
 impl Observer for Watcher<'_, '_> {
@@ -171,6 +175,7 @@ impl Observer for Watcher<'_, '_> {
         let diagnosis =
             self.trend.step(record, Watch::Kept, inventory.replicas.clone(), self.began.elapsed());
         let diagnosis = diagnosis.unless(inventory.behind.as_ref());
+        self.is_healthy = diagnosis.verdict == crate::Verdict::Healthy;
         if inventory.behind.is_none() {
             self.backups.tick(record).into_iter().for_each(&mut *self.events.on_event);
             self.cores.tick(record).into_iter().for_each(|error| self.events.report(News::Failed(error)));
@@ -193,6 +198,10 @@ impl Observer for Watcher<'_, '_> {
 
     fn round_ended(&mut self) {
         self.events.round_ended();
+    }
+
+    fn rest(&self) -> Duration {
+        if self.is_healthy { (self.supervision.rest)() } else { Duration::ZERO }
     }
 }
 

@@ -39,6 +39,10 @@ use writer::Writer;
 /// After a failure of the controller itself, such as a ledger or a disk that does not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
+/// A look at each healthy service in each second would take a core for 75 of them.
+const REST_FOR_EACH_SERVICE: Duration = Duration::from_millis(100);
+const REST_MAX: Duration = Duration::from_secs(5);
+
 /// That of a main thread, on which commands run the same code.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -175,6 +179,8 @@ impl Controller {
 
     async fn supervise(&self) {
         let options = self.server.options(self.dir.path());
+        let server = &self.server;
+        let rest = || (REST_FOR_EACH_SERVICE * server.contact().services).min(REST_MAX);
         let mut on_event = |event| {
             let (customer, name) = (&self.service.customer, &self.service.name);
             match event {
@@ -188,7 +194,9 @@ impl Controller {
             .record()
             .is_ok_and(|record| record.is_some_and(|it| !it.stopped && it.descriptor.is_some()))
         {
-            Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new()).run(&mut on_event).await;
+            let mut supervision = Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new());
+            supervision.rest = &rest;
+            supervision.run(&mut on_event).await;
             sleep(RETRY_AFTER).await;
         }
         pending::<()>().await;

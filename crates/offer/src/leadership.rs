@@ -89,8 +89,9 @@ impl Leadership {
             standing.epoch.iter().for_each(|epoch| info!(epoch, "this server leads"));
         }
         self.server.peers.set(standing.peers);
+        let services = u32::try_from(standing.duties.len()).unwrap_or(u32::MAX);
         *self.server.contact.lock().expect("no holder panics") =
-            Contact { at: Instant::now(), leads: self.term.is_some() };
+            Contact { at: Instant::now(), leads: self.term.is_some(), services };
         self.threads.retain(|_, thread| !thread.is_finished());
         if let Some(term) = self.term.clone() {
             term.renew(asked);

@@ -41,6 +41,8 @@ pub(crate) struct Server {
 pub(crate) struct Contact {
     pub(crate) at: Instant,
     pub(crate) leads: bool,
+    /// The number of services that this server supervises.
+    pub(crate) services: u32,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -109,7 +109,7 @@ async fn start(config: Config) -> Result<Started, Failure> {
         interpreters: config.interpreters,
         news: Notify::new(),
         planners: Arc::new(Semaphore::new(PLANNERS)),
-        contact: Mutex::new(Contact { at: Instant::now(), leads: false }),
+        contact: Mutex::new(Contact { at: Instant::now(), leads: false, services: 0 }),
         home,
         key,
         blobs,
