@@ -31,4 +31,5 @@ mod views;
 
 pub use api::listener::Security;
 pub use api::local::Console;
-pub use start::{Config, StartError, Started};
+pub use server::StartError;
+pub use start::{Config, Started};

@@ -55,6 +55,10 @@ pub(crate) enum Failure {
     Other(String),
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct StartError(#[from] Failure);
+
 impl Failure {
     pub(crate) fn of(error: impl std::fmt::Display) -> Failure {
         Failure::Other(error.to_string())

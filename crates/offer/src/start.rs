@@ -24,7 +24,7 @@ use crate::key::{self, KeyFile};
 use crate::leadership::Leadership;
 use crate::ledger::Ledger;
 use crate::peers::Peers;
-use crate::server::{Contact, Failure, SCRATCH_DIR, Server};
+use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
 use crate::{api, planning, upkeep};
 
 const TOKEN_VALID_MS: u64 = 365 * DAY_MS;
@@ -59,10 +59,6 @@ pub struct Started {
     leadership: Leadership,
     _lock: File,
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub struct StartError(#[from] Failure);
 
 impl Started {
     /// # Errors

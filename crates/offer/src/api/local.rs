@@ -22,8 +22,8 @@ use super::route::routes;
 use super::router::Router;
 use super::{services, tokens};
 use crate::documents::{Descriptor, DescriptorQuery, Details, DetailsQuery, Error, Health, Identity};
-use crate::server::Failure;
-use crate::{StartError, views};
+use crate::server::{Failure, StartError};
+use crate::views;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 
