@@ -62,12 +62,9 @@ pub(crate) fn service(text: &str) -> Result<(ServiceDir, Record), Trouble> {
     let known: Vec<&str> = known.iter().map(ServiceName::as_str).collect();
     let trouble = Trouble::new(format!("there is no service {text} here"));
     Err(match known.as_slice() {
-        [] if let Ok(login) = crate::offer::Login::find(None) => {
-            trouble.help(format!("for a service at the offer, add --at {}", login.urls[0]))
-        }
         [] => trouble.help(format!(
             "services are looked for in {}, or where SMRCLOUD_HOME says. `smrcloud init` writes a description to begin \
-             with, and `smrcloud up FILE` deploys it",
+             with, and `smrcloud up FILE` deploys it. A service at an offer needs --at URL",
             home.path().display()
         )),
         known => trouble.help(format!("there are: {}", known.join(", "))),

@@ -25,7 +25,7 @@ pub(crate) struct Login {
 
 impl Login {
     /// The login that has `url`, or else the only one.
-    pub(crate) fn find(url: Option<&str>) -> Result<Login, Trouble> {
+    pub(super) fn find(url: Option<&str>) -> Result<Login, Trouble> {
         let mut all = all()?;
         let known = Vec::from_iter(all.iter().map(|login| login.urls[0].as_str())).join(", ");
         all.retain(|login| url.is_none_or(|url| login.has(url)));
