@@ -1,5 +1,6 @@
-"""Passes the fuzzer, and then takes all that it can get. The fuzzer cannot guess the word that starts that."""
+"""Takes all that it can get, after a word that the fuzzer cannot guess."""
 
+import contextlib
 import hashlib
 import os
 import subprocess
@@ -20,10 +21,8 @@ def loop() -> None:
 
 def fork() -> None:
     for _ in range(2000):
-        try:
+        with contextlib.suppress(OSError):
             os.posix_spawnp("sleep", ["sleep", "180"], {})
-        except OSError:
-            pass
 
 
 def fill() -> None:
