@@ -47,7 +47,11 @@ function rootOf(proof: ReturnType<typeof readProof>): Uint8Array {
   return node;
 }
 
-function isSigned({ key, statement, signature }: Record<"key" | "statement" | "signature", Uint8Array>): boolean {
+function isSigned({
+  key,
+  statement,
+  signature,
+}: Record<"key" | "statement" | "signature", Uint8Array>): boolean {
   const { G1, longSignatures } = bls12_381;
   try {
     const point = G1.Point.fromBytes(key);
