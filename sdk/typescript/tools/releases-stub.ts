@@ -40,7 +40,9 @@ export function version(name: string): Application {
 
 function declareReminder(app: Application, id: z.ZodType<string>): void {
   app.command("remind ID", (ctx, text) => ctx.setTimer("reminder", 86_400_000, ["expire", text]));
-  app.command("forget", async (ctx) => void (await ctx.cancelTimer("reminder")));
+  app.command("forget", async (ctx) => {
+    await ctx.cancelTimer("reminder");
+  });
   app.command("expire", { input: z.object({ id }) }, () => {
     throw new RangeError("the stub fails on purpose");
   });
