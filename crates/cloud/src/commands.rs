@@ -5,6 +5,7 @@ mod agents;
 pub mod apply;
 pub mod compare;
 pub mod deploy;
+pub(crate) mod hand_over;
 pub mod key_shares;
 pub(crate) mod leave;
 mod own_address;

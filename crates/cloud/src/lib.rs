@@ -32,6 +32,7 @@ mod supervisor;
 pub mod words;
 
 pub use commands::deploy::{self, Deployed, deploy};
+pub use commands::hand_over::{HandedOver, hand_over};
 pub use commands::leave::{Departure, leave};
 pub use commands::remove::{RemoveError, Removed, abandon, remove, remove_unfinished};
 pub use commands::{adopt, apply, compare, key_shares, rekey, releases, scheduler};

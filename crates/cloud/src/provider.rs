@@ -1,11 +1,14 @@
 //! Starts and stops replicas. A new kind of place needs a module here and a variant of `Site`.
 
 pub mod agent;
+mod away;
 pub(crate) mod back_off;
 pub(crate) mod comparison;
 pub(crate) mod docker;
 pub(crate) mod enrolment;
+pub mod kubernetes;
 pub mod machine;
+pub(crate) mod meter;
 mod network;
 pub(crate) mod places;
 pub mod process;
@@ -39,8 +42,9 @@ use crate::confinement::Limits;
 use crate::provider::agent::AgentError;
 use crate::provider::machine::{Reply, Request};
 
+pub use away::{Away, Left, Spot};
 pub(crate) use network::{any, reachable};
-pub use places::{AdministratorKeys, Away, Left, Places, Spot, Transferred};
+pub use places::{AdministratorKeys, Places, Transferred};
 pub use site::{AfterReboot, Remains};
 pub use visit::Visit;
 
@@ -359,6 +363,8 @@ pub enum ProviderError {
     Agent { place: PlaceName, error: AgentError },
     #[error("the place `{place}`: {why}")]
     Site { place: PlaceName, why: String },
+    #[error("the place `{place}`: {error}")]
+    Cluster { place: PlaceName, error: kubernetes::KubectlError },
     #[error(transparent)]
     Engine(#[from] EngineError),
     #[error(transparent)]

@@ -11,6 +11,7 @@
 pub(crate) mod abandoned;
 pub(crate) mod administrator;
 pub(crate) mod asking;
+mod budgets;
 mod candidate;
 mod configuration;
 pub(crate) mod delivery;

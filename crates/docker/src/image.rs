@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   /program                    the entry point
+//!   /usr/bin/kubectl            only for the operator
 //!   its loader and libraries    at the paths of this machine, or else in /libraries
 //!   /etc                        users, groups, and how names are resolved
 //!   /tmp  /data                 for a temporary file system and a volume; nothing else is written to
@@ -36,6 +37,8 @@ use libraries::Libraries;
 
 /// Path of the program in its container.
 pub const PROGRAM: &str = "/program";
+
+const KUBECTL: &str = "/usr/bin/kubectl";
 
 /// Path of the program's loader in an image with a base.
 pub const LOADER: &str = "/smrcloud/loader";
@@ -109,7 +112,15 @@ impl Recipe {
     /// # Errors
     /// No container can run the program, or its libraries are not on this machine.
     pub fn new(program: &Path) -> Result<Recipe, ImageError> {
-        Recipe::with(None, program, |_| None)
+        Recipe::with(None, program, None, |_| None)
+    }
+
+    /// As [`Recipe::new`], with `kubectl` and its libraries.
+    ///
+    /// # Errors
+    /// As for [`Recipe::new`], for either program.
+    pub fn of_operator(program: &Path, kubectl: &Path) -> Result<Recipe, ImageError> {
+        Recipe::with(None, program, Some(kubectl), |_| None)
     }
 
     /// As [`Recipe::new`], for an agent, and on top of the image with the name `base`.
@@ -117,13 +128,14 @@ impl Recipe {
     /// # Errors
     /// As for [`Recipe::new`].
     pub fn over(base: Option<&str>, program: &Path) -> Result<Recipe, ImageError> {
-        Recipe::with(base, program, libraries::usual)
+        Recipe::with(base, program, None, libraries::usual)
     }
 
     /// `further` gives the loader and the libraries for the image of a statically linked program.
     fn with(
         base: Option<&str>,
         program: &Path,
+        kubectl: Option<&Path>,
         further: fn(&Elf) -> Option<(String, Libraries)>,
     ) -> Result<Recipe, ImageError> {
         let code = read(program)?;
@@ -132,11 +144,19 @@ impl Recipe {
             Some(loader) => Some((loader.clone(), libraries::of(program, loader)?)),
             None => further(&elf),
         };
-        let libraries = match (libraries, base) {
+        let mut libraries = match (libraries, base) {
             (None, _) => Libraries::new(),
             (Some((_, libraries)), None) => libraries,
             (Some((loader, libraries)), Some(_)) => libraries::apart(libraries, &loader),
         };
+        if let Some(kubectl) = kubectl {
+            let elf = Elf::read(&read(kubectl)?)
+                .map_err(|why| ImageError::Program { program: kubectl.to_owned(), why })?;
+            libraries.extend(
+                elf.loader.map(|loader| libraries::of(kubectl, &loader)).transpose()?.unwrap_or_default(),
+            );
+            libraries.insert(KUBECTL.into(), kubectl.to_owned());
+        }
         let digest = Digest::plain(&[&code]);
         let mut layer = Layer::default();
         layer.file(Path::new(PROGRAM), &code, 0o755);
@@ -189,10 +209,11 @@ impl Recipe {
             .map(|(label, digest)| (label.to_owned(), digest.to_string()))
     }
 
-    /// `smrcloud:` and the beginning of the program's digest.
+    /// `smrcloud:` or `smrcloud-operator:`, and the beginning of the program's digest.
     #[must_use]
     pub fn name(&self) -> String {
-        format!("smrcloud:{:.12}", self.digest.to_string())
+        let kind = if self.files.contains_key(Path::new(KUBECTL)) { "-operator" } else { "" };
+        format!("smrcloud{kind}:{:.12}", self.digest.to_string())
     }
 
     #[must_use]
@@ -252,8 +273,10 @@ impl Recipe {
     }
 
     fn config(&self) -> Bytes {
-        let folders =
-            self.files.keys().filter(|path| *path != Path::new(PROGRAM) && !path.starts_with("/etc"));
+        let folders = self
+            .files
+            .keys()
+            .filter(|path| ![PROGRAM, KUBECTL, "/etc"].iter().any(|it| path.starts_with(it)));
         let folders = folders.filter_map(|path| path.parent()?.to_str()).collect::<BTreeSet<_>>();
         // A program may find its libraries relative to its own path, which is another one in the container.
         let search = format!("LD_LIBRARY_PATH={}", Vec::from_iter(folders.iter().copied()).join(":"));

@@ -1,6 +1,7 @@
 //! Starts a server: it creates an offer, joins one, or continues.
 
 use std::fs::{self, File};
+use std::mem::discriminant;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -156,8 +157,11 @@ async fn register(
             "that offer runs its replicas beside its only server, so no other one can join it",
         ));
     }
-    if !before.is_empty() && are_stated && are_here(&before) != are_here(places) {
-        return Err(Failure::of("an offer has either `ssh` places or places of this machine, for good"));
+    let kind = |places: &[Place]| places.first().map(|place| discriminant(&place.kind));
+    if !before.is_empty() && are_stated && kind(&before) != kind(places) {
+        return Err(Failure::of(
+            "an offer keeps its kind of places for good: `ssh`, `kubernetes`, or this machine",
+        ));
     }
     if are_stated || known.is_empty() {
         let places =
@@ -174,12 +178,16 @@ async fn register(
 
 fn check_places(places: &[Place]) -> Result<(), Failure> {
     let count = |is_it: fn(&PlaceKind) -> bool| places.iter().filter(|place| is_it(&place.kind)).count();
-    let kinds = [count(|kind| matches!(kind, PlaceKind::Ssh(_))), count(|kind| *kind == PlaceKind::Here)];
+    let kinds = [
+        count(|kind| matches!(kind, PlaceKind::Ssh(_))),
+        count(|kind| matches!(kind, PlaceKind::Kubernetes(_))),
+        count(|kind| *kind == PlaceKind::Here),
+    ];
     match places.len() {
         0 => Err(Failure::of("the file has no section [[place]]")),
         all if kinds.contains(&all) => Ok(()),
         _ => Err(Failure::of(
-            "either all places have `ssh`, or all are this machine. A Docker place cannot confine an application",
+            "all places have `ssh`, or all have `kubernetes`, or all are this machine. A Docker place cannot confine an application",
         )),
     }
 }

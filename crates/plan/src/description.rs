@@ -30,7 +30,7 @@
 //! folder = "backups"         # or: command = ["./upload.sh"]
 //! [[place]]                  # any number of times; without it, all replicas run on this machine
 //! name = "berlin-1"
-//! docker = "ssh://user@host" # or: ssh = "user@host"
+//! docker = "ssh://user@host" # or: ssh = "user@host", or: kubernetes = "context"
 //! ```
 //!
 //! The parser reports all errors at once, each with its position. The planner decides whether a protocol
@@ -40,6 +40,7 @@ mod admission;
 mod application;
 mod backups;
 mod clients;
+mod cluster;
 mod command;
 mod dev;
 mod offered;

@@ -11,7 +11,7 @@
 //! - [`calibration`]: measurements of the places;
 //! - [`planner`]: chooses protocol and parameters, from the description and the given facts alone;
 //! - [`blueprint`]: the result, which is deployed and stored;
-//! - [`place`]: engines and machines that run replicas;
+//! - [`place`]: engines, machines and clusters that run replicas;
 //! - [`problem`]: an error in a file, with its position and a correction;
 //! - [`units`]: durations and sizes as people type them; [`numbers`]: shares, rates and prices;
 //! - [`words`]: text for people: wrapping, quoting, spelling suggestions.
@@ -36,7 +36,7 @@ pub use description::{
     DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, ServiceName, Transport,
     TrustedHardware,
 };
-pub use place::{Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};
+pub use place::{Cluster, Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};
 pub use planner::{Atomicity, Existing, Facts, Prediction, Refusal, plan, predict};
 pub use problem::{Problem, Problems, SECRET_KEY_PREFIX};
 pub use wishes::{Hazard, Wishes};

@@ -1,5 +1,6 @@
-//! Where replicas run: a place is an engine or a machine that takes some of them.
+//! Where replicas run: a place is an engine, a machine or a part of a cluster that takes some of them.
 
+mod cluster;
 mod cores;
 mod limits;
 mod machine;
@@ -9,6 +10,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use cluster::Cluster;
 pub use cores::{BadCores, Cores, Millicores};
 pub(crate) use limits::unenforced_cores;
 pub use machine::{BadMachine, Engine, Host, SshTarget};
@@ -37,7 +39,7 @@ pub struct Place {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas_max: Option<u16>,
     /// The image of a Docker place that has the application's interpreter. None: containers have only
-    /// SMRCloud.
+    /// SMRCloud. In a cluster, it is the whole image of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     #[serde(default, skip_serializing_if = "Traits::is_empty")]
@@ -99,6 +101,10 @@ impl Place {
     }
 
     pub(crate) fn shares_machine_with(&self, other: &Place) -> bool {
+        // The pods of a service keep to different nodes.
+        if self.cluster().or(other.cluster()).is_some() {
+            return self.name == other.name;
+        }
         (self.is_on_this_machine() && other.is_on_this_machine())
             || (self.kind.host().is_some() && self.kind.host() == other.kind.host())
             || (!self.address.is_loopback() && self.address == other.address)
@@ -123,14 +129,16 @@ pub enum PlaceKind {
     Ssh(SshTarget),
     /// A Docker engine, as containers.
     Docker(Engine),
+    /// A Kubernetes cluster, as pods.
+    Kubernetes(Box<Cluster>),
 }
 
 impl PlaceKind {
-    /// The host of the machine. None: this machine.
+    /// The host of the machine. None: this machine, or nodes that a cluster chooses.
     #[must_use]
     pub fn host(&self) -> Option<&Host> {
         let host = match self {
-            PlaceKind::Here | PlaceKind::Docker(Engine::Unix(_)) => return None,
+            PlaceKind::Here | PlaceKind::Docker(Engine::Unix(_)) | PlaceKind::Kubernetes(_) => return None,
             PlaceKind::Ssh(target) | PlaceKind::Docker(Engine::Ssh(target)) => &target.host,
             PlaceKind::Docker(Engine::Tcp { host, .. }) => host,
         };

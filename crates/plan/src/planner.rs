@@ -12,6 +12,7 @@ mod application;
 mod assumptions;
 mod backups;
 mod clash;
+mod clusters;
 mod forecast;
 mod intruder;
 mod placement;

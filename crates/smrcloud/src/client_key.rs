@@ -3,8 +3,10 @@
 //! The file is one line of text, so secret managers can store it: `SMRCLOUD-CLIENT-KEY-` and the seed of an
 //! Ed25519 key in hexadecimal digits. The prefix lets scanners find leaked keys.
 
+use std::fs::File;
 use std::path::Path;
 
+use rustix::fs::{FsWord, StatVfsMountFlags, fstatfs, fstatvfs};
 use smr_crypto::{Digest, IdentityKey};
 use smr_node::files;
 use smr_plan::SECRET_KEY_PREFIX;
@@ -16,6 +18,9 @@ use crate::output::Trouble;
 
 /// Most bytes of a key file.
 const BYTES_MAX: usize = 1 << 10;
+
+/// See statfs(2).
+const TMPFS: FsWord = 0x0102_1994;
 
 /// The seed of a client's key.
 pub(crate) struct ClientKey([u8; 32]);
@@ -35,7 +40,8 @@ impl ClientKey {
         let help = "`smrcloud key FILE` makes a key in a new file";
         let file = input::open(path).map_err(|error| Trouble::new(error).help(help))?;
         // Secrets that are mounted into containers often belong to root and are open to all users there.
-        files::check_secret(&file, path).map_err(|error| {
+        let checked = if is_mounted_secret(&file) { Ok(()) } else { files::check_secret(&file, path) };
+        checked.map_err(|error| {
             Trouble::new(error)
                 .help("where its mode cannot be changed, `--key <(cat FILE)` reads it as it is")
         })?;
@@ -69,6 +75,12 @@ impl ClientKey {
     pub(crate) fn identity(&self) -> IdentityKey {
         IdentityKey::from_seed(&self.0)
     }
+}
+
+/// Kubernetes mounts a Secret from memory and read-only, and only into the containers that name it.
+fn is_mounted_secret(file: &File) -> bool {
+    fstatfs(file).is_ok_and(|found| found.f_type == TMPFS)
+        && fstatvfs(file).is_ok_and(|found| found.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
 #[cfg(test)]

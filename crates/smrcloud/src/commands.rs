@@ -34,11 +34,14 @@ mod inspect;
 mod key;
 mod login;
 mod logs;
+mod manifests;
 mod measure;
 mod older_supervisor;
+mod operate;
 mod operations;
 mod places;
 mod plan;
+mod pod;
 mod probe;
 mod promise_words;
 mod refresh;
@@ -272,6 +275,8 @@ verbs! {
         Zone: zone;
         /// Make a container image from a program.
         Image: image;
+        /// Print the manifests of the Kubernetes operator.
+        Manifests: manifests;
         /// Print the completion script for bash, zsh or fish.
         Completion: completion;
     }
@@ -279,6 +284,12 @@ verbs! {
         /// Run a replica on this machine for an administrator elsewhere; `up` does this.
         #[command(hide = true)]
         Agent: agent;
+        /// Run the operator of a namespace; its pod does this.
+        #[command(hide = true)]
+        Operate: operate;
+        /// Try or hand over a program in a short-lived pod; `up` does this.
+        #[command(hide = true)]
+        Pod: pod;
         /// Take the backup that is due; the supervisor does this.
         #[command(hide = true)]
         ScheduledBackup: scheduled_backup;

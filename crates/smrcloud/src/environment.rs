@@ -22,6 +22,9 @@ const COMMON: [&str; 4] = ["SMRCLOUD_METRICS", "SMRCLOUD_LOG", "RUST_BACKTRACE",
 
 const PATH: &str = "PATH";
 
+/// Lists the files with the contexts of `kubectl`.
+const KUBECONFIG: &str = "KUBECONFIG";
+
 /// Gives this process the variables of the service `name`, if there is one.
 pub(crate) fn enter(name: &str, unset: Unset) -> Result<(), Trouble> {
     // The command itself reports a record that it cannot read.
@@ -79,8 +82,10 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
             blueprint.backup_schedule(),
             Some(BackupSchedule { to: BackupTarget::Command { .. }, .. })
         );
+    let has_cluster = blueprint.places.iter().any(|place| place.cluster().is_some());
     let is_needed = |name: &&str| match *name {
-        PATH => has_command,
+        PATH => has_command || has_cluster,
+        KUBECONFIG => has_cluster,
         name => has_engine || COMMON.contains(&name),
     };
     let value = |name: &str| given(name).or_else(|| known.get(name).cloned()).unwrap_or_default();
@@ -92,6 +97,10 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
             chosen.insert(name.to_owned(), path.display().to_string());
         }
     }
+    if let Some(list) = chosen.get_mut(KUBECONFIG) {
+        let files = list.split(':').filter_map(|file| std::path::absolute(file).ok());
+        *list = Vec::from_iter(files.map(|file| file.display().to_string())).join(":");
+    }
     // Otherwise `docker context use` would change the engine of the service.
     if has_engine && ["DOCKER_HOST", "DOCKER_CONTEXT"].iter().all(|name| chosen[*name].is_empty()) {
         chosen.extend(smr_docker::Context::name_in_use().map(|name| ("DOCKER_CONTEXT".to_owned(), name)));
@@ -101,7 +110,7 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
 
 /// All variables that may be stored. A record sets no others.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    COMMON.into_iter().chain([PATH]).chain(smr_docker::VARIABLES)
+    COMMON.into_iter().chain([PATH, KUBECONFIG]).chain(smr_docker::VARIABLES)
 }
 
 fn of_shell(name: &str) -> Option<String> {
@@ -171,6 +180,13 @@ mod tests {
         assert_eq!(set("", &[("LD_PRELOAD", "x")], &given), variables(&[]));
         let command = "[backups]\nevery = \"1 h\"\ncommand = [\"upload\"]";
         assert_eq!(set(command, &[], &given), variables(&[(PATH, "/opt")]));
+        let (cluster, here) =
+            ("[[place]]\nname = 'a'\nkubernetes = 'a'\nimage = 'a'", std::env::current_dir().expect("it"));
+        let files = format!("/a:{}", here.join("b").display());
+        assert_eq!(
+            set(cluster, &[], &[(PATH, "/opt"), (KUBECONFIG, "/a:b")]),
+            variables(&[(PATH, "/opt"), (KUBECONFIG, &files)])
+        );
         let certificates = std::env::current_dir().expect("a directory").join("certs").display().to_string();
         assert_eq!(
             set("[[place]]\nname = \"a\"\ndocker = \"tcp://rack:2376\"", &[], &given),

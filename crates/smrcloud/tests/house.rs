@@ -39,6 +39,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("smr", 7),
     ("cloud", 7),
     ("offer", 8),
+    ("operator", 8),
     ("smrcloud", 9),
     ("xtask", 9),
 ];

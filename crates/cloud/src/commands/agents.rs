@@ -11,7 +11,7 @@ use smr_wire::ReplicaId;
 use crate::confinement::Limits;
 use crate::planner::news::Progress;
 use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot};
-use crate::reconciler::asking::check_image;
+use crate::reconciler::asking::{check_image, check_pod_image};
 use crate::state::error::DeployError;
 use crate::state::programs::Programs;
 use crate::state::record::Record;
@@ -103,15 +103,22 @@ pub(super) async fn prepare_renewal(
         let before = record.blueprint.place_of(replica.index()).and_then(Place::container_cores);
         place.container_cores().is_some_and(|cores| Some(cores) != before)
     };
+    let has_new_pod = |(replica, place): (ReplicaId, &Place)| {
+        place.cluster().is_some()
+            && record.blueprint.place_of(replica.index()).is_some_and(|it| !it.has_limits_of(place))
+    };
     let changed: Vec<_> = placed(asked).filter(has_new_image).collect();
     // Otherwise a place that fails is checked again before its replica stops.
-    if !changed.is_empty() || placed(asked).any(has_new_cores) {
+    if !changed.is_empty() || placed(asked).any(has_new_cores) || placed(asked).any(has_new_pod) {
         prepared?;
     }
     if !changed.is_empty() {
         let programs = Programs::of(service);
         let runs = programs.runs()?.ok_or_else(|| DeployError::NoProgram { name: asked.name.clone() })?;
         let check = async |(replica, place): (ReplicaId, &Place)| {
+            if place.cluster().is_some() && !record.blueprint.application.is_separate() {
+                check_pod_image(place).await?;
+            }
             check_image(&record.blueprint, place, &programs.file_for(replica.index(), &runs, None)?).await
         };
         join_all(changed.into_iter().map(check)).await.into_iter().collect::<Result<(), _>>()?;
@@ -122,7 +129,8 @@ pub(super) async fn prepare_renewal(
 /// The blueprint, with the images and limits that are `asked` for at the places that stay.
 pub(super) fn with_agents_of(mut blueprint: Blueprint, asked: &Blueprint) -> Blueprint {
     for place in &mut blueprint.places {
-        if let Some(same) = asked.places.iter().find(|it| (&it.name, &it.kind) == (&place.name, &place.kind))
+        if let Some(same) =
+            asked.places.iter().find(|it| it.name == place.name && it.kind.shares_agents_with(&place.kind))
         {
             *place = Place { image: same.image.clone(), ..place.with_limits_of(same) };
         }

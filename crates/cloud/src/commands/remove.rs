@@ -23,7 +23,7 @@ use crate::reconciler::delivery::unrecorded;
 use crate::reconciler::deposit::supersede;
 use crate::reconciler::finish::{self, finish};
 use crate::reconciler::start::spot;
-use crate::state::blueprint::is_on_disk;
+use crate::state::blueprint::{is_on_disk, is_pod};
 use crate::state::disks::Disk;
 use crate::state::options::Losses;
 use crate::state::record::Record;
@@ -102,7 +102,7 @@ async fn remove_locked(
         return Err(RemoveError::Disobeyed { name: name.clone() });
     }
     let mut places = places(&service, &record, provider).await?;
-    let lost = out_of_reach(&record, &places, losses);
+    let mut lost = out_of_reach(&record, &places, losses);
     lost.iter().for_each(|replica| places[replica.index()].location = Location::Ended);
     let is_away = |seen: &Seen| seen.location.is_away();
     if erase && places.iter().any(is_away) {
@@ -146,6 +146,13 @@ async fn remove_locked(
     let ordered = endings.iter_mut().zip(&places).filter(|(_, seen)| is_away(seen));
     ordered.filter(|(ending, _)| **ending == Ending::Gone).for_each(|(ending, _)| *ending = Ending::Asked);
     let remains = if kept.is_some() { Remains::Data } else { Remains::Nothing };
+    // A cluster also removes a pod that is pending, or whose agent is out of reach.
+    for replica in lost.clone().into_iter().filter(|replica| is_pod(&record.blueprint, *replica)) {
+        if provider.clear(&record.replicas[replica.index()].handle, remains).await.is_ok() {
+            lost.remove(&replica);
+            endings[replica.index()] = Ending::Forced;
+        }
+    }
     let left = left(&service, &record, &lost)?;
     for handle in &handles {
         provider.clear(handle, remains).await?;

@@ -26,9 +26,9 @@ use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::targets::metrics_of;
 use crate::inventory::trend::Trend;
+use crate::provider::Provider;
 use crate::provider::machine::{Location, Seen};
 use crate::provider::process::is_seen;
-use crate::provider::{Handle, Provider};
 use crate::state::blueprint::{is_on_disk, needed};
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
@@ -161,7 +161,10 @@ impl Asking<'_> {
         keys: &[Option<ChannelKey>; 2],
     ) -> Result<(Seen, (Report, Report)), ServiceError> {
         let kept = &self.record.replicas[replica.index()];
-        let (Some(gone), Handle::Agent(away)) = (self.gone, &kept.handle) else {
+        // The reason of a cluster is worth the wait.
+        let Some((gone, away)) =
+            self.gone.zip(kept.handle.agent().filter(|away| away.place.cluster().is_none()))
+        else {
             return self.ask(replica, keys).await;
         };
         let gone = || gone.lock().unwrap_or_else(PoisonError::into_inner);
@@ -237,7 +240,7 @@ async fn inventory(
             None if is_keyless => down("the administrator's key is not here".to_owned()),
             None => down("it has not published its keys".to_owned()),
             Some(Ok(status)) => ReplicaState::answered(replica, status),
-            Some(Err(error)) => down(error.to_string()),
+            Some(Err(error)) => down(seen.obstacle.clone().unwrap_or_else(|| error.to_string())),
         };
         let mut health = ReplicaHealth {
             address: kept.public.as_ref().map(|public| public.address.clone()),
@@ -334,10 +337,13 @@ pub async fn running(provider: &dyn Provider, record: &Record) -> BTreeSet<Repli
 pub(crate) fn exit_report(record: &Record, replica: ReplicaId, seen: &Seen) -> Option<ExitReport> {
     // A new replica gets its genesis only after it has published its keys.
     if record.service.is_some() && record.identity(replica).is_some() && !seen.has_genesis {
-        let words = format!(
-            "{} has to be put back: the keys of this replica are in it. An old copy will do without its `store`",
-            seen.dir.display()
-        );
+        let words = match &seen.obstacle {
+            Some(obstacle) => format!("Its keys were on its volume, and {obstacle}"),
+            None => format!(
+                "{} has to be put back: the keys of this replica are in it. An old copy will do without its `store`",
+                seen.dir.display()
+            ),
+        };
         return Some(ExitReport::new(seen.pid, Cause::DirectoryLost, &words));
     }
     // An agent that was stopped with its replica cannot send the report, nor name the process.

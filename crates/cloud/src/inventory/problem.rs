@@ -6,19 +6,22 @@ use std::time::Duration;
 use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_node::{Cause, ExitReport, ProgramFault, ProgramFaultKind, Stall};
+use smr_plan::words::counted;
 use smr_plan::{Blueprint, PlaceName};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::Link;
 use crate::inventory::memory::Shortage;
-use crate::state::blueprint::{is_away, is_on_disk};
+use crate::state::blueprint::{is_away, is_on_disk, is_pod};
 use crate::state::builds::suspects;
 use crate::state::refusal::{DifferingReplay, Refusal, replay_help};
 use crate::words::{names, span};
 
 /// A replica that has lost its directory, and so its keys, is replaced after this time. Until then, an
-/// operator may put the directory back.
-pub(crate) const REPLACE_AFTER: Duration = Duration::from_secs(600);
+/// operator may put the directory back. A claim or a node of a cluster is deleted on purpose.
+pub(crate) fn replace_after(blueprint: &Blueprint, replica: ReplicaId) -> Duration {
+    Duration::from_mins(if is_pod(blueprint, replica) { 1 } else { 10 })
+}
 
 /// What helps if links between replicas are down.
 const CHECK_NETWORK: &str =
@@ -195,8 +198,8 @@ impl Problem {
                 let then = match last.cause {
                     Cause::Unfit => " Once that is fixed, `smrcloud up` with its description starts it.".to_owned(),
                     Cause::DirectoryLost if blueprint.faults > 0 && !is_stopped => {
-                        let minutes = REPLACE_AFTER.as_secs() / 60;
-                        let by_itself = format!(", which the supervisor does after {minutes} minutes");
+                        let minutes = usize::try_from(replace_after(blueprint, *replica).as_secs() / 60).ok()?;
+                        let by_itself = format!(", which the supervisor does after {}", counted(minutes, "minute"));
                         let by_itself = if watch == Watch::Kept { by_itself } else { String::new() };
                         format!(
                             " Or `smrcloud replace {name} {replica}` replaces it with a new replica{by_itself}."
@@ -271,6 +274,10 @@ impl Problem {
                 "Replica {replica} lost its votes and must be readmitted: `smrcloud up` with the description does that."
             ),
             Problem::CoresLost | Problem::Unadmitted(_) => return None,
+            Problem::OutOfReach(replicas) if replicas.iter().all(|replica| is_pod(blueprint, *replica)) => format!(
+                "{} cannot be reached; `kubectl describe pod` shows more. No command is needed once the pod runs and its address leads to it.",
+                names(replicas)?
+            ),
             Problem::OutOfReach(replicas) if replicas.iter().any(|replica| is_away(blueprint, *replica)) => format!(
                 "{} cannot be reached, and neither can the machine there: it is down or cut off. Check that machine and the network. No command is needed once it is back.",
                 names(replicas)?

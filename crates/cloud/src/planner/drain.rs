@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smr_plan::{Blueprint, Place, PlaceName};
 
 use super::wish::{ChangePlan, Wish, change_plan, replaceable};
+use crate::provider::ProviderError;
 use crate::state::error::DeployError;
 use crate::state::record::Record;
 
@@ -26,11 +27,27 @@ pub fn drain_plan(record: &Record, wish: &Wish) -> Result<ChangePlan, DeployErro
 /// The blueprint `asked` as this service gets it: without replicas at its drained places, and with as few
 /// moves as possible.
 pub(crate) fn settled(asked: &Blueprint, record: &Record) -> Result<Blueprint, DeployError> {
+    check_pods(&record.blueprint, asked)?;
     if asked.spread.iter().any(|place| record.drained.contains(place)) {
         spread_again(asked, &record.drained, &record.blueprint)
     } else {
         Ok(asked.with_places_of(&record.blueprint))
     }
+}
+
+/// A place with the same name counts as the same place. Its pods would lose their claims or their addresses.
+fn check_pods(here: &Blueprint, asked: &Blueprint) -> Result<(), ProviderError> {
+    for place in here.places.iter().filter(|place| here.spread.contains(&place.name)) {
+        if let Some(key) =
+            asked.places.iter().find(|it| it.name == place.name).and_then(|it| place.fixed_difference(it))
+        {
+            let why = format!(
+                "its replicas cannot follow a change of `{key}`. Give the place another name, and they move"
+            );
+            return Err(ProviderError::Site { place: place.name.clone(), why });
+        }
+    }
+    Ok(())
 }
 
 /// The wanted blueprint, if `drained` are the drained places. The user has `named` one more or one less.
@@ -66,7 +83,10 @@ fn spread_again(
 fn crowding(before: &Blueprint, after: &Blueprint) -> Option<String> {
     let fates: [fn(&Place) -> String; 3] = [
         |place| format!("the zone {}", place.zone),
-        |place| format!("the machine {}", place.address),
+        |place| match place.cluster() {
+            Some(_) => format!("the place {}", place.name),
+            None => format!("the machine {}", place.address),
+        },
         |place| format!("the region {}", place.traits.region.as_ref().unwrap_or(&place.zone)),
     ];
     fates.into_iter().find_map(|fate| {

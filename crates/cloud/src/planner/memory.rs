@@ -2,7 +2,7 @@
 //! it, so the replicas would run out of memory one after the other.
 
 use smr_plan::units::{Kind, MIB};
-use smr_plan::{Blueprint, Place, PlaceKind};
+use smr_plan::{Blueprint, Place};
 
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
@@ -41,13 +41,13 @@ pub(crate) fn check_memory(
 /// The place with the lowest limit.
 fn tightest(blueprint: &Blueprint) -> Option<(&Place, u64)> {
     let places = (0..blueprint.replicas.into()).filter_map(|replica| blueprint.place_of(replica));
-    let limited = places.filter(|place| blueprint.is_confined || matches!(place.kind, PlaceKind::Docker(_)));
+    let limited = places.filter(|place| blueprint.is_confined || place.has_containers());
     limited.filter_map(|place| Some((place, place.memory_bytes?))).min_by_key(|(_, bytes)| *bytes)
 }
 
 #[cfg(test)]
 mod tests {
-    use smr_plan::PlaceName;
+    use smr_plan::{PlaceKind, PlaceName};
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;

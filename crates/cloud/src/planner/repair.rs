@@ -16,7 +16,7 @@ use super::step::{Action, Step};
 use super::wait::Wait;
 use super::wish::Wish;
 use crate::inventory::diagnosis::{Diagnosis, statuses};
-use crate::inventory::problem::{Problem, REPLACE_AFTER, Verdict};
+use crate::inventory::problem::{Problem, Verdict, replace_after};
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::provider::back_off::{BackOff, WELL_AFTER};
 use crate::state::blueprint::needed;
@@ -201,7 +201,10 @@ impl Round<'_> {
         for problem in &diagnosis.problems {
             if let Problem::Broken { replica, last } = problem
                 && last.cause == Cause::DirectoryLost
-                && self.outlasts(Condition::DirectoryLost(*replica), REPLACE_AFTER)
+                && self.outlasts(
+                    Condition::DirectoryLost(*replica),
+                    replace_after(&self.record.blueprint, *replica),
+                )
                 && diagnosis.f > 0
                 && diagnosis.up >= diagnosis.needed
                 && !self.is_replaced(*replica)

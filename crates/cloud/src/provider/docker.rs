@@ -9,12 +9,9 @@ use std::num::{NonZeroU32, NonZeroU64};
 use std::path::Path;
 use std::time::Duration;
 
-use smr_crypto::PublicKey;
-use smr_docker::{
-    Container, DATA, Engine, EngineError, ImageId, Meter, Network, Output, PROGRAM, Recipe, State,
-};
+use smr_docker::{Container, DATA, Engine, EngineError, ImageId, Network, Output, PROGRAM, Recipe, State};
 use smr_node::files::FileError;
-use smr_plan::{Cores, Millicores, Place, PlaceKind, ServiceName, place};
+use smr_plan::{Millicores, Place, PlaceKind, ServiceName, place};
 use smr_transport::untrusted::one_line;
 use tokio::time::{Instant, sleep};
 
@@ -46,23 +43,6 @@ pub(crate) async fn run_once(
     let containers = Containers::of(place, engine).await?;
     let code = std::fs::read(program).map_err(|error| FileError::io(program, error))?;
     Ok(containers.engine.run_once(&containers.recipe()?, &code, arguments, time_limit).await?)
-}
-
-/// A container with a processor limit.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Limited {
-    pub(super) engine: place::Engine,
-    pub(super) name: String,
-    /// Distinguishes it from the container of a replaced replica, which has the same name.
-    pub(super) agent: PublicKey,
-    pub(crate) cores: Cores,
-}
-
-impl Limited {
-    /// `None` while the container is missing.
-    pub(crate) async fn meter(&self) -> Result<Option<Meter>, EngineError> {
-        Engine::connect(&self.engine.to_string()).await?.meter(&self.name).await
-    }
 }
 
 pub(super) struct Containers {

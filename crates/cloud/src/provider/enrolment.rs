@@ -9,9 +9,9 @@ use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
 
-use super::ProviderError;
-use super::places::Spot;
+use super::kubernetes::own_host;
 use super::site::{NewAgent, Remains, Site};
+use super::{ProviderError, Spot};
 use crate::provider::agent::{AgentError, Client, Token};
 
 /// The ports that are tried at a place that names none. Well-known services use lower ones, and systems
@@ -54,15 +54,21 @@ pub(super) async fn begin(
             token: Some(token.clone()),
         };
         if site.start(&agent).await? {
-            let address = spot.place.address.with_port(port);
-            let enrolled = patiently(|| Client::enrol(&address, &token, administrator)).await;
-            return match enrolled {
-                Ok(client) => Ok((client, port)),
+            let address = address(&spot.place, &agent);
+            return match patiently(&site, || Client::enrol(&address, &token, administrator)).await {
+                Ok(client) => {
+                    site.enrolled(&agent).await;
+                    Ok((client, port))
+                }
                 Err(error) => Err(given_up(spot, &site, &agent, error).await),
             };
         }
     }
     Err(ProviderError::NoPorts { place: spot.place.name.clone() })
+}
+
+fn address(place: &Place, agent: &NewAgent) -> String {
+    own_host(place, agent).as_ref().unwrap_or(&place.address).with_port(agent.port)
 }
 
 /// Removes an agent that does not answer. Returns why, as far as it is known.
@@ -73,7 +79,7 @@ async fn given_up(spot: &Spot, site: &Site, agent: &NewAgent, error: AgentError)
     match said {
         Some(said) => ProviderError::Site { place, why: format!("{error}. Its agent says: {said}") },
         None if error.may_pass() => {
-            let address = spot.place.address.with_port(agent.port);
+            let address = address(&spot.place, agent);
             let why = format!(
                 "its agent was started, but does not answer at {address} ({error}). `address` of the place has to lead there from here, \
                  and no firewall may close the port"
@@ -86,12 +92,13 @@ async fn given_up(spot: &Spot, site: &Site, agent: &NewAgent, error: AgentError)
 
 /// Repeats an attempt for as long as an agent may need until it listens.
 pub(super) async fn patiently<F: Future<Output = Result<Client, AgentError>>>(
+    site: &Site,
     attempt: impl Fn() -> F,
 ) -> Result<Client, AgentError> {
     let began = Instant::now();
     loop {
         match attempt().await {
-            Err(error) if error.may_pass() && began.elapsed() < BEGIN_TIMEOUT => sleep(POLL).await,
+            Err(error) if error.may_pass() && began.elapsed() < site.begin_timeout() => sleep(POLL).await,
             tried => return tried,
         }
     }
@@ -99,7 +106,8 @@ pub(super) async fn patiently<F: Future<Output = Result<Client, AgentError>>>(
 
 /// The addresses that a place gives its first replicas. Each listens at the port after that of its agent.
 pub(crate) fn first_addresses(place: &Place) -> impl Iterator<Item = String> {
-    ports(place, ReplicaId(0)).take(FIRST_ADDRESSES).map(|port| place.address.with_port(port + 1))
+    let count = if place.is_cluster_internal() { 0 } else { FIRST_ADDRESSES };
+    ports(place, ReplicaId(0)).take(count).map(|port| place.address.with_port(port + 1))
 }
 
 /// The address that a new replica gets if its ports are free.
@@ -109,7 +117,7 @@ pub(crate) fn first_address(place: &Place, replica: ReplicaId) -> String {
 
 /// The addresses at which the agents of a place are likely to listen.
 pub(crate) fn agent_addresses(place: &Place) -> impl Iterator<Item = String> {
-    let count = if place.kind == PlaceKind::Here { 0 } else { TRIES };
+    let count = if place.kind == PlaceKind::Here || place.is_cluster_internal() { 0 } else { TRIES };
     ports(place, ReplicaId(0)).take(count).map(|port| place.address.with_port(port))
 }
 

@@ -6,6 +6,7 @@
 //!                                  --> elsewhere: an agent on that machine does the same
 //! ```
 
+mod control_group;
 pub(crate) mod deposit;
 mod here;
 mod log;
@@ -32,6 +33,7 @@ use crate::provider::comparison::{Compare, NotCompared};
 use crate::provider::rehearsal::{Rehearsal, Stage};
 use crate::provider::{Handle, Provider, ProviderError};
 
+pub use control_group::ContainerUse;
 pub(crate) use here::perform;
 pub use log::{Entry, Position};
 
@@ -81,6 +83,8 @@ pub enum Request {
     Measure(Durability),
     /// What the control group of a confined replica has used.
     ProcessorTime,
+    /// What the container of the agent has used, and may use.
+    ContainerUse,
     AskToEnd,
     Kill,
 }
@@ -96,6 +100,7 @@ pub enum Reply {
     Deposited(Option<String>),
     RoundTrip(Duration),
     ProcessorTime(Option<Duration>),
+    ContainerUse(Option<ContainerUse>),
     /// As JSON.
     Measured(String),
     Log {
@@ -128,6 +133,9 @@ pub struct Seen {
     pub process: Option<Handle>,
     /// For messages.
     pub dir: PathBuf,
+    /// Why the agent does not answer, according to its cluster. No agent can send this.
+    #[serde(skip)]
+    pub obstacle: Option<String>,
 }
 
 impl Seen {
@@ -145,6 +153,7 @@ impl Seen {
             pid: 0,
             process: None,
             dir: PathBuf::new(),
+            obstacle: None,
         }
     }
 

@@ -6,144 +6,22 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, PublicKey};
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::program::{self, digest};
-use smr_plan::{Cores, Place, PlaceKind, PlaceName, ServiceName};
+use smr_plan::{Cores, Place, PlaceName, ServiceName};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
 use tokio::time::Instant;
 
-use super::docker::Limited;
+use super::away::{Away, Left, Spot};
 use super::enrolment::{begin, patiently};
-use super::process::{Processes, no_process};
+use super::kubernetes::own_host;
+use super::process::Processes;
 use super::site::{AfterReboot, AgentState, NewAgent, Remains, Site};
-use super::ssh::AGENTS;
 use super::{Handle, Launch, Provider, ProviderError, Transfer, Work};
 use crate::provider::agent::{AgentError, Client, Start};
 use crate::provider::machine::{Location, Reply, Request, Seen};
-
-/// A replica under an agent, as the record stores it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Away {
-    /// Has the `cores` and `memory` with which the agent runs. The blueprint may name others by now.
-    pub(crate) place: Place,
-    pub(super) service: ServiceName,
-    pub(crate) replica: ReplicaId,
-    /// The first of its ports; see [`Place::PORTS_PER_REPLICA`].
-    pub(super) port: u16,
-    /// The channel key of the agent.
-    pub(crate) agent: PublicKey,
-    /// The last known process of the replica, on its machine.
-    pub(super) process: Handle,
-    /// The image in which the agent runs. The place may name another one by now.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) image: Option<String>,
-    /// Set if the replica is of a service that a restore or a rescue has replaced. It may know later commands
-    /// than the new service, so it is stopped and never erased.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) predecessor: Option<Predecessor>,
-}
-
-/// The service after which an agent is named. Its successor may have another name and another key.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Predecessor {
-    service: ServiceName,
-    /// The key of the administrator that its genesis names.
-    first: PublicKey,
-}
-
-impl Away {
-    /// Where the agent is reached.
-    pub(crate) fn address(&self) -> String {
-        self.place.address.with_port(self.port)
-    }
-
-    /// The agent in the record of the `successor` of its service, whose genesis names the key `first`.
-    pub(crate) fn inherited_by(&self, successor: &ServiceName, first: PublicKey) -> Away {
-        let own = || Predecessor { service: self.service.clone(), first };
-        let predecessor = Some(self.predecessor.clone().unwrap_or_else(own));
-        Away { service: successor.clone(), predecessor, ..self.clone() }
-    }
-
-    pub(crate) fn is_inherited(&self) -> bool {
-        self.predecessor.is_some()
-    }
-
-    /// Whether an agent at `spot` would have the name and the machine of this one.
-    pub(crate) fn is_at(&self, spot: &Spot, first: PublicKey) -> bool {
-        self.place.kind == spot.place.kind
-            && self.new_agent(first).name() == spot.away().new_agent(first).name()
-    }
-
-    /// What stays of the replica while its place is out of reach.
-    pub(crate) fn left(&self, administrator: PublicKey) -> Left {
-        let name = self.new_agent(administrator).name();
-        let what = match self.place.kind {
-            PlaceKind::Docker(_) => format!("the container and the volume {name}"),
-            PlaceKind::Here | PlaceKind::Ssh(_) => format!("the directory {AGENTS}/{name}"),
-        };
-        Left { replica: self.replica, place: self.place.name.clone(), what }
-    }
-
-    /// Its container, if that has a processor limit. `first` is the key that the genesis names.
-    pub(crate) fn limited(&self, first: PublicKey) -> Option<Limited> {
-        let PlaceKind::Docker(engine) = self.place.kind.clone() else { return None };
-        Some(Limited {
-            engine,
-            name: self.new_agent(first).name(),
-            agent: self.agent,
-            cores: self.place.cores?,
-        })
-    }
-
-    fn new_agent(&self, administrator: PublicKey) -> NewAgent {
-        let own = || Predecessor { service: self.service.clone(), first: administrator };
-        let Predecessor { service, first } = self.predecessor.clone().unwrap_or_else(own);
-        NewAgent { service, replica: self.replica, first, administrator, port: self.port, token: None }
-    }
-
-    fn failed(&self, error: AgentError) -> ProviderError {
-        ProviderError::Agent { place: self.place.name.clone(), error }
-    }
-}
-
-/// What stays of a replica that is given up.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Left {
-    pub replica: ReplicaId,
-    pub place: PlaceName,
-    /// In words.
-    pub what: String,
-}
-
-/// Where a replica runs that is not a process of this machine.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Spot {
-    pub place: Place,
-    pub service: ServiceName,
-    pub replica: ReplicaId,
-    /// The handle of its last start.
-    pub before: Option<Handle>,
-    /// The port at which clients know its predecessor at this place.
-    pub port: Option<u16>,
-}
-
-impl Spot {
-    /// The replica while it is being started, which an interrupted deployment leaves behind.
-    pub(crate) fn unfinished(&self) -> Handle {
-        Handle::Agent(Box::new(self.away()))
-    }
-
-    fn away(&self) -> Away {
-        let Spot { place, service, replica, .. } = self.clone();
-        let (agent, image) = (PublicKey([0; 32]), place.image.clone());
-        Away { place, service, replica, port: 0, agent, process: no_process(), image, predecessor: None }
-    }
-}
 
 /// The keys with which the administrators of services reach their agents.
 pub trait AdministratorKeys: Send + Sync {
@@ -218,13 +96,17 @@ impl Provider for Places {
     }
 
     fn check<'a>(&'a self, spot: &'a Spot) -> Work<'a, AfterReboot> {
-        Box::pin(async { Site::of(&spot.place).await?.check().await })
+        Box::pin(async {
+            // A new service has no key yet, and no agent is started.
+            let agent = spot.away().new_agent(PublicKey([0; 32]));
+            Site::of(&spot.place).await?.check(&agent).await
+        })
     }
 
     fn enrol<'a>(&'a self, spot: &'a Spot) -> Work<'a, Handle> {
         Box::pin(async {
             let (client, port) = self.begin(spot, &self.keys.current(&spot.service)?).await?;
-            Ok(Handle::Agent(Box::new(Away { port, agent: client.key, ..spot.away() })))
+            Ok(Handle::Agent(Box::new(self.away(spot, port, client.key)?)))
         })
     }
 
@@ -241,7 +123,7 @@ impl Provider for Places {
 
     fn is_outdated<'a>(&'a self, handle: &'a Handle) -> Work<'a, bool> {
         Box::pin(async move {
-            let Handle::Agent(away) = handle else { return Ok(false) };
+            let Some(away) = handle.agent().filter(|away| away.runs_own_program()) else { return Ok(false) };
             self.link(away.agent).lock().await.check(away)?;
             let (program, administrator) = (own_digest()?, self.keys.current(&away.service)?);
             let client = Client::connect(&away.address(), away.agent, &administrator).await;
@@ -367,6 +249,12 @@ impl Places {
         Ok(away.new_agent(first.map_or_else(present, Ok)?))
     }
 
+    /// The agent with this first port and this key, without a replica.
+    fn away(&self, spot: &Spot, port: u16, agent: PublicKey) -> Result<Away, ProviderError> {
+        let away = Away { port, agent, ..spot.away() };
+        Ok(Away { host: own_host(&spot.place, &self.agent(&away)?), ..away })
+    }
+
     /// Starts a new agent. Returns also its first port.
     async fn begin(&self, spot: &Spot, administrator: &ChannelKey) -> Result<(Client, u16), ProviderError> {
         let current = administrator.public();
@@ -395,32 +283,22 @@ impl Places {
         }
         let program = digest(&launch.program)?;
         client.send_program(&launch.program, program).await.map_err(at)?;
+        let away = self.away(spot, port, client.key)?;
         let started = client.start(Start {
             program,
-            address: spot.place.address.with_port(port + 1),
+            address: away.host().with_port(port + 1),
             workers: spot.place.cores.map(Cores::threads),
             limits: launch.limits,
             core: launch.core,
             tpm: launch.tpm.as_ref().map(ToString::to_string),
             local: launch.local.clone(),
             right: launch.right,
-            has_metrics: has_metrics(),
+            // A cluster asks at the same port whether the replica is ready.
+            has_metrics: has_metrics() || spot.place.cluster().is_some(),
         });
         let process = started.await.map_err(at)?;
-        let Spot { place, service, replica, .. } = spot.clone();
-        let agent = client.key;
-        *self.link(agent).lock().await = Link { client: Some(client), silence: None };
-        let image = place.image.clone();
-        Ok(Handle::Agent(Box::new(Away {
-            place,
-            service,
-            replica,
-            port,
-            agent,
-            process,
-            image,
-            predecessor: None,
-        })))
+        *self.link(away.agent).lock().await = Link { client: Some(client), silence: None };
+        Ok(Handle::Agent(Box::new(Away { process, ..away })))
     }
 
     /// As [`Places::find`], but replaces an agent of another release or image, or with other limits than
@@ -434,13 +312,13 @@ impl Places {
         let mut client = self.find(away, administrator).await?;
         if away.image == away.place.image
             && away.place.has_limits_of(place)
-            && client.runs(own_digest()?).await
+            && (!away.runs_own_program() || client.runs(own_digest()?).await)
         {
             return Ok(client);
         }
         let away = &Away { place: away.place.with_limits_of(place), ..away.clone() };
         let (site, agent) = (Site::of(&away.place).await?, self.agent(away)?);
-        site.check().await?;
+        site.check(&agent).await?;
         site.remove(&agent, Remains::Data).await?;
         self.find(away, administrator).await
     }
@@ -455,14 +333,14 @@ impl Places {
             Err(error) => error,
         };
         let (site, agent) = (Site::of(&away.place).await?, self.agent(away)?);
-        let connected = match site.state(&agent).await {
+        let connected = match site.state(&agent).await.0 {
             AgentState::Ended if !site.start(&agent).await? => {
                 return Err(ProviderError::PortsTaken { place, port: away.port });
             }
-            AgentState::Ended => patiently(connect).await,
+            AgentState::Ended => patiently(&site, connect).await,
             AgentState::Lost => return Err(ProviderError::DataLost { place }),
             // A machine that has just started refuses connections. One that says nothing is cut off.
-            AgentState::Runs if !silence.is_timeout() => patiently(connect).await,
+            AgentState::Runs if !silence.is_timeout() => patiently(&site, connect).await,
             _ => Err(silence),
         };
         connected.map_err(|error| match error {
@@ -542,19 +420,22 @@ pub(super) fn has_metrics() -> bool {
 /// Names the metrics of a replica as others reach them.
 fn seen_from_here(away: &Away, reply: Reply) -> Reply {
     let Reply::Seen(mut seen) = reply else { return reply };
-    let offers = seen.public.as_ref().is_some_and(|public| public.metrics.is_some());
-    seen.metrics = offers.then(|| away.place.address.with_port(away.port + 2));
+    let is_published = away.place.cluster().is_none() || away.place.is_cluster_internal();
+    let offers = is_published && seen.public.as_ref().is_some_and(|public| public.metrics.is_some());
+    seen.metrics = offers.then(|| away.host().with_port(away.port + 2));
     Reply::Seen(seen)
 }
 
 /// What is known of a replica whose agent does not answer.
 async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
-    let site = if error.is_timeout() { None } else { Site::of(&away.place).await.ok() };
-    let state = match site {
+    // A cluster answers also for a node that does not.
+    let is_silent = error.is_timeout() && away.place.cluster().is_none();
+    let site = if is_silent { None } else { Site::of(&away.place).await.ok() };
+    let (state, obstacle) = match site {
         // A new agent answers there, because the directory of the old one is gone.
-        _ if error.is_other_agent() => AgentState::Lost,
+        _ if error.is_other_agent() => (AgentState::Lost, None),
         Some(site) => site.state(agent).await,
-        None => AgentState::Unknown,
+        None => (AgentState::Unknown, None),
     };
     let has_ended = matches!(state, AgentState::Ended | AgentState::Lost);
     Seen {
@@ -563,6 +444,7 @@ async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
         has_genesis: state != AgentState::Lost,
         pid: away.process.pid(),
         dir: agent.name().into(),
+        obstacle,
         ..Seen::out_of_reach()
     }
 }

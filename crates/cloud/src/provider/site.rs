@@ -1,11 +1,15 @@
 //! How an agent comes to a place, and whether it runs there.
 
+use std::time::Duration;
+
 use smr_crypto::PublicKey;
 use smr_plan::{Place, PlaceKind, ServiceName};
 use smr_wire::ReplicaId;
 
 use super::ProviderError;
 use super::docker::Containers;
+use super::enrolment::BEGIN_TIMEOUT;
+use super::kubernetes::Pods;
 use super::ssh::Machine;
 use crate::provider::agent::Token;
 
@@ -13,6 +17,7 @@ use crate::provider::agent::Token;
 pub(super) enum Site {
     Machine(Machine),
     Containers(Box<Containers>),
+    Pods(Box<Pods>),
 }
 
 /// An agent that has to be started.
@@ -43,7 +48,7 @@ pub(super) enum AgentState {
     Ended,
     /// Its directory is gone, and the keys of the replica with it.
     Lost,
-    /// The machine or the engine does not answer.
+    /// The machine or the engine does not answer, or the pod is pending.
     Unknown,
 }
 
@@ -68,14 +73,16 @@ impl Site {
             PlaceKind::Here => Err(ProviderError::NotAway { place: place.name.clone() }),
             PlaceKind::Ssh(target) => Ok(Site::Machine(Machine::new(place, target.clone()))),
             PlaceKind::Docker(engine) => Ok(Site::Containers(Box::new(Containers::of(place, engine).await?))),
+            PlaceKind::Kubernetes(cluster) => Ok(Site::Pods(Box::new(Pods::new(place, cluster)))),
         }
     }
 
-    /// Brings the agent's program to the place.
-    pub(super) async fn check(&self) -> Result<AfterReboot, ProviderError> {
+    /// Brings the agent's program to the place, or checks that a cluster would accept its pod.
+    pub(super) async fn check(&self, agent: &NewAgent) -> Result<AfterReboot, ProviderError> {
         match self {
             Site::Machine(machine) => machine.check().await,
             Site::Containers(containers) => containers.prepare().await.map(|()| AfterReboot::Starts),
+            Site::Pods(pods) => pods.check(agent).await.map(|()| AfterReboot::Starts),
         }
     }
 
@@ -84,13 +91,29 @@ impl Site {
         match self {
             Site::Machine(machine) => machine.start(agent).await,
             Site::Containers(containers) => containers.start(agent).await,
+            Site::Pods(pods) => pods.start(agent).await,
         }
     }
 
-    pub(super) async fn state(&self, agent: &NewAgent) -> AgentState {
+    /// How long an agent that was started may take until it answers.
+    pub(super) fn begin_timeout(&self) -> Duration {
+        // The name servers of a cluster keep the address of a former Service for 30 s.
+        if let Site::Pods(_) = self { 3 * BEGIN_TIMEOUT } else { BEGIN_TIMEOUT }
+    }
+
+    /// Must follow once a new agent has proven its key.
+    pub(super) async fn enrolled(&self, agent: &NewAgent) {
+        if let Site::Pods(pods) = self {
+            pods.delete_token(agent).await;
+        }
+    }
+
+    /// The state of an agent that does not answer. A cluster also gives its reason.
+    pub(super) async fn state(&self, agent: &NewAgent) -> (AgentState, Option<String>) {
         match self {
-            Site::Machine(machine) => machine.state(agent).await,
-            Site::Containers(containers) => containers.state(agent).await,
+            Site::Machine(machine) => (machine.state(agent).await, None),
+            Site::Containers(containers) => (containers.state(agent).await, None),
+            Site::Pods(pods) => pods.examine(agent).await,
         }
     }
 
@@ -102,6 +125,7 @@ impl Site {
                 Ok(machine.state(agent).await != AgentState::Lost)
             }
             Site::Containers(containers) => containers.has_volume(agent).await,
+            Site::Pods(pods) => pods.has_claim(agent).await,
         }
     }
 
@@ -110,6 +134,7 @@ impl Site {
         match self {
             Site::Machine(machine) => machine.has_service(service).await,
             Site::Containers(containers) => containers.has_service(service).await,
+            Site::Pods(pods) => pods.has_service(service).await,
         }
     }
 
@@ -119,6 +144,7 @@ impl Site {
             // It answers before `start` returns.
             Site::Machine(_) => None,
             Site::Containers(containers) => containers.last_line(agent).await,
+            Site::Pods(pods) => pods.last_line(agent).await,
         }
     }
 
@@ -126,7 +152,7 @@ impl Site {
     pub(super) async fn remove_temporary(&self, agent: &NewAgent) -> Result<(), ProviderError> {
         match self {
             Site::Machine(machine) => machine.remove_temporary(agent).await,
-            Site::Containers(containers) => containers.remove(agent, Remains::Nothing).await,
+            Site::Containers(_) | Site::Pods(_) => self.remove(agent, Remains::Nothing).await,
         }
     }
 
@@ -135,6 +161,7 @@ impl Site {
         match self {
             Site::Machine(machine) => machine.remove(agent, remains).await,
             Site::Containers(containers) => containers.remove(agent, remains).await,
+            Site::Pods(pods) => pods.remove(agent, remains).await,
         }
     }
 }

@@ -121,8 +121,17 @@ impl Executor for Administrator<'_> {
                 for replica in record.replica_ids().skip(*count) {
                     self.erase(record, replica).await?;
                 }
+                let left = Vec::from_iter(
+                    record
+                        .replicas
+                        .iter()
+                        .skip(*count)
+                        .filter_map(|kept| Some(kept.handle.agent()?.place.clone())),
+                );
                 record.truncate(*count);
                 service.keep(record)?;
+                // A cluster that does not answer must not hold up the change. Its budget only stays strict.
+                let _ = self.write_budgets(&record.blueprint, *count, &left).await;
             }
             Step::EraseAbandoned(away) => {
                 abandoned::erase(record, away, provider).await?;

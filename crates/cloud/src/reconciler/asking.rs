@@ -1,6 +1,7 @@
 //! Starts the application of a pack once, on this machine or at a place, and reads what it reports.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -8,14 +9,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use smr_docker::DATA;
 use smr_node::atomicity::{self, Declared};
+use smr_node::files::FileError;
 use smr_plan::{Blueprint, Place, PlaceKind};
 use smr_transport::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::pack::{PACKAGES_FLAG, Pack, Scratch, WARNING, is_confined};
-use crate::provider::docker::run_once;
-use crate::provider::{ProviderError, ssh};
+use crate::provider::kubernetes::{self, PodVerb};
+use crate::provider::{ProviderError, docker, ssh};
 use crate::state::error::DeployError;
 use crate::state::programs::Programs;
 use crate::state::service::ServiceDir;
@@ -102,7 +104,7 @@ fn pack_answer(output: &[u8], stderr: &[u8]) -> Result<Started, String> {
     answer.ok_or_else(|| format!("its name must have 1 to {NAME_CHARS_MAX} printable characters"))
 }
 
-/// Checks that the containers of a Docker place can run `program`, the current one of the service.
+/// Checks that the containers of a place can run `program`, the current one of the service.
 pub(crate) async fn check_image(
     blueprint: &Blueprint,
     place: &Place,
@@ -112,6 +114,11 @@ pub(crate) async fn check_image(
         ask_at(std::slice::from_ref(place), program, "the current application").await?;
     }
     Ok(())
+}
+
+/// Checks that the image of a place in a cluster starts, and has `smrcloud`.
+pub(crate) async fn check_pod_image(place: &Place) -> Result<(), ProviderError> {
+    kubernetes::run_once(place, PodVerb::Check, PACK_TIMEOUT).await.map(drop)
 }
 
 /// Checks that the application of a pack starts at a place, or else on this machine. The caller holds the
@@ -139,11 +146,18 @@ pub(super) async fn check_machine(
     })
 }
 
-/// Starts the application of a pack at the first of these Docker places that answers.
+/// Starts the application of a pack at the first of these places with containers that answers.
 pub(super) async fn ask_at(places: &[Place], pack: &Path, shown: &str) -> Result<Started, DeployError> {
     let (place, others) = places.split_first().expect("an image is that of a place");
-    let output = match run_once(place, pack, &["name", DATA, atomicity::FLAG], PACK_TIMEOUT).await {
-        Err(ProviderError::Engine(_)) if !others.is_empty() => {
+    let words = &["name", DATA, atomicity::FLAG];
+    let ran = if place.cluster().is_some() {
+        let program = File::open(pack).map_err(|error| FileError::io(pack, error))?;
+        kubernetes::run_once(place, PodVerb::Run { program, words }, PACK_TIMEOUT).await
+    } else {
+        docker::run_once(place, pack, words, PACK_TIMEOUT).await
+    };
+    let output = match ran {
+        Err(ProviderError::Engine(_) | ProviderError::Cluster { .. }) if !others.is_empty() => {
             return Box::pin(ask_at(others, pack, shown)).await;
         }
         output => output?,

@@ -23,6 +23,7 @@ impl Administrator<'_> {
         let (provider, dir) = (self.provider, self.service.replica(replica.index()));
         // An interrupted delivery may have left something there. After a rescue, the old replica has.
         provider.clear(&spot.unfinished(), Remains::Nothing).await?;
+        self.budget_for(record, replica.index()).await?;
         let handle = provider.enrol(&spot).await?;
         let sent = async {
             provider.transfer(&handle, Transfer::Put { from: &dir }).await?;

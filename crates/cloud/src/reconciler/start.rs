@@ -77,12 +77,18 @@ impl Administrator<'_> {
         if let Some(spot) = spot.as_ref().filter(|_| record.change.is_some()) {
             self.provider.clear(&spot.unfinished(), Remains::Nothing).await?;
         }
+        self.budget_for(&placed, replica.index()).await?;
         let port = if spot.is_none() { self.new_port(&placed, replica).await? } else { 0 };
         let handle = self.provider.start(&self.launch(&placed, replica, port, None, None)?).await?;
+        let left = record.blueprint.place_of(replica.index()).cloned();
         *record = placed;
         record.created(replica, handle.clone());
         record.unconfigured.remove(&replica);
-        self.note_start(record, replica, handle).await
+        self.note_start(record, replica, handle).await?;
+        // A replica often moves because its cluster does not answer. The budget there then only stays strict.
+        let left = left.filter(|left| record.blueprint.spread.get(replica.index()) != Some(&left.name));
+        let _ = self.write_budgets(&record.blueprint, record.replicas.len(), &left).await;
+        Ok(())
     }
 
     /// A place that does not answer must not hold up the change, so the record forgets it in any case.

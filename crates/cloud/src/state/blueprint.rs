@@ -68,11 +68,17 @@ pub(crate) fn is_away(blueprint: &Blueprint, replica: ReplicaId) -> bool {
     blueprint.place_of(replica.index()).is_some_and(|place| place.kind != PlaceKind::Here)
 }
 
+/// Whether a replica runs in a Kubernetes cluster.
+pub(crate) fn is_pod(blueprint: &Blueprint, replica: ReplicaId) -> bool {
+    blueprint.place_of(replica.index()).is_some_and(|place| place.cluster().is_some())
+}
+
 /// The place of each replica, in a line for messages.
 fn spread(blueprint: &Blueprint) -> String {
     let kind = |replica| match blueprint.place_of(replica).map(|place| &place.kind) {
         Some(PlaceKind::Docker(_)) => " (docker)",
         Some(PlaceKind::Ssh(_)) => " (ssh)",
+        Some(PlaceKind::Kubernetes(_)) => " (kubernetes)",
         Some(PlaceKind::Here) | None => "",
     };
     let place = |(replica, place): (usize, &PlaceName)| format!("{replica} in {place}{}", kind(replica));

@@ -77,7 +77,11 @@ impl Record {
 /// is no such port.
 pub(crate) fn port_for(endpoint: &str, place: Option<&Place>) -> Option<u16> {
     let (host, port) = split(endpoint)?;
-    let leads_there = is_local(place) && host.is_loopback() || place.is_some_and(|it| it.address == host);
+    let is_at = |place: &Place| match host.to_string().split_once('.') {
+        Some((_, domain)) if place.is_cluster_internal() => domain == place.address.to_string(),
+        _ => place.address == host,
+    };
+    let leads_there = is_local(place) && host.is_loopback() || place.is_some_and(is_at);
     (leads_there && (place.is_none_or(|place| place.ports.is_none()) || is_in_range(port, place)))
         .then_some(port)
 }

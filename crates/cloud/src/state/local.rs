@@ -41,6 +41,7 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || record.blueprint.wishes != asked.wishes
         || record.blueprint.fuzz != asked.fuzz
         || differs_at_a_place(&record.blueprint, asked, |place| (place.cores, place.memory_bytes))
+        || differs_at_a_place(&record.blueprint, asked, |place| place.cluster().cloned())
 }
 
 /// Takes the clients, settings, checkpoints, scheduler, backups and wishes that are `asked` for into the
@@ -102,7 +103,9 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let cores = differs_at_a_place(here, asked, |place| place.cores).then_some("the cores of places");
     let memory =
         differs_at_a_place(here, asked, |place| place.memory_bytes).then_some("the memory of places");
-    [clients, settings, scheduler, checkpoints, backups, wishes, fuzz, places, images, cores, memory]
+    let pods =
+        differs_at_a_place(here, asked, |place| place.cluster().cloned()).then_some("the pods of places");
+    [clients, settings, scheduler, checkpoints, backups, wishes, fuzz, places, images, cores, memory, pods]
         .into_iter()
         .flatten()
         .collect()

@@ -262,7 +262,9 @@ impl Record {
         }
         // The new agent has taken the name, and so the directory, of an abandoned one at its place.
         let kind = handle.agent().map(|away| &away.place.kind);
-        self.abandoned.retain(|away| away.replica != replica || Some(&away.place.kind) != kind);
+        self.abandoned.retain(|away| {
+            away.replica != replica || !kind.is_some_and(|kind| kind.shares_agents_with(&away.place.kind))
+        });
         match self.replicas.get_mut(replica.index()) {
             Some(kept) => *kept = ReplicaRecord::new(handle),
             None => self.replicas.push(ReplicaRecord::new(handle)),

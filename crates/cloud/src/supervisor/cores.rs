@@ -1,13 +1,11 @@
 //! Keeps the processor limit of each container at what its [`Governor`] decides, and counts core-seconds.
 //!
 //! Each replica has a task of its own, so an engine that is slow or dead delays neither a repair nor another
-//! replica. The engine stores the limit, so a new supervisor continues from it.
+//! replica. The engine or the cluster stores the limit, so a new supervisor continues from it.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
 use std::time::Duration;
 
-use smr_docker::EngineError;
 use smr_node::clock;
 use smr_plan::{Cores, Millicores};
 use smr_wire::ReplicaId;
@@ -16,10 +14,11 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
 use crate::governor::{Governor, Sample};
-use crate::provider::docker::Limited;
+use crate::provider::ProviderError;
+use crate::provider::meter::Limited;
 use crate::state::core_seconds::{CoreSeconds, WRITE_EVERY};
 use crate::state::record::Record;
-use crate::state::service::ServiceDir;
+use crate::state::service::{Home, ServiceDir};
 
 /// Pause after an engine has failed, or while a container does not run.
 const RETRY: Duration = Duration::from_secs(2);
@@ -122,16 +121,16 @@ impl Follower {
     }
 
     /// Reads the limit, and follows [`SAMPLES_PER_READ`] samples. Returns whether the container still runs.
-    async fn follow(&mut self, container: &Limited) -> Result<bool, EngineError> {
-        let Some(mut meter) = container.meter().await? else { return Ok(false) };
+    async fn follow(&mut self, container: &Limited) -> Result<bool, ProviderError> {
+        let keys = Home::at(self.service.home().to_owned());
+        let Some(mut meter) = container.meter(&keys).await? else { return Ok(false) };
         for _ in 0..SAMPLES_PER_READ {
-            let Some(time) = meter.next().await? else { return Ok(false) };
-            let limit = Millicores(meter.millicores().get());
+            let Some((time, limit)) = meter.next().await? else { return Ok(false) };
             let decision = self.governor.step(Sample { at: self.began.elapsed(), time, limit });
             self.counted.used += decision.used_s;
             self.counted.reserved += decision.reserved_s;
-            if let Some(other) = NonZeroU32::new(decision.limit.0).filter(|_| decision.limit != limit) {
-                meter.limit(other).await?;
+            if decision.limit != limit {
+                meter.limit(decision.limit).await?;
             }
             self.error.send_replace(None);
             self.pause = RETRY;

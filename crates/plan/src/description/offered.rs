@@ -58,7 +58,19 @@ impl Offer {
             let help = "list their keys; `smrcloud gateway` serves callers that have none";
             refuse(Section::Access, "clients", "an offered service lets in only listed clients", help);
         }
+        let has_pods = self.places.iter().any(|place| place.cluster().is_some());
         match &description.application {
+            application if has_pods && application.is_separate() => {
+                for key in ["command", "image"] {
+                    let message = "the provider's replicas run in pods, which cannot confine an application";
+                    refuse(
+                        Section::Application,
+                        key,
+                        message,
+                        "use a `builtin`, or ask the provider for machines",
+                    );
+                }
+            }
             Application::Program(_) if !self.is_trusted => refuse(
                 Section::Application,
                 "program",
@@ -80,7 +92,8 @@ impl Offer {
             Application::Builtin(_) | Application::Program(_) | Application::Image(_) => {}
         }
         description.fuzz = Fuzzing::Required;
-        description.is_confined = !matches!(description.application, Application::Program(_));
+        // A pod has limits of its own.
+        description.is_confined = !has_pods && !matches!(description.application, Application::Program(_));
         description
     }
 }
@@ -146,6 +159,20 @@ mod tests {
             let message = parse(application, rest, false).unwrap_err();
             assert!(message.contains(refusal), "{application} {rest}: {message}");
         }
+    }
+
+    #[test]
+    fn pods_run_no_program_of_a_customer_that_needs_confinement() {
+        let places = parse_places("[[place]]\nname = 'a'\nkubernetes = 'a'\nimage = 'i'", "p").unwrap();
+        let offer = Offer { places, is_trusted: false };
+        let runs =
+            ["builtin = 'kv'", "command = ['a']", "commands = [['a']]", "image = 'a'", "program = 'a'"].map(
+                |line| {
+                    let text = format!("name = 's'\n[wish]\n[application]\n{line}");
+                    Description::parse_for(Some(&offer), &text, "s.toml", &["kv"]).is_ok()
+                },
+            );
+        assert_eq!(runs, [true, false, false, false, false]);
     }
 
     #[test]

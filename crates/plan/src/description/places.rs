@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use super::reader::{Found, Reader, Section};
-use super::{Span, command, wishes};
+use super::{cluster, command, wishes};
 use crate::numbers;
 use crate::place::{Engine, Host, Place, PlaceKind, PlaceName, SshTarget, Traits, ZoneName};
 use crate::problem::Problems;
@@ -47,13 +47,14 @@ pub(super) fn places(reader: &mut Reader<'_>) -> Vec<Place> {
             let help = "give them the same `region`, or give the zones different names";
             reader.problem(span.clone(), message, help);
         }
-        if is_spread && place.address.is_loopback() && place.room() > 0 {
+        if is_spread && place.address.is_loopback() && place.room() > 0 && place.cluster().is_none() {
             let message = format!("other places cannot reach {:?} at {}", place.name.as_str(), place.address);
             let help =
                 "say address = \"...\", with a name or IP address of its machine that the others reach";
             reader.problem(span.clone(), message, help);
         }
     }
+    cluster::check_reach(reader, &found);
     found.into_iter().map(|found| found.value).collect()
 }
 
@@ -73,7 +74,7 @@ fn place(reader: &mut Reader<'_>) -> Option<Found<Place>> {
     let (name, kind) = (name?, kind?);
     let place = Place {
         zone: zone.unwrap_or_else(|| ZoneName::from(&name)),
-        address: address.or_else(|| kind.host().cloned()).unwrap_or(Host::LOOPBACK),
+        address: address.unwrap_or_else(|| usual_address(&kind)),
         name,
         kind,
         ports,
@@ -84,6 +85,13 @@ fn place(reader: &mut Reader<'_>) -> Option<Found<Place>> {
         traits,
     };
     Some(Found { value: place, span })
+}
+
+fn usual_address(kind: &PlaceKind) -> Host {
+    match kind {
+        PlaceKind::Kubernetes(cluster) => cluster::domain(cluster),
+        kind => kind.host().cloned().unwrap_or(Host::LOOPBACK),
+    }
 }
 
 fn traits(reader: &mut Reader<'_>) -> Traits {
@@ -106,16 +114,26 @@ fn platform(name: &str) -> Result<String, String> {
 }
 
 fn kind(reader: &mut Reader<'_>) -> Option<PlaceKind> {
-    let stated = |key| reader.stated(Section::Place, key);
-    match (stated("docker"), stated("ssh")) {
-        (None, None) => (!reader.excused(Section::Place, &["docker", "ssh"])).then_some(PlaceKind::Here),
-        (Some(_), None) => required(reader, "docker", str::parse::<Engine>).map(PlaceKind::Docker),
-        (None, Some(_)) => required(reader, "ssh", str::parse::<SshTarget>).map(PlaceKind::Ssh),
-        (Some(first), Some(second)) => {
-            let later: Span = if first.start > second.start { first } else { second };
-            let message = "both `docker` and `ssh` are given, but one of them runs the replicas of a place";
+    let keys = ["docker", "ssh", "kubernetes"];
+    let stated =
+        Vec::from_iter(keys.iter().filter_map(|key| Some((*key, reader.stated(Section::Place, key)?))));
+    if reader.stated(Section::Place, "kubernetes").is_none()
+        && !reader.excused(Section::Place, &["kubernetes"])
+    {
+        cluster::refuse_keys(reader);
+    }
+    match &stated[..] {
+        [] => (!reader.excused(Section::Place, &keys)).then_some(PlaceKind::Here),
+        [("docker", _)] => required(reader, "docker", str::parse::<Engine>).map(PlaceKind::Docker),
+        [("ssh", _)] => required(reader, "ssh", str::parse::<SshTarget>).map(PlaceKind::Ssh),
+        [_] => cluster::cluster(reader).map(|cluster| PlaceKind::Kubernetes(Box::new(cluster))),
+        [(first, first_at), (second, second_at), ..] => {
+            let later = if first_at.start > second_at.start { first_at } else { second_at };
+            let message = format!(
+                "both `{first}` and `{second}` are given, but one of them runs the replicas of a place"
+            );
             let help = "leave one out; docker = \"ssh://user@host\" is an engine that `ssh` reaches";
-            reader.problem(later, message, help);
+            reader.problem(later.clone(), message, help);
             None
         }
     }
@@ -125,7 +143,7 @@ fn image(reader: &mut Reader<'_>, kind: Option<&PlaceKind>) -> Option<String> {
     let span = reader.stated(Section::Place, "image")?;
     if matches!(kind, Some(PlaceKind::Here | PlaceKind::Ssh(_))) {
         let help = "leave it out, or name an engine, as in docker = \"ssh://user@host\"";
-        reader.problem(span, "`image` has no meaning at a place without `docker`", help);
+        reader.problem(span, "`image` has no meaning at a place without `docker` or `kubernetes`", help);
     }
     command::image(reader, Section::Place)
 }

@@ -118,8 +118,27 @@ impl Section {
             Section::Backups => &["every", "keep", "folder", "command", "passphrase_file", "timeout"],
             Section::Dev => &["build", "ignore"],
             Section::Place => &[
-                "name", "zone", "docker", "ssh", "image", "address", "ports", "cores", "memory", "replicas",
-                "region", "price", "platform", "failures", "repair",
+                "name",
+                "zone",
+                "docker",
+                "ssh",
+                "image",
+                "address",
+                "ports",
+                "cores",
+                "memory",
+                "replicas",
+                "region",
+                "price",
+                "platform",
+                "failures",
+                "repair",
+                "kubernetes",
+                "namespace",
+                "zone_label",
+                "storage_class",
+                "storage",
+                "pod",
             ],
         }
     }
@@ -343,6 +362,21 @@ impl<'a> Reader<'a> {
             None => {}
         }
         texts
+    }
+
+    /// The table under `key`, which may be left out, with keys of any name.
+    pub(super) fn any_table(
+        &mut self,
+        section: Section,
+        key: &'static str,
+    ) -> Option<Found<&'a DeValue<'a>>> {
+        self.stated(section, key)?;
+        let (value, span) = self.value(section, key)?;
+        if let DeValue::Table(_) = value {
+            return Some(Found { value, span });
+        }
+        self.wrong_type(section, key, "a table", value, span);
+        None
     }
 
     /// The result of `read` for the text or number under `key`, which may be left out. Reports its error.
@@ -623,6 +657,12 @@ fn example(section: Section, key: &str) -> &'static str {
         "zone" => "zone = \"berlin\"",
         "docker" => "docker = \"ssh://user@host\"",
         "ssh" => "ssh = \"user@host\"",
+        "kubernetes" => "kubernetes = \"production\"",
+        "namespace" => "namespace = \"shop\"",
+        "zone_label" => "zone_label = \"eu-central-1a\"",
+        "storage_class" => "storage_class = \"fast\"",
+        "storage" => "storage = \"10 GiB\"",
+        "pod" => "pod.spec.priorityClassName = \"high\"",
         "address" => "address = \"db1.example.org\"",
         "ports" => "ports = \"7000-7099\"",
         "cores" => "cores = 2",

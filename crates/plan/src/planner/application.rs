@@ -2,8 +2,8 @@
 
 use super::{Refusal, choice};
 use crate::blueprint::{Blueprint, Choice};
-use crate::description::{Application, Description};
-use crate::place::{Place, PlaceKind};
+use crate::description::{Application, Description, TrustedHardware};
+use crate::place::Place;
 use crate::words::quoted;
 
 pub(super) fn application(blueprint: &Blueprint) -> Choice {
@@ -30,10 +30,10 @@ pub(super) fn application(blueprint: &Blueprint) -> Choice {
     choice("application", value, because)
 }
 
-/// The container of a replica in a Docker place has only SMRCloud, the copied files and the place's image.
+/// The container of a replica has only SMRCloud, the copied files and the place's image.
 pub(super) fn check_places(description: &Description) -> Result<(), Refusal> {
-    let mut engines = description.places.iter().filter(|place| matches!(place.kind, PlaceKind::Docker(_)));
-    let misfit = engines.find_map(|place| Some((place, misfit(description, place)?)));
+    let mut containers = description.places.iter().filter(|place| place.has_containers());
+    let misfit = containers.find_map(|place| Some((place, misfit(description, place)?)));
     let Some(((place, (why, instead)), span)) = misfit.zip(description.spans.places.as_ref()) else {
         return Ok(());
     };
@@ -49,6 +49,13 @@ fn misfit(description: &Description, place: &Place) -> Option<(String, &'static 
             "cannot confine its application".to_owned(),
             "reach that machine by ssh = \"user@host\", or leave out `confine`",
         )),
+        _ if place.cluster().is_some() && description.trusted_hardware == Some(TrustedHardware::Tpm) => {
+            Some((
+                "has no TPM".to_owned(),
+                "reach that machine by ssh = \"user@host\", or say trusted_hardware = \"software\"",
+            ))
+        }
+        (Application::Program(_), _) if place.cluster().is_some() => None,
         (Application::Builtin(_), _)
         | (Application::Program(_), None)
         | (Application::Command(_), Some(_)) => None,

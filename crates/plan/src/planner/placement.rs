@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smr_predict::placement::with_present;
 
 use super::forecast::memory_needed_bytes;
-use super::{Facts, Refusal, choice};
+use super::{Facts, Refusal, choice, clusters};
 use crate::blueprint::{Blueprint, Choice};
 use crate::description::{Description, FaultModel, is_calculated};
 use crate::place::{Host, Place, PlaceName, ZoneName};
@@ -115,6 +115,7 @@ pub(super) fn warnings(blueprint: &Blueprint, description: &Description, facts: 
     warnings.extend(one_machine(blueprint));
     warnings.extend(without_price(blueprint));
     warnings.extend(large_zone(blueprint, description, facts));
+    warnings.extend(clusters::warnings(blueprint));
     // The headline of a trial says so already.
     if blueprint.wishes.survives.is_empty() || !blueprint.is_trial() {
         warnings.extend(shared_machines(blueprint));
@@ -127,9 +128,10 @@ pub(super) fn replicas_here(blueprint: &Blueprint) -> usize {
     machines(blueprint).filter(Option::is_none).count()
 }
 
-/// The machine of each replica. None: this machine.
+/// The machine of each replica that is no pod. None: this machine.
 fn machines(blueprint: &Blueprint) -> impl Iterator<Item = Option<&Host>> {
-    (0..blueprint.replicas.into()).map(|i| blueprint.place_of(i).and_then(|place| place.kind.host()))
+    let places = (0..blueprint.replicas.into()).map(|i| blueprint.place_of(i));
+    places.filter(|place| place.and_then(Place::cluster).is_none()).map(|place| place?.kind.host())
 }
 
 /// The number of replicas in each zone that has some.
@@ -142,6 +144,9 @@ fn in_zones(blueprint: &Blueprint) -> BTreeMap<&ZoneName, usize> {
 }
 
 fn one_machine(blueprint: &Blueprint) -> Option<String> {
+    if machines(blueprint).count() < blueprint.replicas.into() {
+        return None;
+    }
     let machines: BTreeSet<Option<&Host>> = machines(blueprint).collect();
     let machine = match (machines.len(), machines.first()?) {
         (1, None) => "this machine".to_owned(),
@@ -222,7 +227,8 @@ fn rooms(places: &[Place]) -> BTreeMap<&ZoneName, usize> {
 /// Warnings for machines that have replicas of different zones.
 fn shared_machines(blueprint: &Blueprint) -> Vec<String> {
     let mut machines: BTreeMap<Option<&Host>, Vec<&Place>> = BTreeMap::new();
-    for place in blueprint.places.iter().filter(|place| blueprint.spread.contains(&place.name)) {
+    let used = blueprint.places.iter().filter(|place| blueprint.spread.contains(&place.name));
+    for place in used.filter(|place| place.cluster().is_none()) {
         let address = Some(&place.address).filter(|address| !address.is_loopback());
         for machine in BTreeSet::from([place.kind.host(), address.or(place.kind.host())]) {
             machines.entry(machine).or_default().push(place);

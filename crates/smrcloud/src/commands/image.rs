@@ -16,13 +16,16 @@ use crate::services;
 const MEGABYTE: u64 = 1_000_000;
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("contents").required(true).args(["program", "builtin"])))]
+#[command(group(ArgGroup::new("contents").required(true).args(["program", "builtin", "operator"])))]
 pub(crate) struct Image {
     /// The program that the containers run.
     program: Option<PathBuf>,
     /// Take `smrcloud` itself, which has the built-in applications.
     #[arg(long)]
     builtin: bool,
+    /// Take `smrcloud` and the `kubectl` in PATH, for the Kubernetes operator.
+    #[arg(long)]
+    operator: bool,
     /// The engine that gets the image: unix:///PATH, tcp://HOST:PORT or ssh://USER@HOST. Default: that of
     /// `docker`.
     #[arg(long, value_name = "ADDRESS")]
@@ -56,7 +59,9 @@ struct Content {
 impl Image {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let program = self.program.clone().map_or_else(std::env::current_exe, Ok).map_err(Trouble::new)?;
-        let recipe = Recipe::new(&program).map_err(Trouble::new)?;
+        let recipe =
+            if self.operator { Recipe::of_operator(&program, &kubectl()?) } else { Recipe::new(&program) };
+        let recipe = recipe.map_err(Trouble::new)?;
         let channel = self.output.as_ref().map_or(Ok(Channel::Stdout), |file| write(&recipe, file))?;
         let address = match (self.engine, &self.output) {
             (None, None) => Some(Context::current().map_err(Trouble::new)?.address),
@@ -91,6 +96,14 @@ impl Made {
             files: files.collect(),
         }
     }
+}
+
+fn kubectl() -> Result<PathBuf, Trouble> {
+    let search = std::env::var_os("PATH").unwrap_or_default();
+    let found = std::env::split_paths(&search).map(|dir| dir.join("kubectl")).find(|file| file.is_file());
+    found.ok_or_else(|| {
+        Trouble::new("there is no `kubectl` in PATH").help("install one that fits the cluster's version")
+    })
 }
 
 async fn load(recipe: &Recipe, address: &str) -> Result<String, EngineError> {

@@ -9,6 +9,7 @@ use smr_app::builtin;
 use smr_cloud::apply::apply;
 use smr_cloud::losses::at_restart;
 use smr_cloud::problem::rescued_without;
+use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::{
     Departure, DeployOptions, Deployed, Lifetime, Losses, Progress, Record, RecordStore, Removed, ServiceDir,
     Supervision, health, remove,
@@ -181,7 +182,9 @@ pub(super) async fn run(
         // A lost message must not keep the service from ending.
         let _ = output.progress("\nending; if the program is being changed, that is completed first");
     };
-    let deployed = apply(&home, blueprint, options, &provider, allows_less, on_progress, ends).await;
+    let deployed = apply(&home, blueprint, options, &provider, allows_less, on_progress, ends);
+    // The result reports a lost output.
+    let deployed = reporting_waits(move |line| drop(output.progress(&fitted(line))), deployed).await;
     let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
     deployed.warnings().iter().for_each(|warning| output.warning(warning));
     if let Some(before) = &before {

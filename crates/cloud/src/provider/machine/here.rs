@@ -17,6 +17,7 @@ use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, mem
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::control_group::container_use;
 use super::out_of_memory::with_cause_from_log;
 use super::{Beginning, Location, Reply, Request, Seen, Store, deposit, measuring};
 use crate::confinement::processor_time;
@@ -74,6 +75,7 @@ pub(crate) async fn perform(
             return measuring::measure(dir, durability).await.map(Reply::Measured);
         }
         Request::ProcessorTime => return Ok(Reply::ProcessorTime(processor_time(handle.pid()))),
+        Request::ContainerUse => return Ok(Reply::ContainerUse(container_use())),
         Request::AskToEnd => processes.ask_to_end(handle)?,
         Request::Kill => processes.end(handle)?,
     }
@@ -106,6 +108,7 @@ fn seen(processes: &Processes, handle: &Handle, dir: &Path) -> Seen {
         pid: handle.pid(),
         process: Some(handle.clone()),
         dir: dir.to_owned(),
+        obstacle: None,
     }
 }
 

@@ -1,0 +1,45 @@
+//! Packs and fuzzes a described program for another machine, which must not execute it.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use smr_crypto::Digest;
+use smr_node::files::FileError;
+use smr_node::program::digest;
+use smr_plan::{Atomicity, Blueprint};
+
+use crate::reconciler::described::{Answer, Described};
+use crate::state::error::DeployError;
+use crate::state::options::DeployOptions;
+use crate::state::service::Home;
+
+/// The facts about a program that was handed over. Its receiver may be a later release.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HandedOver {
+    /// Shows whether the program has arrived whole.
+    pub sha256: Digest,
+    pub is_atomic: bool,
+    pub warnings: Vec<String>,
+}
+
+/// Writes the first build of the program to `to`.
+///
+/// # Errors
+/// The program is missing or does not start, or the fuzzer refuses it.
+pub async fn hand_over(
+    home: &Home,
+    blueprint: &Blueprint,
+    options: &DeployOptions,
+    scratch: &Path,
+    mut to: impl Write,
+) -> Result<HandedOver, DeployError> {
+    let described = Described::packed_in(&scratch.join("packs"), home.path(), blueprint, options).await?;
+    let Answer { atomicity, mut warnings, .. } = described.ask().await?;
+    warnings.extend(described.fuzz(home.path(), blueprint, options).await?);
+    let file = &described.files()[0];
+    let copied = File::open(file).and_then(|mut program| io::copy(&mut program, &mut to));
+    copied.and_then(|_| to.flush()).map_err(|error| FileError::io(file, error))?;
+    Ok(HandedOver { sha256: digest(file)?, is_atomic: atomicity == Atomicity::Atomic, warnings })
+}

@@ -1,0 +1,81 @@
+//! The disruption budget of a service in each namespace. It lets Kubernetes evict one replica at a time.
+//!
+//! It has `minAvailable`. With `maxUnavailable`, a replica would not count as away while its StatefulSet is
+//! being replaced.
+
+use serde_json::{Value, json};
+use smr_crypto::PublicKey;
+use smr_plan::{Blueprint, Cluster, Place};
+
+use super::objects::{GROUP_LABEL, group, group_labels};
+use super::{Kubectl, KubectlError};
+use crate::provider::ProviderError;
+use crate::provider::site::NewAgent;
+
+/// Writes the budget at `place` for the first `replicas` of the blueprint. `first` is the key that the
+/// genesis names.
+pub(crate) async fn write(
+    place: &Place,
+    blueprint: &Blueprint,
+    replicas: usize,
+    first: PublicKey,
+) -> Result<(), ProviderError> {
+    let Some(cluster) = place.cluster() else { return Ok(()) };
+    let (kubectl, name) = (Kubectl::of(cluster), group(&blueprint.name, first));
+    let written = match available_min(cluster, blueprint, replicas) {
+        0 => delete(&kubectl, &name).await,
+        count => kubectl.apply(&budget(&name, count, &group_labels(&blueprint.name, first))).await,
+    };
+    written.map_err(|error| ProviderError::Cluster { place: place.name.clone(), error })
+}
+
+/// The last replica of a service in a namespace takes the budget with it.
+pub(super) async fn delete_if_unused(kubectl: &Kubectl, agent: &NewAgent) -> Result<(), KubectlError> {
+    let name = group(&agent.service, agent.first);
+    let claims = kubectl.list("persistentvolumeclaims", &format!("{GROUP_LABEL}={name}")).await?;
+    if claims.is_empty() { delete(kubectl, &name).await } else { Ok(()) }
+}
+
+/// A single replica gets no budget: one that allows nothing would block each upgrade of the cluster.
+fn available_min(cluster: &Cluster, blueprint: &Blueprint, replicas: usize) -> usize {
+    let clusters = (0..replicas).filter_map(|replica| blueprint.place_of(replica)?.cluster());
+    clusters.filter(|other| other.shares_namespace_with(cluster)).count().saturating_sub(1)
+}
+
+fn budget(name: &str, available_min: usize, labels: &Value) -> Value {
+    json!({
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": { "name": name, "labels": labels },
+        "spec": { "minAvailable": available_min, "selector": { "matchLabels": { GROUP_LABEL: name } } },
+    })
+}
+
+async fn delete(kubectl: &Kubectl, name: &str) -> Result<(), KubectlError> {
+    kubectl.delete(&[format!("poddisruptionbudget/{name}")]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_plan::description::parse_places;
+
+    use super::*;
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn a_budget_spares_one_of_the_replicas_in_its_namespace() {
+        let place = |(name, context)| {
+            format!(
+                "[[place]]\nname = '{name}'\nkubernetes = '{context}'\nimage = 'i'\naddress = 'a'\nports = '1-9'\n"
+            )
+        };
+        let text = [("a", "one"), ("b", "two"), ("c", "one"), ("d", "one")].map(place).concat();
+        let mut blueprint = blueprint("kv", 1);
+        blueprint.places = parse_places(&text, "p").unwrap();
+        blueprint.spread = blueprint.spread_without(&[].into());
+        let least = |(place, replicas): (usize, _)| {
+            available_min(blueprint.places[place].cluster().unwrap(), &blueprint, replicas)
+        };
+        assert_eq!([(0, 4), (1, 4), (0, 3), (0, 1)].map(least), [2, 0, 1, 0]);
+    }
+}

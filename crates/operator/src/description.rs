@@ -1,0 +1,156 @@
+//! Turns a spec into a description, and plans it. It is pure.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+use smr_cloud::Record;
+use smr_cloud::provider::kubernetes::Kubectl;
+use smr_plan::planner::PLACES_MAX;
+use smr_plan::{Application, Atomicity, Blueprint, Description, Existing, Facts, Problems, ServiceName};
+
+use crate::resource::Spec;
+
+/// The sections that a spec may have. Others could name a command, a path or a host for the operator itself.
+const SECTIONS: [&str; 6] = ["application", "wish", "protocol", "scheduler", "access", "settings"];
+
+/// The keys of a spec that each place gets.
+const PLACE_KEYS: [&str; 5] = ["cores", "memory", "storage_class", "storage", "pod"];
+
+/// The most replicas of any service.
+const REPLICAS_MAX: usize = 16;
+
+/// Leaves room for a number in the name of a place.
+const ZONE_CHARS_MAX: usize = 36;
+
+/// The description of a resource. Replicas keep to different nodes, so each place takes one, and stands for
+/// a node of its zone. Without `zones`, all nodes count as one zone.
+pub(crate) fn text(
+    name: &ServiceName,
+    spec: &Spec,
+    kubectl: &Kubectl,
+    zones: &BTreeSet<String>,
+) -> Result<String, String> {
+    let stated = |keys: &[&str]| -> Map<String, Value> {
+        keys.iter().filter_map(|key| Some(((*key).to_owned(), spec.described.get(*key)?.clone()))).collect()
+    };
+    let labels: Vec<Option<&String>> =
+        if zones.is_empty() { vec![None] } else { zones.iter().map(Some).collect() };
+    let place = |number: usize, label: Option<&String>| {
+        let zone = label.map_or("nodes".to_owned(), |label| label.replace(['.', '_'], "-"));
+        let zone = format!("{zone:.ZONE_CHARS_MAX$}");
+        let mut place = json!({
+            "name": format!("{zone}-{number}"),
+            "zone": zone,
+            "replicas": 1,
+            "kubernetes": kubectl.context,
+            "namespace": kubectl.namespace,
+            "image": spec.image,
+        });
+        label.iter().for_each(|label| place["zone_label"] = json!(label));
+        stated(&PLACE_KEYS).into_iter().for_each(|(key, value)| place[key] = value);
+        place
+    };
+    let in_zone = REPLICAS_MAX.div_ceil(labels.len());
+    let places = (1..=in_zone).flat_map(|number| labels.iter().map(move |label| (number, *label)));
+    let mut description = stated(&SECTIONS);
+    description.insert("name".to_owned(), name.as_str().into());
+    description.entry("wish").or_insert(json!({}));
+    description.insert(
+        "place".to_owned(),
+        places.take(PLACES_MAX).map(|(number, label)| place(number, label)).collect(),
+    );
+    toml::to_string(&description)
+        .map_err(|error| format!("the spec has a value that no description can have, such as null: {error}"))
+}
+
+pub(crate) fn plan(text: &str, record: Option<&Record>, program: Atomicity) -> Result<Blueprint, String> {
+    let builtins = Vec::from_iter(smr_app::builtin::registry().iter().map(|builtin| builtin.name));
+    let description = Description::parse(text, "", &builtins).map_err(|problems| words(&problems))?;
+    match &description.application {
+        Application::Builtin(_) => {}
+        Application::Command(commands) if commands.builds.len() == 1 => {}
+        _ => return Err("a resource runs one `builtin` or one `command`".to_owned()),
+    }
+    let existing = |record: &Record| Existing {
+        blueprint: record.wanted_blueprint().clone(),
+        drained: record.drained.clone(),
+    };
+    let facts = Facts {
+        protocols: smr_consensus::registry::PROTOCOLS.iter().map(|name| name.profile()).collect(),
+        cores: 1,
+        existing: record.map(existing),
+        program,
+        ..Facts::default()
+    };
+    smr_plan::plan(&description, &facts).map_err(|refusal| words(&refusal.problem("", text).into()))
+}
+
+/// Without the lines of the description, which the user has never seen. Each place repeats its errors.
+fn words(problems: &Problems) -> String {
+    let all = BTreeSet::from_iter(problems.problems.iter().map(|it| format!("{} ({})", it.message, it.help)));
+    Vec::from_iter(all).join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn planned(zones: &[&str], mut spec: Value) -> Result<Blueprint, String> {
+        spec["image"] = "i:1".into();
+        let kubectl = Kubectl { context: "here".to_owned(), namespace: "shop".to_owned() };
+        let (name, zones) =
+            (ServiceName::new("kv").unwrap(), zones.iter().map(ToString::to_string).collect());
+        plan(&text(&name, &serde_json::from_value(spec).unwrap(), &kubectl, &zones)?, None, Atomicity::Atomic)
+    }
+
+    fn labels(blueprint: &Blueprint) -> BTreeSet<Option<&str>> {
+        let clusters = (0..blueprint.replicas.into())
+            .map(|replica| blueprint.place_of(replica).unwrap().cluster().unwrap());
+        clusters.map(|cluster| cluster.zone_label.as_deref()).collect()
+    }
+
+    #[test]
+    fn replicas_spread_over_the_zones_or_else_over_the_nodes() {
+        let spec = |hazard| json!({ "application": { "builtin": "kv" }, "wish": { "survives": [hazard] }, "cores": "1-2" });
+        let spread = planned(&["a", "b.1", "C_2"], spec("zone")).unwrap();
+        assert_eq!((spread.replicas, labels(&spread)), (3, [Some("a"), Some("b.1"), Some("C_2")].into()));
+        assert_eq!(spread.places[0].cores, "1-2".parse().ok());
+        let unzoned = planned(&[], spec("intruder")).unwrap();
+        assert_eq!((unzoned.replicas, labels(&unzoned)), (4, [None].into()));
+        assert!(planned(&["a", "b"], spec("zone")).is_err());
+    }
+
+    #[test]
+    fn a_spec_names_nothing_that_would_run_beside_the_keys() {
+        let spec = json!({
+            "application": { "builtin": "kv" },
+            "backups": { "every": "1 h", "command": ["sh"] },
+            "place": [{ "name": "a", "ssh": "a" }],
+            "ssh": "a",
+        });
+        let blueprint = planned(&[], spec).unwrap();
+        assert!(
+            blueprint.backups.is_none() && blueprint.places.iter().all(|place| place.is_cluster_internal())
+        );
+        for application in
+            [json!({ "program": "/bin/sh" }), json!({ "image": "a" }), json!({ "commands": [["a"], ["b"]] })]
+        {
+            assert!(
+                planned(&[], json!({ "application": application })).unwrap_err().contains("one `command`")
+            );
+        }
+    }
+
+    #[test]
+    fn text_stays_text_and_an_error_stands_once() {
+        let word = "a\"\n[backups]\u{7f}";
+        let spec = json!({ "application": { "command": ["a"], "env": { "A": word } } });
+        let Application::Command(commands) = planned(&[], spec).unwrap().application else {
+            panic!("no command")
+        };
+        assert_eq!(commands.env.0["A"], word);
+        let error =
+            planned(&["a", "b"], json!({ "application": { "builtin": "kv" }, "cores": "many" })).unwrap_err();
+        assert_eq!(error.matches("`cores` cannot be").count(), 1, "{error}");
+    }
+}

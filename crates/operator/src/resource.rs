@@ -1,0 +1,62 @@
+//! A `ReplicatedService`, as `manifests.yaml` defines it.
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::status::Status;
+
+/// Keeps a deleted resource until its service has stopped.
+pub(crate) const FINALIZER: &str = "smrcloud.com/stop";
+
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Resource {
+    pub(crate) metadata: Metadata,
+    /// A wrong one must not hide the other resources of a list, so it is read later.
+    #[serde(default)]
+    pub(crate) spec: Value,
+    #[serde(default)]
+    pub(crate) status: Status,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Metadata {
+    pub(crate) name: String,
+    pub(crate) uid: String,
+    pub(crate) resource_version: String,
+    /// Grows with each change of the spec.
+    pub(crate) generation: u64,
+    pub(crate) deletion_timestamp: Option<String>,
+    pub(crate) finalizers: Vec<String>,
+}
+
+/// Its keys are spelt as in a description, so that errors name them.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Spec {
+    pub(crate) image: String,
+    /// The zone labels of the nodes. Empty: those that the cluster has.
+    #[serde(default)]
+    pub(crate) zones: Vec<String>,
+    #[serde(default)]
+    pub(crate) may_survive_less: bool,
+    #[serde(flatten)]
+    pub(crate) described: Map<String, Value>,
+}
+
+impl Resource {
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.metadata.deletion_timestamp.is_some()
+    }
+
+    pub(crate) fn has_finalizer(&self) -> bool {
+        self.metadata.finalizers.iter().any(|name| name == FINALIZER)
+    }
+
+    pub(crate) fn erases_on_delete(&self) -> bool {
+        self.spec["on_delete"] == "erase"
+    }
+
+    pub(crate) fn spec(&self) -> Result<Spec, String> {
+        Spec::deserialize(&self.spec).map_err(|error| format!("the spec cannot be read: {error}"))
+    }
+}

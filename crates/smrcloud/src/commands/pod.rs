@@ -1,0 +1,61 @@
+//! `smrcloud pod`: the work of a short-lived pod. Its image may lack a shell.
+
+use std::fs::OpenOptions;
+use std::io::{self, stdin, stdout};
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+use clap::{Args, Subcommand};
+use smr_cloud::hand_over;
+
+use super::plan;
+use crate::output::{Channel, Output, Trouble};
+use crate::services;
+
+#[derive(Args)]
+pub(crate) struct Pod {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Keep the pod running.
+    Wait,
+    /// Run the program that arrives on standard input.
+    Run { words: Vec<String> },
+    /// Print the program of the description on standard input.
+    HandOver,
+}
+
+impl Pod {
+    pub(crate) fn run(self, _output: Output) -> Result<ExitCode, Trouble> {
+        match self.verb {
+            Verb::Wait => services::runtime()?.block_on(services::stopped()),
+            Verb::Run { words } => {
+                return Err(Trouble::new(format!("cannot run the program: {}", run(&words))));
+            }
+            Verb::HandOver => {
+                let scratch = tempfile::tempdir().map_err(Trouble::new)?;
+                let (blueprint, options) = (plan::blueprint(Path::new("-"))?, services::options(".")?);
+                let home = smr_cloud::Home::at(scratch.path().join("home"));
+                let handed = hand_over(&home, &blueprint, &options, scratch.path(), stdout().lock());
+                let handed = services::runtime()?.block_on(handed).map_err(Trouble::new)?;
+                Output { json: true }.result_on(Channel::Stderr, &handed, |_| String::new())?;
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Becomes the program, or returns why not.
+fn run(words: &[String]) -> io::Error {
+    let path = std::env::temp_dir().join("program");
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o700).open(&path);
+    match file.and_then(|mut file| io::copy(&mut stdin().lock(), &mut file)) {
+        Ok(_) => Command::new(&path).args(words).exec(),
+        Err(error) => error,
+    }
+}
