@@ -18,6 +18,8 @@ pub(crate) struct Project {
     root: TempDir,
     /// The `PATH` of its commands.
     pub(crate) path: Vec<PathBuf>,
+    /// The words before its shell, such as those that enter a namespace.
+    pub(crate) prefix: Vec<String>,
 }
 
 impl Project {
@@ -26,7 +28,7 @@ impl Project {
         let program = Path::new(env!("CARGO_BIN_EXE_smrcloud"));
         let mut path = vec![program.parent().expect("a folder").to_owned()];
         path.extend(std::env::split_paths(&std::env::var_os("PATH").expect("a path")));
-        let project = Project { root: tempfile::tempdir().expect("a directory"), path };
+        let project = Project { root: tempfile::tempdir().expect("a directory"), path, prefix: Vec::new() };
         fs::create_dir(project.file("")).expect("a directory");
         project
     }
@@ -80,8 +82,9 @@ impl Project {
     }
 
     fn shell(&self, script: &str) -> Command {
-        let mut shell = Command::new("bash");
-        shell.args(["-ec", script]).current_dir(self.file("")).stdin(Stdio::null());
+        let words = Vec::from_iter(self.prefix.iter().map(String::as_str).chain(["bash", "-ec", script]));
+        let mut shell = Command::new(words[0]);
+        shell.args(&words[1..]).current_dir(self.file("")).stdin(Stdio::null());
         shell.env("PATH", std::env::join_paths(&self.path).expect("a path")).env_remove("SMRCLOUD");
         shell.env("SMRCLOUD_HOME", self.root.path().join("home"));
         shell

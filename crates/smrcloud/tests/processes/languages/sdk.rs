@@ -35,7 +35,7 @@ pub(crate) fn clinic() -> String {
 }
 
 /// The same, with one piece replaced.
-pub(super) fn clinic_with(old: &str, new: &str) -> String {
+pub(crate) fn clinic_with(old: &str, new: &str) -> String {
     let source = clinic();
     assert!(source.contains(old), "the example has no {old}");
     source.replace(old, new)

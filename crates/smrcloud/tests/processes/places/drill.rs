@@ -4,19 +4,15 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::thread::{JoinHandle, spawn};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::Value;
-use smr_sim::check::linear::{Model, Operation, check_parts};
 
 use super::{docker, run, text};
 use crate::hosts::{Dockerd, Host, Network};
+use crate::processes::bookings::{Checked, Desk, Load};
 use crate::processes::languages::sdk::{PYTHON, clinic};
 use crate::processes::until;
-
-const SLOTS: [&str; 2] = ["mon", "tue"];
 
 /// A machine from which the service is administered. Dropping it deletes it.
 struct Administrator {
@@ -89,83 +85,6 @@ fn hosts(network: &Network, names: [&str; 3], dir: &Path) -> ([(Host, Dockerd); 
     (hosts, path.display().to_string())
 }
 
-#[derive(Clone, PartialEq, Debug)]
-struct Call {
-    verb: &'static str,
-    slot: &'static str,
-    patient: String,
-}
-
-/// One slot of the clinic. The answer is whether a call has changed it.
-struct Bookings;
-
-impl Model for Bookings {
-    type State = Option<String>;
-    type Op = Call;
-    type Answer = bool;
-
-    fn first(&self) -> Option<String> {
-        None
-    }
-
-    fn step(&self, state: &Option<String>, call: &Call, answer: Option<&bool>) -> Option<Option<String>> {
-        let patient = Some(call.patient.clone());
-        let (from, to) = if call.verb == "book" { (None, patient) } else { (patient, None) };
-        let changes = *state == from;
-        answer.is_none_or(|answer| *answer == changes).then(|| if changes { to } else { state.clone() })
-    }
-
-    fn only_reads(&self, _: &Call, has_changed: &bool) -> bool {
-        !has_changed
-    }
-
-    fn may_need(&self, _: &Call, _: Option<&bool>, _: &Call) -> bool {
-        true
-    }
-}
-
-/// The calls of one client, and the slots whose creation was acknowledged, each with that time.
-type Seen = (Vec<Operation<Call, bool>>, Vec<(String, SystemTime)>);
-
-/// A client with the first descriptor. It books and cancels contested slots, and creates slots of its own.
-fn client(
-    number: usize,
-    host: Arc<Host>,
-    dir: PathBuf,
-    began: Instant,
-    ends: Arc<AtomicBool>,
-) -> JoinHandle<Seen> {
-    spawn(move || {
-        let descriptor = dir.join("descriptor.json").display().to_string();
-        let send = |words: [&str; 3]| run(&host, &dir, &[&["call", &descriptor][..], &words].concat());
-        let now = || u64::try_from(began.elapsed().as_micros()).expect("a short time");
-        let (mut history, mut created) = (Vec::new(), Vec::new());
-        for turn in (0..).take_while(|_| !ends.load(Relaxed)) {
-            for verb in ["book", "cancel"] {
-                let (call, asked) =
-                    (Call { verb, slot: SLOTS[turn % 2], patient: format!("p{number}") }, now());
-                let output = send([verb, call.slot, &call.patient]);
-                let said = text(&output.stdout) + &text(&output.stderr);
-                let has_changed = match output.status.success() {
-                    true => Some(!said.contains("taken")),
-                    false => said.contains("not booked by this patient").then_some(false),
-                };
-                history.push(Operation {
-                    client: number,
-                    op: call,
-                    asked,
-                    answer: has_changed.map(|it| (now(), it)),
-                });
-            }
-            let slot = format!("slot-{number}-{turn}");
-            if send(["create", &slot, "Lee"]).status.success() {
-                created.push((slot, SystemTime::now()));
-            }
-        }
-        (history, created)
-    })
-}
-
 /// The backups in a folder, the oldest first.
 fn backups(dir: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(dir.join("backups")).expect("a folder").map(|file| file.expect("a file").path());
@@ -196,9 +115,12 @@ async fn extended_the_clinic_survives_its_administrator_and_comes_back_from_the_
     let deployed = first.is_healthy_at(spread).await;
     fs::copy(first.home.path().join("services/clinic/admin.key"), dir.join("admin.key")).expect("a copy");
     fs::write(dir.join("descriptor.json"), first.succeeds("descriptor clinic")).expect("a file");
-    SLOTS.iter().for_each(|slot| drop(first.succeeds(&format!("call clinic create {slot} Lee"))));
-    let (outside, ends) = (Arc::new(network.host("clients")), Arc::new(AtomicBool::new(false)));
-    let clients = [0, 1].map(|number| client(number, outside.clone(), dir.to_owned(), began, ends.clone()));
+    let (outside, home) = (Arc::new(network.host("clients")), dir.to_owned());
+    let (host, descriptor) = (outside.clone(), dir.join("descriptor.json").display().to_string());
+    let call = move |line: &str| {
+        run(&host, &home, &Vec::from_iter(["call", &descriptor].into_iter().chain(line.split(' '))))
+    };
+    let load = Load::start(Desk::Clinic, Duration::ZERO, call);
 
     step("rejuvenate");
     first.succeeds("rejuvenate clinic");
@@ -254,15 +176,11 @@ async fn extended_the_clinic_survives_its_administrator_and_comes_back_from_the_
         engine.end();
         host.cut();
     }
-    ends.store(true, Relaxed);
+    load.stop();
     let status = second.status();
     assert!(status["group"]["verdict"] == "unknown" && status["group"]["up"] == 0, "{status}");
-    let (history, created): (Vec<_>, Vec<_>) =
-        clients.map(|client| client.join().expect("it only calls")).into_iter().unzip();
-    let (history, created) = (history.concat(), created.concat());
-    let answered = history.iter().filter(|call| call.answer.is_some()).count();
-    assert!(answered > 100 && answered + 6 >= history.len(), "{answered} of {} were answered", history.len());
-    check_parts(&Bookings, &history, |call| call.slot).expect("a linearizable history");
+    let Checked { calls, answered, created } = load.check();
+    assert!(answered > 100 && answered + 6 >= calls, "{answered} of {calls} were answered");
 
     step("restore onto new hosts");
     let (_new, description) = hosts(&network, ["kyiv", "lima", "perth"], dir);
@@ -281,9 +199,5 @@ async fn extended_the_clinic_survives_its_administrator_and_comes_back_from_the_
     let lost = Vec::from_iter(covered.iter().filter(|(slot, _)| !listed.contains(&format!("{slot} Lee"))));
     assert!(covered.len() > 20 && lost.is_empty(), "{lost:?} of {} are lost", covered.len());
     assert_eq!(second.succeeds("call clinic book slot-0-0 Ann"), "ok\n");
-    step(&format!(
-        "{answered} of {} bookings were answered; the backup has {} slots",
-        history.len(),
-        covered.len()
-    ));
+    step(&format!("{answered} of {calls} bookings were answered; the backup has {} slots", covered.len()));
 }

@@ -1,0 +1,44 @@
+//! Services in real Kubernetes clusters: at places of the command line, and as resources of the operator.
+
+mod cluster;
+mod drill;
+mod linked;
+mod offer;
+mod operator;
+
+use cluster::Cluster;
+
+/// Lets replicas share a node.
+const TOGETHER: &str = "pod.spec.affinity = { '$patch' = 'delete' }\n";
+
+const KV: &str = "name = 'kv'\napplication.builtin = 'kv'\nwish = { faults = 1, against = 'crash' }\n";
+
+#[test]
+#[ignore = "needs root and Kubernetes; .ci/run runs it"]
+fn pods_keep_their_data_through_a_restart_and_leave_nothing_behind() {
+    let cluster = Cluster::up(1, 77);
+    cluster.install_operator();
+    let resource = "{apiVersion: smrcloud.com/v1alpha1, kind: ReplicatedService, metadata: {name: one}, \
+                    spec: {application: {builtin: kv}, wish: {faults: 0}}}";
+    cluster.run(&format!("echo '{resource}' | kubectl apply --filename -"));
+
+    let inner = format!("{KV}[[place]]\nname = 'a'\nkubernetes = 'kube77'\nimage = '{}'\n", cluster.image);
+    cluster.write("kv.toml", &inner);
+    assert!(cluster.refused("smrcloud up kv.toml").contains("this command runs outside"));
+    cluster.write("kv.toml", &[KV, &cluster.place(1, &cluster.image, 30_000), TOGETHER].concat());
+    cluster.run("smrcloud up kv.toml --detach --no-supervisor; smrcloud call kv put a 1");
+    assert_eq!(cluster.run("kubectl get secrets -l smrcloud.com/service=kv -o name"), "");
+    cluster.step("deployed");
+
+    // Without a supervisor, and at new addresses.
+    cluster.run("kubectl delete pods -l smrcloud.com/service=kv");
+    cluster.await_healthy("kv");
+    assert_eq!(cluster.run("smrcloud call kv get a"), "1");
+    cluster.until("kubectl get pdb -o jsonpath='allowed: {..disruptionsAllowed}'", "allowed: 1");
+    cluster.run("smrcloud down kv --erase");
+    assert_eq!(cluster.run("kubectl get all,pvc,pdb -l smrcloud.com/service=kv -o name"), "");
+    cluster.step("erased");
+
+    cluster.await_ready("one");
+    assert_eq!(cluster.run(&format!("{}; smrcloud call one.json put b 2", operator::fetch("one"))), "ok");
+}
