@@ -23,7 +23,7 @@ const (
 	protocolVersion = 1
 	// A host that would ignore that an application is atomic refuses this version.
 	atomicProtocolVersion = 2
-	// typedProtocolVersion has parameters, results, private commands and migrations.
+	// typedProtocolVersion has parameters, results, private commands, migrations and streams.
 	typedProtocolVersion = 3
 )
 

@@ -11,7 +11,7 @@
 //	app.Run()
 //
 // Commands run in parallel, and must be deterministic. They share data only through a [Table], [Cell],
-// [Counter] or [Mutex], and take time and chance from their [Context].
+// [Counter] or [Mutex], and take time and chance from their [Context]. A [Stream] carries events to clients.
 //
 // Operations on state return no errors, because a handler that reacted to a lost host would differ from other
 // replicas. A mistake, such as a value without a JSON form, panics and fails that command only. If a command

@@ -155,15 +155,16 @@ func (c *Client) newPost(ctx context.Context, key string, call call) (*http.Requ
 // backOff pauses, and reports whether to try again.
 func backOff(ctx context.Context, pause time.Duration) bool {
 	pause += rand.N(pause / 4)
-	if timeLeft(ctx) < pause+shortestAttempt {
-		return false
-	}
+	return timeLeft(ctx) >= pause+shortestAttempt && sleep(ctx, pause)
+}
+
+// sleep reports whether ctx has lasted.
+func sleep(ctx context.Context, pause time.Duration) bool {
 	select {
 	case <-ctx.Done():
-		return false
 	case <-time.After(pause):
-		return true
 	}
+	return ctx.Err() == nil
 }
 
 func timeLeft(ctx context.Context) time.Duration {

@@ -1,8 +1,12 @@
 package client
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
-// Error is a call without a reply. Test for its code with errors.Is(err, client.Unknown).
+// Error is a call without a reply, or the end of a subscription or worker. Test for its code with
+// errors.Is(err, client.Unknown).
 type Error struct {
 	Code Code
 	// IdempotencyKey repeats the call safely after [Unknown], at a gateway with the same client key.
@@ -32,7 +36,19 @@ const (
 	Unknown     Code = "unknown"     // The outcome was lost, or came too late.
 )
 
+// Codes of subscriptions and consumers.
+const (
+	NoStream Code = "no_stream" // The application declares no readable stream of this name.
+	Trimmed  Code = "trimmed"   // The events after the cursor are gone.
+	Diverged Code = "diverged"  // The cursor is of another stream, or of a history before a restore.
+)
+
 func (c Code) Error() string { return string(c) }
+
+// isLasting reports whether a repeat of a request about a stream would fail again.
+func (c Code) isLasting() bool {
+	return slices.Contains([]Code{NoStream, Trimmed, Diverged, Forbidden, Invalid, NotFound}, c)
+}
 
 // Refusal is the reason in a reply that begins with "error: ".
 type Refusal string

@@ -26,12 +26,8 @@ type Reply struct {
 func readReply(response *http.Response, call call) (*Reply, *Error) {
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 	if response.StatusCode != http.StatusOK {
-		var failure struct {
-			Code     Code   `json:"code"`
-			Sentence string `json:"error"`
-		}
-		if json.Unmarshal(body, &failure) == nil && failure.Code != "" {
-			return nil, &Error{Code: failure.Code, Err: errors.New(failure.Sentence)}
+		if failure := failureIn(body); failure != nil {
+			return nil, failure
 		}
 		err = cmp.Or(err, errors.New("it has no code"))
 	} else if err == nil {
@@ -42,6 +38,18 @@ func readReply(response *http.Response, call call) (*Reply, *Error) {
 	}
 	err = fmt.Errorf("the command may have run: cannot read the response %q: %w", response.Status, err)
 	return nil, &Error{Code: Unknown, Err: err}
+}
+
+// failureIn returns nil unless the body is an error of a gateway.
+func failureIn(body []byte) *Error {
+	var failure struct {
+		Code     Code   `json:"code"`
+		Sentence string `json:"error"`
+	}
+	if json.Unmarshal(body, &failure) != nil || failure.Code == "" {
+		return nil
+	}
+	return &Error{Code: failure.Code, Err: errors.New(failure.Sentence)}
 }
 
 // retryAfter is 0 unless the header is a number of seconds. ParseUint saturates, so it cannot overflow.

@@ -28,6 +28,7 @@ const (
 	Container_CELL    Container_Kind = 1
 	Container_COUNTER Container_Kind = 2
 	Container_MUTEX   Container_Kind = 3
+	Container_STREAM  Container_Kind = 4
 )
 
 // Enum value maps for Container_Kind.
@@ -37,12 +38,14 @@ var (
 		1: "CELL",
 		2: "COUNTER",
 		3: "MUTEX",
+		4: "STREAM",
 	}
 	Container_Kind_value = map[string]int32{
 		"TABLE":   0,
 		"CELL":    1,
 		"COUNTER": 2,
 		"MUTEX":   3,
+		"STREAM":  4,
 	}
 )
 
@@ -856,6 +859,7 @@ type Container struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Kind          Container_Kind         `protobuf:"varint,2,opt,name=kind,proto3,enum=smrcloud.v1.Container_Kind" json:"kind,omitempty"`
 	Json          bool                   `protobuf:"varint,3,opt,name=json,proto3" json:"json,omitempty"`
+	Stream        *Stream                `protobuf:"bytes,4,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -911,6 +915,73 @@ func (x *Container) GetJson() bool {
 	return false
 }
 
+func (x *Container) GetStream() *Stream {
+	if x != nil {
+		return x.Stream
+	}
+	return nil
+}
+
+type Stream struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Readable          bool                   `protobuf:"varint,1,opt,name=readable,proto3" json:"readable,omitempty"`
+	UntilAcknowledged bool                   `protobuf:"varint,2,opt,name=until_acknowledged,json=untilAcknowledged,proto3" json:"until_acknowledged,omitempty"`
+	BytesMax          *uint64                `protobuf:"varint,3,opt,name=bytes_max,json=bytesMax,proto3,oneof" json:"bytes_max,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Stream) Reset() {
+	*x = Stream{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stream) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stream) ProtoMessage() {}
+
+func (x *Stream) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stream.ProtoReflect.Descriptor instead.
+func (*Stream) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Stream) GetReadable() bool {
+	if x != nil {
+		return x.Readable
+	}
+	return false
+}
+
+func (x *Stream) GetUntilAcknowledged() bool {
+	if x != nil {
+		return x.UntilAcknowledged
+	}
+	return false
+}
+
+func (x *Stream) GetBytesMax() uint64 {
+	if x != nil && x.BytesMax != nil {
+		return *x.BytesMax
+	}
+	return 0
+}
+
 type Turn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Run   uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -926,7 +997,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1009,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1022,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Turn) GetRun() uint64 {
@@ -1039,7 +1110,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1122,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1135,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Start) GetHandler() isStart_Handler {
@@ -1198,7 +1269,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1281,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1294,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Batch) GetMigration() uint32 {
@@ -1257,7 +1328,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1340,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1353,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Sample) GetContainer() uint32 {
@@ -1317,7 +1388,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1400,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1413,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Step) GetRun() uint64 {
@@ -1446,7 +1517,7 @@ type Converted struct {
 
 func (x *Converted) Reset() {
 	*x = Converted{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1529,7 @@ func (x *Converted) String() string {
 func (*Converted) ProtoMessage() {}
 
 func (x *Converted) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1542,7 @@ func (x *Converted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Converted.ProtoReflect.Descriptor instead.
 func (*Converted) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Converted) GetEntries() []*Entry {
@@ -1500,6 +1571,7 @@ type Operation struct {
 	//	*Operation_SetTimer
 	//	*Operation_CancelTimer
 	//	*Operation_ListTimers
+	//	*Operation_Append
 	Operation     isOperation_Operation `protobuf_oneof:"operation"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1507,7 +1579,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1519,7 +1591,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1532,7 +1604,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Operation) GetContainer() uint32 {
@@ -1675,6 +1747,15 @@ func (x *Operation) GetListTimers() *ListTimers {
 	return nil
 }
 
+func (x *Operation) GetAppend() []byte {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_Append); ok {
+			return x.Append
+		}
+	}
+	return nil
+}
+
 type isOperation_Operation interface {
 	isOperation_Operation()
 }
@@ -1735,6 +1816,10 @@ type Operation_ListTimers struct {
 	ListTimers *ListTimers `protobuf:"bytes,15,opt,name=list_timers,json=listTimers,proto3,oneof"`
 }
 
+type Operation_Append struct {
+	Append []byte `protobuf:"bytes,16,opt,name=append,proto3,oneof"`
+}
+
 func (*Operation_Lock) isOperation_Operation() {}
 
 func (*Operation_LockAll) isOperation_Operation() {}
@@ -1763,6 +1848,8 @@ func (*Operation_CancelTimer) isOperation_Operation() {}
 
 func (*Operation_ListTimers) isOperation_Operation() {}
 
+func (*Operation_Append) isOperation_Operation() {}
+
 type Lock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          [][]byte               `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -1772,7 +1859,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1871,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1884,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Lock) GetKeys() [][]byte {
@@ -1817,7 +1904,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1916,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1929,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -1870,7 +1957,7 @@ type Scan struct {
 
 func (x *Scan) Reset() {
 	*x = Scan{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1969,7 @@ func (x *Scan) String() string {
 func (*Scan) ProtoMessage() {}
 
 func (x *Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1982,7 @@ func (x *Scan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scan.ProtoReflect.Descriptor instead.
 func (*Scan) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Scan) GetStart() []byte {
@@ -1928,7 +2015,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2027,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2040,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Wait) GetUntilMs() uint64 {
@@ -1974,7 +2061,7 @@ type Spawn struct {
 
 func (x *Spawn) Reset() {
 	*x = Spawn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2073,7 @@ func (x *Spawn) String() string {
 func (*Spawn) ProtoMessage() {}
 
 func (x *Spawn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2086,7 @@ func (x *Spawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spawn.ProtoReflect.Descriptor instead.
 func (*Spawn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Spawn) GetWords() []string {
@@ -2035,7 +2122,7 @@ type SetTimer struct {
 
 func (x *SetTimer) Reset() {
 	*x = SetTimer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2134,7 @@ func (x *SetTimer) String() string {
 func (*SetTimer) ProtoMessage() {}
 
 func (x *SetTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2147,7 @@ func (x *SetTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTimer.ProtoReflect.Descriptor instead.
 func (*SetTimer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetTimer) GetName() string {
@@ -2101,7 +2188,7 @@ type ListTimers struct {
 
 func (x *ListTimers) Reset() {
 	*x = ListTimers{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2200,7 @@ func (x *ListTimers) String() string {
 func (*ListTimers) ProtoMessage() {}
 
 func (x *ListTimers) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2213,7 @@ func (x *ListTimers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimers.ProtoReflect.Descriptor instead.
 func (*ListTimers) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListTimers) GetPrefix() string {
@@ -2154,7 +2241,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2253,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2266,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Timer) GetName() string {
@@ -2214,7 +2301,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2313,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2326,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Result) GetEntries() []*Entry {
@@ -2334,16 +2421,25 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\tcontainer\x18\x01 \x01(\tR\tcontainer\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\bR\x04json\x12\x1f\n" +
 	"\vhas_reverse\x18\x03 \x01(\bR\n" +
-	"hasReverse\"\x99\x01\n" +
+	"hasReverse\"\xd2\x01\n" +
 	"\tContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1b.smrcloud.v1.Container.KindR\x04kind\x12\x12\n" +
-	"\x04json\x18\x03 \x01(\bR\x04json\"3\n" +
+	"\x04json\x18\x03 \x01(\bR\x04json\x12+\n" +
+	"\x06stream\x18\x04 \x01(\v2\x13.smrcloud.v1.StreamR\x06stream\"?\n" +
 	"\x04Kind\x12\t\n" +
 	"\x05TABLE\x10\x00\x12\b\n" +
 	"\x04CELL\x10\x01\x12\v\n" +
 	"\aCOUNTER\x10\x02\x12\t\n" +
-	"\x05MUTEX\x10\x03\"\xa9\x01\n" +
+	"\x05MUTEX\x10\x03\x12\n" +
+	"\n" +
+	"\x06STREAM\x10\x04\"\x83\x01\n" +
+	"\x06Stream\x12\x1a\n" +
+	"\breadable\x18\x01 \x01(\bR\breadable\x12-\n" +
+	"\x12until_acknowledged\x18\x02 \x01(\bR\x11untilAcknowledged\x12 \n" +
+	"\tbytes_max\x18\x03 \x01(\x04H\x00R\bbytesMax\x88\x01\x01B\f\n" +
+	"\n" +
+	"_bytes_max\"\xa9\x01\n" +
 	"\x04Turn\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x12*\n" +
 	"\x05start\x18\x02 \x01(\v2\x12.smrcloud.v1.StartH\x00R\x05start\x12-\n" +
@@ -2384,7 +2480,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\ffailure_type\x18\a \x01(\tR\vfailureTypeB\x05\n" +
 	"\x03end\"9\n" +
 	"\tConverted\x12,\n" +
-	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\xfd\x04\n" +
+	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\x97\x05\n" +
 	"\tOperation\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12'\n" +
 	"\x04lock\x18\x02 \x01(\v2\x11.smrcloud.v1.LockH\x00R\x04lock\x121\n" +
@@ -2402,7 +2498,8 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\tset_timer\x18\r \x01(\v2\x15.smrcloud.v1.SetTimerH\x00R\bsetTimer\x12#\n" +
 	"\fcancel_timer\x18\x0e \x01(\tH\x00R\vcancelTimer\x12:\n" +
 	"\vlist_timers\x18\x0f \x01(\v2\x17.smrcloud.v1.ListTimersH\x00R\n" +
-	"listTimersB\v\n" +
+	"listTimers\x12\x18\n" +
+	"\x06append\x18\x10 \x01(\fH\x00R\x06appendB\v\n" +
 	"\toperation\"\x1a\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\">\n" +
@@ -2462,7 +2559,7 @@ func file_smrcloud_v1_application_proto_rawDescGZIP() []byte {
 }
 
 var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_smrcloud_v1_application_proto_goTypes = []any{
 	(Container_Kind)(0),     // 0: smrcloud.v1.Container.Kind
 	(*FromApplication)(nil), // 1: smrcloud.v1.FromApplication
@@ -2476,69 +2573,71 @@ var file_smrcloud_v1_application_proto_goTypes = []any{
 	(*Rename)(nil),          // 9: smrcloud.v1.Rename
 	(*Convert)(nil),         // 10: smrcloud.v1.Convert
 	(*Container)(nil),       // 11: smrcloud.v1.Container
-	(*Turn)(nil),            // 12: smrcloud.v1.Turn
-	(*Start)(nil),           // 13: smrcloud.v1.Start
-	(*Batch)(nil),           // 14: smrcloud.v1.Batch
-	(*Sample)(nil),          // 15: smrcloud.v1.Sample
-	(*Step)(nil),            // 16: smrcloud.v1.Step
-	(*Converted)(nil),       // 17: smrcloud.v1.Converted
-	(*Operation)(nil),       // 18: smrcloud.v1.Operation
-	(*Lock)(nil),            // 19: smrcloud.v1.Lock
-	(*Entry)(nil),           // 20: smrcloud.v1.Entry
-	(*Scan)(nil),            // 21: smrcloud.v1.Scan
-	(*Wait)(nil),            // 22: smrcloud.v1.Wait
-	(*Spawn)(nil),           // 23: smrcloud.v1.Spawn
-	(*SetTimer)(nil),        // 24: smrcloud.v1.SetTimer
-	(*ListTimers)(nil),      // 25: smrcloud.v1.ListTimers
-	(*Timer)(nil),           // 26: smrcloud.v1.Timer
-	(*Result)(nil),          // 27: smrcloud.v1.Result
-	nil,                     // 28: smrcloud.v1.Declaration.SchemasEntry
+	(*Stream)(nil),          // 12: smrcloud.v1.Stream
+	(*Turn)(nil),            // 13: smrcloud.v1.Turn
+	(*Start)(nil),           // 14: smrcloud.v1.Start
+	(*Batch)(nil),           // 15: smrcloud.v1.Batch
+	(*Sample)(nil),          // 16: smrcloud.v1.Sample
+	(*Step)(nil),            // 17: smrcloud.v1.Step
+	(*Converted)(nil),       // 18: smrcloud.v1.Converted
+	(*Operation)(nil),       // 19: smrcloud.v1.Operation
+	(*Lock)(nil),            // 20: smrcloud.v1.Lock
+	(*Entry)(nil),           // 21: smrcloud.v1.Entry
+	(*Scan)(nil),            // 22: smrcloud.v1.Scan
+	(*Wait)(nil),            // 23: smrcloud.v1.Wait
+	(*Spawn)(nil),           // 24: smrcloud.v1.Spawn
+	(*SetTimer)(nil),        // 25: smrcloud.v1.SetTimer
+	(*ListTimers)(nil),      // 26: smrcloud.v1.ListTimers
+	(*Timer)(nil),           // 27: smrcloud.v1.Timer
+	(*Result)(nil),          // 28: smrcloud.v1.Result
+	nil,                     // 29: smrcloud.v1.Declaration.SchemasEntry
 }
 var file_smrcloud_v1_application_proto_depIdxs = []int32{
 	5,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
-	16, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
+	17, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
 	4,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
-	16, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
-	12, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
+	17, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
+	13, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
 	3,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
 	3,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
 	6,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
 	11, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
-	28, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
+	29, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
 	8,  // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
 	7,  // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
 	9,  // 12: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
 	10, // 13: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
 	0,  // 14: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
-	13, // 15: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
-	27, // 16: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
-	3,  // 17: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
-	14, // 18: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
-	15, // 19: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
-	20, // 20: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
-	20, // 21: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
-	18, // 22: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
-	17, // 23: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
-	20, // 24: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
-	19, // 25: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
-	3,  // 26: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
-	3,  // 27: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
-	20, // 28: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
-	21, // 29: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
-	22, // 30: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
-	23, // 31: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
-	21, // 32: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
-	24, // 33: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
-	25, // 34: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
-	20, // 35: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
-	26, // 36: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
-	1,  // 37: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	2,  // 38: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	38, // [38:39] is the sub-list for method output_type
-	37, // [37:38] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	12, // 15: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
+	14, // 16: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
+	28, // 17: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
+	3,  // 18: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
+	15, // 19: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
+	16, // 20: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
+	21, // 21: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
+	21, // 22: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
+	19, // 23: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
+	18, // 24: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
+	21, // 25: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
+	20, // 26: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
+	3,  // 27: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
+	3,  // 28: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
+	21, // 29: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
+	22, // 30: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
+	23, // 31: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
+	24, // 32: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
+	22, // 33: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
+	25, // 34: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
+	26, // 35: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
+	21, // 36: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
+	27, // 37: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
+	1,  // 38: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	2,  // 39: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	39, // [39:40] is the sub-list for method output_type
+	38, // [38:39] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }
@@ -2560,24 +2659,25 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Migration_Rename)(nil),
 		(*Migration_Convert)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{
 		(*Turn_Start)(nil),
 		(*Turn_Result)(nil),
 		(*Turn_Abort)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{
 		(*Start_Command)(nil),
 		(*Start_Raw)(nil),
 		(*Start_Batch)(nil),
 		(*Start_Sample)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[15].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[16].OneofWrappers = []any{
 		(*Step_Reply)(nil),
 		(*Step_Failure)(nil),
 		(*Step_Result)(nil),
 		(*Step_Converted)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[17].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[18].OneofWrappers = []any{
 		(*Operation_Lock)(nil),
 		(*Operation_LockAll)(nil),
 		(*Operation_Unlock)(nil),
@@ -2592,20 +2692,21 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Operation_SetTimer)(nil),
 		(*Operation_CancelTimer)(nil),
 		(*Operation_ListTimers)(nil),
+		(*Operation_Append)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[19].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[20].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[21].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[22].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[24].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[26].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[23].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[25].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_smrcloud_v1_application_proto_rawDesc), len(file_smrcloud_v1_application_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

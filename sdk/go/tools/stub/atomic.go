@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -13,8 +14,10 @@ func newAtomic() *smrcloud.Application {
 	app := smrcloud.NewAtomic("stub")
 	accounts := smrcloud.NewTable[int64](app, "accounts")
 	visits := smrcloud.NewCounter(app, "visits")
+	options := smrcloud.StreamOptions{Readable: true, UntilAcknowledged: true, MaxBytes: 2048}
+	events := smrcloud.NewStream[json.RawMessage](app, "events", options)
 	do := func(ctx *smrcloud.Context, steps []string) (string, error) {
-		t := transaction{ctx: ctx, accounts: accounts, visits: visits, steps: steps}
+		t := transaction{ctx: ctx, accounts: accounts, visits: visits, events: events, steps: steps}
 		err := t.performRest()
 		return cmp.Or(strings.Join(t.seen, ","), smrcloud.OK), err
 	}
@@ -27,6 +30,7 @@ type transaction struct {
 	ctx      *smrcloud.Context
 	accounts *smrcloud.Table[int64]
 	visits   *smrcloud.Counter
+	events   *smrcloud.Stream[json.RawMessage]
 	steps    []string
 	seen     []string
 }
@@ -78,6 +82,8 @@ func (t *transaction) perform(verb string, args []string) error {
 		for range number(args[1]) {
 			t.ctx.After(time.Second, "do", "add "+args[0]+" 1")
 		}
+	case "emit":
+		t.events.Append(t.ctx, json.RawMessage(args[0]))
 	case "pad":
 		t.seen = append(t.seen, strings.Repeat("x", int(number(args[0]))))
 	case "catch":

@@ -1,0 +1,40 @@
+package smrcloud
+
+import "github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+
+// Stream is a sequence of events. Commands append to it, and clients subscribe to it or consume it.
+type Stream[V any] struct {
+	container container
+	codec     codec[V]
+}
+
+// NewStream declares a stream whose values are JSON, as in [NewTable]. The host refuses it unless the
+// application is atomic.
+func NewStream[V any](app *Application, name string, options StreamOptions) *Stream[V] {
+	stream := &pb.Stream{Readable: options.Readable, UntilAcknowledged: options.UntilAcknowledged}
+	if options.MaxBytes != 0 {
+		stream.BytesMax = &options.MaxBytes
+	}
+	declared := &pb.Container{Name: name, Kind: pb.Container_STREAM, Json: true, Stream: stream}
+	codec := newJSONCodec[V](name)
+	codec.allowsNull = true
+	container := addTypedContainer(app, declared, codec)
+	app.declaration.Version = typedProtocolVersion
+	return &Stream[V]{container, codec}
+}
+
+// Append adds an event of at most 256 KiB. It takes effect with the writes of the command, or not at all.
+func (s *Stream[V]) Append(ctx *Context, value V) {
+	s.container.record(ctx, &pb.Operation{Operation: &pb.Operation_Append{Append: s.codec.encode(value)}})
+}
+
+// StreamOptions say which clients may read a [Stream], and how long it keeps its events.
+type StreamOptions struct {
+	// Readable lets clients subscribe and consume.
+	Readable bool
+	// UntilAcknowledged keeps each event until the stream has a consumer, and all consumers have acknowledged
+	// the event. While such events fill the stream, a command that appends is refused. It needs Readable.
+	UntilAcknowledged bool
+	// MaxBytes limits the events that the stream keeps. It is at least 1,024, or 0 for 16 MiB.
+	MaxBytes uint64
+}
