@@ -17,7 +17,7 @@ import tools.jackson.core.type.TypeReference;
  * brackets is optional, and null if absent. Handlers run in parallel, each on its own thread.
  */
 public final class Application {
-  // Has parameters, results, private commands and migrations.
+  // Has parameters, results, private commands, migrations and streams.
   static final int TYPED_PROTOCOL_VERSION = 3;
   private static final int PROTOCOL_VERSION = 1;
   // A host that would ignore that an application is atomic refuses this version.
@@ -72,6 +72,16 @@ public final class Application {
   /** Declares a cell with a value of a generic type. */
   public <V> Cell<V> cell(String name, TypeReference<V> type, V first) {
     return containers.cell(name, JsonCodec.of(type), first);
+  }
+
+  /** Declares a stream of JSON values. The host refuses it unless the application is atomic. */
+  public <V> EventStream<V> stream(String name, Class<V> type) {
+    return containers.stream(name, JsonCodec.of(type));
+  }
+
+  /** Declares a stream with values of a generic type. */
+  public <V> EventStream<V> stream(String name, TypeReference<V> type) {
+    return containers.stream(name, JsonCodec.of(type));
   }
 
   /** Declares a number that starts at 0. */

@@ -22,6 +22,11 @@ final class Containers {
     return new Cell<>(declare(name, Kind.CELL, json), json, first);
   }
 
+  <V> EventStream<V> stream(String name, Codec<V> json) {
+    app.editable().setVersion(Application.TYPED_PROTOCOL_VERSION);
+    return new EventStream<>(app, declare(name, Kind.STREAM, json), json);
+  }
+
   /** Declares a container whose values are not JSON, and returns its index. */
   int declare(String name, Kind kind) {
     return declare(name, kind, Codec.BYTES);

@@ -5,8 +5,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.smrcloud.internal.Json;
 import java.net.ConnectException;
 import java.net.URI;
+import java.net.URLEncoder;
 import java.net.http.HttpClient;
 import java.net.http.HttpConnectTimeoutException;
+import java.net.http.HttpHeaders;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.time.Duration;
@@ -20,13 +22,13 @@ import tools.jackson.databind.JsonNode;
 
 /** Calls a service through {@code smrcloud gateway}. Threads may share one client. */
 public final class Client {
+  static final long FIRST_PAUSE_MS = 20;
+  static final long MAX_PAUSE_MS = 1000;
+  static final double MAX_JITTER = 1.25;
+  // An attempt with less time would likely end as UNKNOWN.
+  static final Duration MIN_ATTEMPT = Duration.ofMillis(100);
   // The gateway's answer at the deadline says whether the command ran, so it is worth a wait.
   private static final Duration GRACE = Duration.ofSeconds(5);
-  private static final long FIRST_PAUSE_MS = 20;
-  private static final long MAX_PAUSE_MS = 1000;
-  private static final double MAX_JITTER = 1.25;
-  // An attempt with less time would likely end as UNKNOWN.
-  private static final Duration MIN_ATTEMPT = Duration.ofMillis(100);
   private static final int MAX_BODY_BYTES = 2 << 20;
   private static final int OK = 200;
 
@@ -72,7 +74,7 @@ public final class Client {
       double retryAfterMs = 0;
       try {
         HttpResponse<byte[]> response = post(request, key, left);
-        retryAfterMs = retryAfterMs(response);
+        retryAfterMs = retryAfterMs(response.headers());
         return read(request, response, key);
       } catch (CallException failure) {
         double jitter = ThreadLocalRandom.current().nextDouble(1, MAX_JITTER);
@@ -96,9 +98,63 @@ public final class Client {
     return call(Request.named(verb, arguments)).as(result);
   }
 
-  private static double retryAfterMs(HttpResponse<?> response) {
-    String seconds = response.headers().firstValue("Retry-After").orElse("");
+  /**
+   * Subscribes to a readable stream. Returns once it is connected, so the subscription has the
+   * events of all later commands.
+   *
+   * @throws StreamException after a lasting failure, or after 30 s without a connection
+   */
+  public Subscription subscribe(String stream) throws InterruptedException {
+    return subscribe(stream, Subscription.NEWEST);
+  }
+
+  /** Subscribes from {@link Subscription#OLDEST}, or from the cursor of the caller's last event. */
+  public Subscription subscribe(String stream, String from) throws InterruptedException {
+    return subscribe(stream, from, Request.DEFAULT_DEADLINE);
+  }
+
+  /** Subscribes with another limit for the time without a connection. */
+  public Subscription subscribe(String stream, String from, Duration deadline)
+      throws InterruptedException {
+    return new Subscription(http, urlOf(stream), from, deadline);
+  }
+
+  /**
+   * Calls the handler for the events of a consumer, in order and each at least once, on a thread of
+   * its own. The service keeps the consumer's cursor, and a new consumer begins with the oldest
+   * event. Of several workers, the one with the lease gets the events. A gap is set aside.
+   *
+   * <p>It ends only by an exception. It waits for the handler then, and releases the lease.
+   *
+   * @throws InterruptedException if the thread is interrupted, which is the way to stop it
+   * @throws StreamException after a lasting failure
+   */
+  public void consume(String stream, String consumer, EventHandler handler)
+      throws InterruptedException {
+    new Worker(http, urlOf(stream), consumer, 0, handler).run();
+  }
+
+  /** Consumes, and sets an event aside after so many failures of the handler. */
+  public void consume(String stream, String consumer, int attempts, EventHandler handler)
+      throws InterruptedException {
+    if (attempts < 1) {
+      throw new IllegalArgumentException("an event needs at least 1 attempt, not " + attempts);
+    }
+    new Worker(http, urlOf(stream), consumer, attempts, handler).run();
+  }
+
+  static double retryAfterMs(HttpHeaders headers) {
+    String seconds = headers.firstValue("Retry-After").orElse("");
     return seconds.matches("[0-9]+") ? 1000 * Double.parseDouble(seconds) : 0;
+  }
+
+  /** Text as one part of a URL. */
+  static String escape(String text) {
+    return URLEncoder.encode(text, UTF_8).replace("+", "%20");
+  }
+
+  private String urlOf(String stream) {
+    return gateway + "/v1/streams/" + escape(stream);
   }
 
   private HttpResponse<byte[]> post(Request request, String key, Duration left)

@@ -3,7 +3,6 @@ package io.smrcloud.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.smrcloud.internal.Json;
-import java.net.URLEncoder;
 import java.time.Duration;
 import java.util.Base64;
 import java.util.Objects;
@@ -13,7 +12,7 @@ import tools.jackson.databind.node.ObjectNode;
 
 /** A command and the options of its call. Immutable. */
 public final class Request {
-  private static final Duration DEFAULT_DEADLINE = Duration.ofSeconds(30);
+  static final Duration DEFAULT_DEADLINE = Duration.ofSeconds(30);
   private static final long MAX_GATEWAY_DEADLINE_MS = 3_600_000;
 
   // Exactly one of these is null.
@@ -97,8 +96,7 @@ public final class Request {
     if (named == null) {
       return "/v1/call";
     }
-    String verb = URLEncoder.encode(named.verb(), UTF_8).replace("+", "%20");
-    return "/v1/commands/" + verb + "?deadline_ms=" + deadlineMs(left);
+    return "/v1/commands/" + Client.escape(named.verb()) + "?deadline_ms=" + deadlineMs(left);
   }
 
   byte[] body(Duration left) {

@@ -3,6 +3,7 @@ package io.smrcloud.conformance;
 import io.smrcloud.Application;
 import io.smrcloud.Context;
 import io.smrcloud.Counter;
+import io.smrcloud.EventStream;
 import io.smrcloud.Refusal;
 import io.smrcloud.Table;
 import java.time.Duration;
@@ -10,12 +11,16 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.Optional;
 import java.util.StringJoiner;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
 
 /** The stub of sdk/conformance/README.md, with the argument {@code atomic}. */
 final class AtomicStub {
   private final Application app = Application.atomic("stub");
   private final Table<Long> accounts = app.table("accounts", Long.class);
   private final Counter visits = app.counter("visits");
+  private final EventStream<JsonNode> events =
+      app.stream("events", JsonNode.class).readable().untilAcknowledged().maxBytes(2048);
 
   void run() {
     app.listCommand("do STEP...", this::reply);
@@ -56,6 +61,7 @@ final class AtomicStub {
             seen.add("caught");
           }
         }
+        case "emit" -> events.append(ctx, JsonMapper.shared().readTree(words[1]));
         case "refuse" -> throw new Refusal("refused");
         case "fail" -> throw new IllegalStateException("the stub fails on purpose");
         default -> performWithoutLock(ctx, words, seen);

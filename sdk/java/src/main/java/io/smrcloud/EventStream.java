@@ -1,0 +1,48 @@
+package io.smrcloud;
+
+/** A sequence of events. Commands append to it, and clients subscribe to it or consume it. */
+public final class EventStream<V> {
+  private final Application app;
+  private final int container;
+  private final Codec<V> codec;
+
+  EventStream(Application app, int container, Codec<V> codec) {
+    this.app = app;
+    this.container = container;
+    this.codec = codec;
+  }
+
+  /** Lets clients subscribe and consume. */
+  public EventStream<V> readable() {
+    options().setReadable(true);
+    return this;
+  }
+
+  /**
+   * Keeps each event until the stream has a consumer, and all consumers have acknowledged the
+   * event. While such events fill the stream, a command that appends is refused. Needs {@link
+   * #readable}.
+   */
+  public EventStream<V> untilAcknowledged() {
+    options().setUntilAcknowledged(true);
+    return this;
+  }
+
+  /** Limits the events that the stream keeps, to at least 1,024 bytes. The default is 16 MiB. */
+  public EventStream<V> maxBytes(long bytes) {
+    if (bytes < 0) {
+      throw new IllegalArgumentException("the limit of " + bytes + " bytes is negative");
+    }
+    options().setBytesMax(bytes);
+    return this;
+  }
+
+  /** Adds an event of at most 256 KiB, together with the writes of the command or not at all. */
+  public void append(Context ctx, V value) {
+    ctx.run().collect(Wire.on(container).setAppend(codec.encode(value)));
+  }
+
+  private io.smrcloud.proto.Stream.Builder options() {
+    return app.editable().getContainersBuilder(container).getStreamBuilder();
+  }
+}

@@ -1,0 +1,240 @@
+package io.smrcloud.client;
+
+import static java.lang.System.Logger.Level.WARNING;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.smrcloud.internal.Json;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
+import tools.jackson.core.JacksonException;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.node.ObjectNode;
+
+/**
+ * Handles the events of a consumer, in order and each at least once. The thread of {@link
+ * Client#consume} renews the lease, and a further thread calls the handler.
+ */
+final class Worker {
+  private static final System.Logger LOG = System.getLogger(Client.class.getName());
+  // After this time without a renewal, another worker takes over.
+  private static final long LEASE_MS = 6000;
+  private static final long RENEW_EVERY_MS = LEASE_MS / 3;
+  // The pause after a failure of the handler doubles between these.
+  private static final long FIRST_PAUSE_MS = 50;
+  private static final long MAX_PAUSE_MS = 300_000;
+  // The service keeps no more.
+  private static final int MAX_REASON_CHARS = 256;
+  private static final int OK = 200;
+
+  private final String id = UUID.randomUUID().toString();
+  private final HttpClient http;
+  private final String stream;
+  private final String consumer;
+  private final int attempts;
+  private final EventHandler handler;
+  // True after a successful claim, until another worker is known to have the lease.
+  private boolean mayHold;
+  // A handler may clear the interrupt status, so the end of a lease has a flag too.
+  private volatile boolean isHeld;
+
+  /** Takes the URLs of stream and consumer. With 0 attempts, it repeats the handler for ever. */
+  Worker(HttpClient http, String stream, String consumer, int attempts, EventHandler handler) {
+    this.http = http;
+    this.stream = stream;
+    this.consumer = stream + "/consumers/" + Client.escape(consumer);
+    this.attempts = attempts;
+    this.handler = handler;
+  }
+
+  void run() throws InterruptedException {
+    try {
+      while (true) {
+        try {
+          Lease lease = claim();
+          mayHold = true;
+          hold(lease);
+        } catch (StreamException failure) {
+          outlast(failure);
+        }
+      }
+    } finally {
+      release();
+    }
+  }
+
+  private record Lease(long epoch, String cursor) {}
+
+  private void outlast(StreamException failure) throws InterruptedException {
+    if (failure.isLasting()) {
+      throw failure;
+    }
+    if (failure.code().equals("held")) {
+      mayHold = false;
+    } else {
+      LOG.log(
+          WARNING, "{0}: the worker claims its lease again: {1}", consumer, failure.getMessage());
+    }
+    Thread.sleep(Client.MAX_PAUSE_MS);
+  }
+
+  /** Ends only by an exception, and only after the handler has returned. */
+  private void hold(Lease lease) throws InterruptedException {
+    var delivery = new FutureTask<>(() -> deliver(lease));
+    var thread = new Thread(delivery, "smrcloud-worker");
+    isHeld = true;
+    thread.start();
+    try {
+      while (true) {
+        await(delivery);
+        if (claim().epoch() != lease.epoch()) {
+          throw new StreamException(
+              "lease_lost", "another worker has held the lease meanwhile", null);
+        }
+      }
+    } finally {
+      isHeld = false;
+      stop(thread);
+    }
+  }
+
+  /** Waits for the thread also after an interrupt, so that two handlers never run at once. */
+  private static void stop(Thread thread) {
+    thread.interrupt();
+    boolean isInterrupted = false;
+    while (thread.isAlive()) {
+      try {
+        thread.join();
+      } catch (InterruptedException interrupt) {
+        isInterrupted = true;
+      }
+    }
+    if (isInterrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Returns when the next renewal is due. */
+  private static void await(FutureTask<Void> delivery) throws InterruptedException {
+    try {
+      delivery.get(RENEW_EVERY_MS, TimeUnit.MILLISECONDS);
+    } catch (TimeoutException due) {
+      return;
+    } catch (ExecutionException ended) {
+      if (ended.getCause() instanceof Error error) {
+        throw error;
+      }
+      if (ended.getCause() instanceof RuntimeException failure) {
+        throw failure;
+      }
+    }
+    throw new InterruptedException("the thread of the handler was interrupted");
+  }
+
+  private Void deliver(Lease lease) throws InterruptedException {
+    try (var events = new Subscription(http, stream, lease.cursor(), Request.DEFAULT_DEADLINE)) {
+      for (Event event : events) {
+        ObjectNode request = request().put("epoch", lease.epoch()).put("cursor", event.cursor());
+        attempt(event).ifPresent(reason -> request.put("aside", aside(event, reason)));
+        post("acknowledge", request, LEASE_MS - RENEW_EVERY_MS, answer -> answer);
+        requireHeld();
+      }
+    }
+    return null;
+  }
+
+  /** Returns the reason to set the event aside, unless it is handled. */
+  private Optional<String> attempt(Event event) throws InterruptedException {
+    if (event.isGap()) {
+      return Optional.of("the replicas had different values for it");
+    }
+    long pauseMs = FIRST_PAUSE_MS;
+    for (long attempt = 1; ; attempt++) {
+      try {
+        handler.handle(event);
+        return Optional.empty();
+      } catch (SetAside aside) {
+        return Optional.of(aside.getMessage());
+      } catch (InterruptedException interrupt) {
+        throw interrupt;
+      } catch (Exception failure) {
+        requireHeld();
+        if (attempt == attempts) {
+          return Optional.of(failure.toString());
+        }
+        LOG.log(WARNING, consumer + ": the handler failed at event " + event.number(), failure);
+      }
+      Thread.sleep(pauseMs);
+      pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);
+    }
+  }
+
+  /** Logs the reason, and shortens it. UTF-8 replaces a lone surrogate, which a gateway refuses. */
+  private String aside(Event event, String reason) {
+    LOG.log(WARNING, consumer + ": the worker sets event " + event.number() + " aside: " + reason);
+    String start = reason.substring(0, Math.min(reason.length(), MAX_REASON_CHARS));
+    return new String(start.getBytes(UTF_8), UTF_8);
+  }
+
+  private void requireHeld() throws InterruptedException {
+    if (!isHeld) {
+      throw new InterruptedException("the worker has left its lease");
+    }
+  }
+
+  /** Lets another worker take over at once. */
+  private void release() {
+    try {
+      if (mayHold) {
+        post("claim", request().put("lease_ms", 0), RENEW_EVERY_MS, answer -> answer);
+      }
+    } catch (StreamException failure) {
+      LOG.log(System.Logger.Level.DEBUG, consumer + ": the lease will expire", failure);
+    }
+  }
+
+  /** Waits no longer than a lease lasts after its renewal is due. */
+  private Lease claim() {
+    return post(
+        "claim",
+        request().put("lease_ms", LEASE_MS),
+        LEASE_MS - RENEW_EVERY_MS,
+        lease -> new Lease(lease.required("epoch").asLong(), lease.required("cursor").asString()));
+  }
+
+  private ObjectNode request() {
+    return Json.MAPPER.createObjectNode().put("worker", id);
+  }
+
+  /**
+   * Ignores interrupts, so a worker that stops still acknowledges the event that it has handled.
+   */
+  private <A> A post(String verb, ObjectNode body, long timeoutMs, Function<JsonNode, A> reader) {
+    HttpRequest post =
+        HttpRequest.newBuilder(URI.create(consumer + "/" + verb))
+            .header("Content-Type", "application/json")
+            .POST(HttpRequest.BodyPublishers.ofString(body.toString()))
+            .build();
+    var exchange = http.sendAsync(post, HttpResponse.BodyHandlers.ofString(UTF_8));
+    try {
+      var response = exchange.copy().orTimeout(timeoutMs, TimeUnit.MILLISECONDS).join();
+      if (response.statusCode() != OK) {
+        throw StreamException.parse(response.body());
+      }
+      return reader.apply(Json.MAPPER.readTree(response.body()));
+    } catch (CompletionException | JacksonException failure) {
+      throw StreamException.broken(failure);
+    } finally {
+      exchange.cancel(true);
+    }
+  }
+}
