@@ -1,5 +1,6 @@
 """The stub of sdk/conformance/README.md, with the argument `atomic`."""
 
+import json
 from collections.abc import Iterator
 from datetime import timedelta
 
@@ -8,6 +9,7 @@ from smrcloud import Application, Context, Refusal, Table
 app = Application("stub", atomic=True)
 accounts: Table[int] = app.table("accounts")
 visits = app.counter("visits")
+events = app.stream("events", readable=True, until_acknowledged=True, bytes_max=2048)
 
 
 @app.command("look STEP...", reads_only=True)
@@ -46,6 +48,8 @@ def perform(ctx: Context, steps: Iterator[str], seen: list[str]) -> None:
             case ["after", key, times]:
                 for _ in range(int(times)):
                     ctx.after(timedelta(seconds=1), "do", f"add {key} 1")
+            case ["emit", text]:
+                events.append(ctx, json.loads(text))
             case ["pad", count]:
                 seen.append("x" * int(count))
             case ["catch"]:

@@ -1,7 +1,7 @@
 import { commandJob, type CommandOptions, declareCommand, type TypedOptions } from "./command.js";
 import { Components } from "./components.js";
-import { Cell, Counter, Mutex } from "./containers.js";
-import { bytesCodec, checkText, type Codec, withoutNull } from "./encoding.js";
+import { Cell, Counter, Mutex, Stream } from "./containers.js";
+import { bytesCodec, checkInteger, checkText, type Codec, withoutNull } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import {
   type Command,
@@ -51,6 +51,15 @@ export class Application {
   cell<Value>(name: string, first: Value, options: ContainerOptions<Value> = {}): Cell<Value> {
     const { index, codec } = this.#declareJson({ name, kind: Kind.CELL }, options);
     return new Cell(index, codec, first);
+  }
+
+  /** Events of an atomic application, with JSON values as in a table. */
+  stream<Value>(name: string, options: StreamOptions<Value> = {}): Stream<Value> {
+    const { readable = false, untilAcknowledged = false, bytesMax: most } = options;
+    const bytesMax = most === undefined ? undefined : BigInt(checkInteger("bytesMax", most));
+    const stream = { readable, untilAcknowledged, bytesMax };
+    const index = this.#declare({ name, kind: Kind.STREAM, json: true, stream });
+    return new Stream(index, checkedCodec(jsonCodec<Value>(options), options.schema));
   }
 
   counter(name: string): Counter {
@@ -155,7 +164,8 @@ export class Application {
   #lowestVersion(): number {
     const isTyped = (each: Command) =>
       each.parameters.length > 0 || each.resultSchema !== "" || each.isPrivate;
-    if (this.#commands.some(isTyped) || this.#migrations.length > 0) return 3;
+    const hasStreams = this.#containers.some(({ kind }) => kind === Kind.STREAM);
+    if (this.#commands.some(isTyped) || hasStreams || this.#migrations.length > 0) return 3;
     return this.#isAtomic ? 2 : 1;
   }
 
@@ -210,4 +220,15 @@ export interface ApplicationOptions {
 export interface ContainerOptions<Value> extends JsonOptions {
   /** Checks each value that is read or written. The trial of a release reads stored values with it. */
   schema?: Schema<unknown, Value>;
+}
+
+export interface StreamOptions<Value> extends JsonOptions {
+  /** Checks each value that is appended. */
+  schema?: Schema<unknown, Value>;
+  /** Whether clients may subscribe to the stream, and consume it. */
+  readable?: boolean;
+  /** An event stays until there is a consumer, and all consumers have acknowledged it. */
+  untilAcknowledged?: boolean;
+  /** Beyond it, the oldest events are dropped. The default is 16 MiB. */
+  bytesMax?: number;
 }

@@ -12,7 +12,7 @@ import { parse, stringify } from "lossless-json";
 
 import { checkInteger, checkText } from "./encoding.js";
 
-const DEFAULT_DEADLINE_MS = 30_000;
+export const DEFAULT_DEADLINE_MS = 30_000;
 /** How long after the deadline the gateway may take to say whether the command ran. */
 const VERDICT_MS = 10_000;
 /** Node's timers count up to 2^31 - 1 ms. */
@@ -46,6 +46,10 @@ export class Client {
       request: (deadlineMs) => ["v1/call", JSON.stringify({ ...fields, deadline_ms: deadlineMs })],
       read: (body) => readReply(parse(body) as Record<string, unknown>, fields),
     });
+  }
+
+  protected streamUrl(stream: string): URL {
+    return new URL(`v1/streams/${encodeURIComponent(checkText(stream))}`, this.#url);
   }
 
   protected async repeat<Value>(options: CallOptions, exchange: Exchange<Value>): Promise<Value> {
@@ -201,7 +205,7 @@ function ignoreWriteErrors(socket: Socket): () => void {
   return () => ["_write", "_writev"].forEach((name) => Reflect.deleteProperty(socket, name));
 }
 
-function neverConnected(error: unknown): boolean {
+export function neverConnected(error: unknown): boolean {
   if (error instanceof AggregateError) return error.errors.every(neverConnected);
   const { syscall } = error as NodeJS.ErrnoException;
   return syscall === "connect" || syscall === "getaddrinfo";

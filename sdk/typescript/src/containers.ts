@@ -56,6 +56,23 @@ export class Counter {
   }
 }
 
+/** Events for subscribers and workers outside the service. */
+export class Stream<Value> {
+  readonly #container: number;
+  readonly #codec: Codec<Value>;
+
+  /** @internal */
+  constructor(container: number, codec: Codec<Value>) {
+    this.#container = container;
+    this.#codec = codec;
+  }
+
+  /** Appends an event when the command commits. If the stream is full then, the command is refused. */
+  append(ctx: Context, value: Value): void {
+    ctx.run.collect({ container: this.#container, append: this.#codec.encode(value) });
+  }
+}
+
 /** A lock without a value, for state that the process keeps itself. */
 export class Mutex {
   readonly #access: Access<Uint8Array, undefined>;

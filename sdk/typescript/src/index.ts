@@ -1,8 +1,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-export { Application, type ApplicationOptions, type ContainerOptions } from "./application.js";
+export {
+  Application,
+  type ApplicationOptions,
+  type ContainerOptions,
+  type StreamOptions,
+} from "./application.js";
 export type { CommandOptions, TypedOptions } from "./command.js";
-export type { Cell, Counter, Mutex } from "./containers.js";
+export type { Cell, Counter, Mutex, Stream } from "./containers.js";
 export type { Context, Timer, TimerRange } from "./context.js";
 export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";
 export type { Arguments, Handler, Memory, Reply } from "./handler.js";

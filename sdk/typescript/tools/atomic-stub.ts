@@ -5,6 +5,7 @@ import { Application, type Context, Refusal } from "smrcloud";
 export const atomicApp = new Application("stub", { atomic: true });
 const accounts = atomicApp.table<number>("accounts");
 const visits = atomicApp.counter("visits");
+const events = atomicApp.stream("events", { readable: true, untilAcknowledged: true, bytesMax: 2048 });
 
 atomicApp.command("do STEP...", reply);
 atomicApp.command("look STEP...", { readsOnly: true }, reply);
@@ -55,6 +56,9 @@ async function performRest(ctx: Context, steps: string[], seen: (number | string
         break;
       case "after":
         for (let left = Number(number); left > 0; left--) ctx.after(1000, ["do", `add ${key} 1`]);
+        break;
+      case "emit":
+        events.append(ctx, JSON.parse(key));
         break;
       case "pad":
         seen.push("x".repeat(Number(key)));

@@ -1,7 +1,7 @@
 """Replicated services for SMRCloud. `smrcloud.client` calls them, and `smrcloud.testing` tests them."""
 
 from ._application import Application
-from ._containers import Cell, Counter, Mutex, Table
+from ._containers import Cell, Counter, Mutex, Stream, Table
 from ._context import Context, Timer
 from ._errors import InvalidProof, OutOfRange, Refusal
 from ._locks import Entry, Guard
@@ -18,6 +18,7 @@ __all__ = [
     "Mutex",
     "OutOfRange",
     "Refusal",
+    "Stream",
     "Table",
     "Timer",
     "verify",

@@ -7,7 +7,7 @@ from typing import Any, TypeVar, overload
 
 from ._codec import BYTES, Codec, json_codec, without_none
 from ._commands import Command, declare_types
-from ._containers import Cell, Counter, Mutex, Table
+from ._containers import Cell, Counter, Mutex, Stream, Table
 from ._context import Context
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers, Memory, Reply
@@ -65,6 +65,47 @@ class Application:
         index = self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True))
         self._handlers.codecs[index] = codec
         return Cell(index, codec, first)
+
+    @overload
+    def stream(
+        self,
+        name: str,
+        value_type: type[T],
+        *,
+        readable: bool = False,
+        until_acknowledged: bool = False,
+        bytes_max: int | None = None,
+    ) -> Stream[T]: ...
+    @overload
+    def stream(
+        self,
+        name: str,
+        value_type: object = None,
+        *,
+        readable: bool = False,
+        until_acknowledged: bool = False,
+        bytes_max: int | None = None,
+        exact_numbers: bool = False,
+    ) -> Stream[Any]: ...
+    def stream(
+        self,
+        name: str,
+        value_type: object = None,
+        *,
+        readable: bool = False,
+        until_acknowledged: bool = False,
+        bytes_max: int | None = None,
+        exact_numbers: bool = False,
+    ) -> Stream[Any]:
+        """Events of an atomic application, with values as in `table`. Clients get them only if `readable`.
+
+        Beyond `bytes_max`, which is 16 MiB by default, the oldest events are dropped. With
+        `until_acknowledged`, an event stays until there is a consumer and all consumers have acknowledged it.
+        """
+        codec = self._codec(f"stream `{name}`", value_type, exact_numbers=exact_numbers)
+        options = pb.Stream(readable=readable, until_acknowledged=until_acknowledged, bytes_max=bytes_max)
+        container = pb.Container(name=name, kind=pb.Container.STREAM, json=True, stream=options)
+        return Stream(self._declare(container), codec)
 
     def counter(self, name: str) -> Counter:
         """A number that commands change without a lock."""
@@ -203,7 +244,8 @@ class Application:
 def _lowest_version(declaration: pb.Declaration) -> int:
     """A host that would ignore a part of the declaration refuses this version."""
     has_types = any(each.parameters or each.result_schema or each.is_private for each in declaration.commands)
-    if has_types or declaration.migrations:
+    has_streams = any(each.kind == pb.Container.STREAM for each in declaration.containers)
+    if has_types or has_streams or declaration.migrations:
         return 3
     return 2 if declaration.atomic else 1
 

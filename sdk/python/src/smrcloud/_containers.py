@@ -154,6 +154,18 @@ class Counter:
         return self.add(ctx, 0)
 
 
+class Stream(Generic[T]):
+    """Events for subscribers and workers outside the service. Made by `Application.stream`."""
+
+    def __init__(self, index: int, codec: Codec[T]) -> None:
+        self._index = index
+        self._codec = codec
+
+    def append(self, ctx: Context, value: T) -> None:
+        """Appends an event when the command commits. If the stream is full then, the command is refused."""
+        ctx._run.collect(pb.Operation(container=self._index, append=self._codec.encode(value)))
+
+
 class Mutex:
     """A lock without a value, for an application's own memory. Made by `Application.mutex`."""
 

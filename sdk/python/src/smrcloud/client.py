@@ -1,12 +1,15 @@
 """Calls a service through `smrcloud gateway`."""
 
 import base64
+import inspect
 import json
 import random
+import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
+from dataclasses import replace
 from datetime import timedelta
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -16,9 +19,23 @@ from urllib.parse import quote, urlsplit
 from ._call_errors import CallError, Fault, NotRun, Rejected, Unknown, error_type
 from ._codec import milliseconds
 from ._errors import REFUSAL_PREFIX, Refusal
+from ._subscription import Event, Gap, StreamError, Subscription, reader_of
 from ._values import read_value, write_value
+from ._worker import SetAside, Worker
 
-__all__ = ["CallError", "Client", "Fault", "NotRun", "Rejected", "Unknown"]
+__all__ = [
+    "CallError",
+    "Client",
+    "Event",
+    "Fault",
+    "Gap",
+    "NotRun",
+    "Rejected",
+    "SetAside",
+    "StreamError",
+    "Subscription",
+    "Unknown",
+]
 
 _T = TypeVar("_T")
 
@@ -113,6 +130,61 @@ class Client:
         """Returns the proof of the reply. `smrcloud.verify` checks it, and takes the reply out of it."""
         return self._call(_call_of({"words": words, "proof": True}), _proof_of, deadline, idempotency_key)
 
+    @overload
+    def subscribe(self, stream: str, value_type: type[_T], *, start: str = "newest") -> Subscription[_T]: ...
+    @overload
+    def subscribe(
+        self, stream: str, value_type: object = None, *, start: str = "newest"
+    ) -> Subscription[Any]: ...
+    def subscribe(
+        self, stream: str, value_type: object = None, *, start: str = "newest"
+    ) -> Subscription[Any]:
+        """Follows a readable stream from `newest`, `oldest` or a cursor. Returns when it is connected.
+
+        Values are read as the results of `command`. The subscription connects again by itself. It raises
+        `StreamError` at a lasting failure, or when it has had no connection for the client's deadline.
+        """
+        deadline_s = milliseconds(self._deadline) / 1000
+        path, read = self._path_of(stream), reader_of(value_type)
+        return Subscription(self._connect, path, start, deadline_s, read)._open()
+
+    def consume(
+        self,
+        stream: str,
+        consumer: str,
+        handler: Callable[[Event[Any]], object],
+        value_type: object = None,
+        *,
+        attempts: int | None = None,
+        stop: threading.Event | None = None,
+    ) -> None:
+        """Calls the handler on this thread for each event, in order and at least once, until `stop` is set.
+
+        The service keeps the consumer's cursor, and lets one of its workers run at a time. After an
+        exception, which is logged, the handler is repeated with growing pauses. The event is set aside after
+        so many `attempts`, or at `SetAside`. Raises `StreamError` only at a lasting failure.
+        """
+        if attempts is not None and attempts < 1:
+            raise ValueError(f"attempts must be at least 1, or None for no limit, not {attempts}")
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError(f"{handler!r} is asynchronous; declare it with `def`, not `async def`")
+        read = reader_of(value_type)
+        Worker(
+            connect=self._connect,
+            path=self._path_of(stream),
+            consumer=consumer,
+            handler=lambda event: handler(replace(event, value=read(event.value))),
+            attempts=attempts,
+            stop=stop or threading.Event(),
+        ).run()
+
+    def _path_of(self, stream: str) -> str:
+        return f"{self._url.path.rstrip('/')}/v1/streams/{quote(stream, safe='')}"
+
+    def _connect(self, timeout_s: float) -> HTTPConnection:
+        connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
+        return connect(self._url.netloc, timeout=timeout_s)
+
     def _call(
         self, request: _Request, read: Callable[[bytes], _T], deadline: timedelta | None, key: str | None
     ) -> _T:
@@ -139,9 +211,8 @@ class Client:
             raise Rejected(message, "too_large", key)
         headers = {"Content-Type": "application/json", "Idempotency-Key": key}
         address = self._url.netloc
-        connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
         # A kept connection may close just as a request leaves, and the outcome would be unknown.
-        with closing(connect(address, timeout=deadline_ms / 1000 + _GRACE_S)) as connection:
+        with closing(self._connect(deadline_ms / 1000 + _GRACE_S)) as connection:
             try:
                 connection.connect()
             except OSError as error:

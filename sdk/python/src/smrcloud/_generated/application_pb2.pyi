@@ -132,24 +132,38 @@ class Convert(_message.Message):
     def __init__(self, container: _Optional[str] = ..., json: _Optional[bool] = ..., has_reverse: _Optional[bool] = ...) -> None: ...
 
 class Container(_message.Message):
-    __slots__ = ("name", "kind", "json")
+    __slots__ = ("name", "kind", "json", "stream")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         TABLE: _ClassVar[Container.Kind]
         CELL: _ClassVar[Container.Kind]
         COUNTER: _ClassVar[Container.Kind]
         MUTEX: _ClassVar[Container.Kind]
+        STREAM: _ClassVar[Container.Kind]
     TABLE: Container.Kind
     CELL: Container.Kind
     COUNTER: Container.Kind
     MUTEX: Container.Kind
+    STREAM: Container.Kind
     NAME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     JSON_FIELD_NUMBER: _ClassVar[int]
+    STREAM_FIELD_NUMBER: _ClassVar[int]
     name: str
     kind: Container.Kind
     json: bool
-    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ...) -> None: ...
+    stream: Stream
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ...) -> None: ...
+
+class Stream(_message.Message):
+    __slots__ = ("readable", "until_acknowledged", "bytes_max")
+    READABLE_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    readable: bool
+    until_acknowledged: bool
+    bytes_max: int
+    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ...) -> None: ...
 
 class Turn(_message.Message):
     __slots__ = ("run", "start", "result", "abort")
@@ -232,7 +246,7 @@ class Converted(_message.Message):
     def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
 
 class Operation(_message.Message):
-    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn", "scan_back", "set_timer", "cancel_timer", "list_timers")
+    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn", "scan_back", "set_timer", "cancel_timer", "list_timers", "append")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     LOCK_ALL_FIELD_NUMBER: _ClassVar[int]
@@ -248,6 +262,7 @@ class Operation(_message.Message):
     SET_TIMER_FIELD_NUMBER: _ClassVar[int]
     CANCEL_TIMER_FIELD_NUMBER: _ClassVar[int]
     LIST_TIMERS_FIELD_NUMBER: _ClassVar[int]
+    APPEND_FIELD_NUMBER: _ClassVar[int]
     container: int
     lock: Lock
     lock_all: Nothing
@@ -263,7 +278,8 @@ class Operation(_message.Message):
     set_timer: SetTimer
     cancel_timer: str
     list_timers: ListTimers
-    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ..., scan_back: _Optional[_Union[Scan, _Mapping]] = ..., set_timer: _Optional[_Union[SetTimer, _Mapping]] = ..., cancel_timer: _Optional[str] = ..., list_timers: _Optional[_Union[ListTimers, _Mapping]] = ...) -> None: ...
+    append: bytes
+    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ..., scan_back: _Optional[_Union[Scan, _Mapping]] = ..., set_timer: _Optional[_Union[SetTimer, _Mapping]] = ..., cancel_timer: _Optional[str] = ..., list_timers: _Optional[_Union[ListTimers, _Mapping]] = ..., append: _Optional[bytes] = ...) -> None: ...
 
 class Lock(_message.Message):
     __slots__ = ("keys",)

@@ -1,0 +1,141 @@
+"""A worker of an outbox: it holds the lease of a consumer, calls a handler, and moves the cursor."""
+
+import itertools
+import json
+import logging
+import threading
+import time
+import uuid
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+from ._subscription import Connect, Event, Gap, StreamError, Subscription, accepted, connected
+
+T = TypeVar("T")
+
+_LOG = logging.getLogger("smrcloud")
+
+# After this time without a renewal, another worker takes over.
+_LEASE_MS = 6000
+_RENEW_EVERY_S = 2.0
+_ANSWER_MAX_S = 4.0
+
+# A thread cannot wait for two events, so the thread of the renewals looks at `stop` so often.
+_STOP_POLL_S = 0.05
+
+# After the service has failed to answer, and while another worker holds the lease.
+_SERVICE_PAUSE_S = 1.0
+
+# Pauses after a failure of the handler.
+_PAUSE_FIRST_S = 0.05
+_PAUSE_MAX_S = 300.0
+
+_REASON_CHARACTERS_MAX = 1000
+
+
+class SetAside(Exception):
+    """A handler raises it for an event that it can never handle. The service keeps the event and the text."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Worker:
+    connect: Connect
+    # Of the stream.
+    path: str
+    consumer: str
+    handler: Callable[[Event[Any]], object]
+    attempts: int | None
+    stop: threading.Event
+    name: str = field(default_factory=lambda: uuid.uuid4().hex)
+
+    def run(self) -> None:
+        has_held = False
+        try:
+            while not self.stop.is_set():
+                try:
+                    lease = self._claim(_LEASE_MS)
+                    has_held = True
+                    self._work(*lease)
+                except StreamError as error:
+                    if error.is_lasting:
+                        raise
+                    if error.code != "held":
+                        _LOG.warning("consumer %s: %s; the worker claims it again", self.consumer, error)
+                    self.stop.wait(_SERVICE_PAUSE_S)
+        finally:
+            # If this fails, the lease expires.
+            with suppress(StreamError):
+                if has_held:
+                    self._claim(0)
+
+    def _work(self, epoch: int, cursor: str) -> None:
+        """Returns when the worker is stopped, or may have lost the lease."""
+        events = Subscription(self.connect, self.path, cursor, _LEASE_MS / 1000, lambda value: value)
+        finished = threading.Event()
+        renewals = threading.Thread(target=self._renew, args=(epoch, events, finished), daemon=True)
+        renewals.start()
+        try:
+            for event in events:
+                if self.stop.is_set() or (outcome := self._handle(event, events._closed)) is None:
+                    return
+                self._ask("acknowledge", {"epoch": epoch, "cursor": event.cursor, **outcome}, dict)
+        finally:
+            events.close()
+            finished.set()
+            # A late renewal would undo the release.
+            renewals.join()
+
+    def _renew(self, epoch: int, events: Subscription[Any], finished: threading.Event) -> None:
+        due_s = time.monotonic() + _RENEW_EVERY_S
+        try:
+            while not finished.wait(_STOP_POLL_S):
+                if self.stop.is_set():
+                    events.close()
+                if time.monotonic() >= due_s:
+                    due_s = time.monotonic() + _RENEW_EVERY_S
+                    if self._claim(_LEASE_MS)[0] != epoch:
+                        return
+        except StreamError as error:
+            _LOG.warning("consumer %s: the lease was not renewed: %s", self.consumer, error)
+        finally:
+            events.close()
+
+    def _handle(self, event: Event[Any] | Gap, interrupted: threading.Event) -> dict[str, str] | None:
+        """The further fields of the acknowledgement, or None if a pause was interrupted."""
+        if event.gap:
+            return _aside("the replicas had different values for it")
+        pause_s = _PAUSE_FIRST_S
+        for attempt in itertools.count(1):
+            try:
+                self.handler(event)
+            except SetAside as reason:
+                return _aside(str(reason))
+            except Exception as error:
+                _LOG.exception("consumer %s: attempt %d at event %d", self.consumer, attempt, event.number)
+                if attempt == self.attempts:
+                    return _aside(f"{type(error).__name__}: {error}")
+            else:
+                return {}
+            if interrupted.wait(pause_s):
+                break
+            pause_s = min(2 * pause_s, _PAUSE_MAX_S)
+        return None
+
+    def _claim(self, lease_ms: int) -> tuple[int, str]:
+        return self._ask("claim", {"lease_ms": lease_ms}, lambda lease: (lease["epoch"], lease["cursor"]))
+
+    def _ask(self, verb: str, fields: dict[str, Any], read: Callable[[Any], T]) -> T:
+        path = f"{self.path}/consumers/{quote(self.consumer, safe='')}/{verb}"
+        body = json.dumps({"worker": self.name, **fields}).encode()
+        with connected(self.connect, _ANSWER_MAX_S) as connection:
+            connection.request("POST", path, body, {"Content-Type": "application/json"})
+            with connection.getresponse() as response:
+                return read(json.load(accepted(response)))
+
+
+def _aside(reason: str) -> dict[str, str]:
+    # The gateway refuses a lone surrogate.
+    return {"aside": reason[:_REASON_CHARACTERS_MAX].encode(errors="replace").decode()}
