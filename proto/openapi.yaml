@@ -69,6 +69,104 @@ paths:
             application/json:
               schema: { type: object }
         default: { $ref: "#/components/responses/Failure" }
+  /v1/streams/{stream}:
+    parameters:
+      - { $ref: "#/components/parameters/Stream" }
+    get:
+      operationId: subscribe
+      summary: Follow the events of a readable stream; docs/streams.md has the rules.
+      parameters:
+        - name: from
+          in: query
+          description: "`oldest`, `newest`, or the cursor of an event."
+          schema: { type: string, default: newest }
+        - name: Last-Event-ID
+          in: header
+          description: A cursor, which takes the place of `from`.
+          schema: { type: string }
+      responses:
+        "200":
+          description: >-
+            The event `open` with the `cursor`, then a message for each event of the stream. The event `end` has
+            the `code` and `error` of a failure, and the `cursor`.
+          content:
+            text/event-stream:
+              schema: { type: string }
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/streams/{stream}/consumers:
+    parameters:
+      - { $ref: "#/components/parameters/Stream" }
+    get:
+      operationId: consumers
+      summary: Report how far each consumer has come.
+      responses:
+        "200":
+          description: The consumers, with the fields that `smrcloud status --json` has for them.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [consumers]
+                properties:
+                  consumers: { type: array, items: { type: object } }
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/streams/{stream}/consumers/{consumer}/claim:
+    parameters:
+      - { $ref: "#/components/parameters/Stream" }
+      - { $ref: "#/components/parameters/Consumer" }
+    post:
+      operationId: claim
+      summary: Take or renew the lease of a consumer, and create the consumer if necessary.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [worker, lease_ms]
+              properties:
+                worker: { type: string, description: A random name of this worker. }
+                lease_ms: { type: integer, minimum: 0, maximum: 3600000, description: 0 gives the lease up. }
+      responses:
+        "200":
+          description: The worker has the lease.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [epoch, cursor]
+                properties:
+                  epoch: { type: integer, format: uint64 }
+                  cursor: { type: string, description: Of the last event that was acknowledged. }
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/streams/{stream}/consumers/{consumer}/acknowledge:
+    parameters:
+      - { $ref: "#/components/parameters/Stream" }
+      - { $ref: "#/components/parameters/Consumer" }
+    post:
+      operationId: acknowledge
+      summary: Note that an event and all earlier ones are handled.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [worker, epoch, cursor]
+              properties:
+                worker: { type: string }
+                epoch: { type: integer, format: uint64 }
+                cursor: { type: string }
+                aside: { type: string, description: The reason why this event is set aside instead. }
+      responses:
+        "200":
+          description: The cursor of the consumer is there, or further.
+          content:
+            application/json:
+              schema: { type: object }
+        default: { $ref: "#/components/responses/Failure" }
   /v1/descriptor:
     get:
       operationId: describe
@@ -92,6 +190,9 @@ paths:
               schema: { $ref: "#/components/schemas/Health" }
         default: { $ref: "#/components/responses/Failure" }
 components:
+  parameters:
+    Stream: { name: stream, in: path, required: true, schema: { type: string, maxLength: 64 } }
+    Consumer: { name: consumer, in: path, required: true, schema: { type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$" } }
   responses:
     Failure:
       description: |
@@ -100,8 +201,13 @@ components:
         | 400 | invalid | did not run |
         | 403 | forbidden | did not run |
         | 404 | not_found | did not run |
+        | 404 | no_stream | names no readable stream |
         | 405 | method_not_allowed | did not run |
         | 409 | refused | was refused by the application; only for /v1/commands |
+        | 409 | held | did not run; another worker has the lease |
+        | 409 | lease_lost | did not run; another worker has taken over |
+        | 410 | trimmed | names a cursor whose next events are gone |
+        | 410 | diverged | names a cursor of another stream or history |
         | 413 | too_large | did not run |
         | 422 | key_reused | did not run; the key belongs to another command |
         | 500 | fault | made the application fail |

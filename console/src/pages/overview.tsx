@@ -13,7 +13,7 @@ const RETURNED_MS = 120_000;
 
 const PROMISES: Record<string, Tone> = { kept: "good", broken: "bad" };
 
-export function Overview({ details: { service, status, hour, verbs } }: Props) {
+export function Overview({ details: { service, status, hour, verbs, consumers } }: Props) {
   if (!status) return <Empty>The service has no replicas yet. They show here as soon as they start.</Empty>;
   const promise = ({ promise, promised, measured, verdict, note }: Schema["Promise"]) => [
     <>
@@ -59,6 +59,7 @@ export function Overview({ details: { service, status, hour, verbs } }: Props) {
           read={(it) => it.core_us / 1000 / ms(it)}
         />
       </div>
+      {consumers.length > 0 && <Consumers consumers={consumers} />}
       <Verbs verbs={verbs} />
     </>
   );
@@ -135,6 +136,24 @@ export function Hazards({ survived }: { survived: string[] }) {
         <p class="quiet">It would not survive {listed(words(false), "disjunction")}.</p>
       )}
     </>
+  );
+}
+
+function Consumers({ consumers }: { consumers: Schema["Consumer"][] }) {
+  const row = (consumer: Schema["Consumer"]) => [
+    <code>{consumer.stream}</code>,
+    <code>{consumer.name}</code>,
+    ...[consumer.acknowledged, consumer.behind, consumer.aside].map(number),
+    consumer.waiting_since_ms ? span(Math.max(0, Date.now() - consumer.waiting_since_ms)) : "",
+  ];
+  return (
+    <Card title="Consumers" note="How far each one is behind the events of its stream.">
+      <Table
+        head={["Stream", "Consumer", ">Acknowledged", ">Behind", ">Set aside", ">Oldest waits"]}
+        rows={consumers.map(row)}
+        empty="No consumers."
+      />
+    </Card>
   );
 }
 

@@ -13,6 +13,7 @@ mod queue;
 mod recent;
 pub mod release;
 mod rulings;
+mod streams;
 pub mod timers;
 mod times;
 mod work;
@@ -23,13 +24,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
+use smr_wire::stream::{self, Answer, StreamError};
 use smr_wire::{ClientId, Slot, Timestamp};
 
 pub use crate::application::JsonNumbers;
 use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable, declared,
 };
-use crate::state::{Chunk, State, Stored, Taken};
+use crate::state::{Chunk, STREAMS_NEED_ATOMIC, State, Stored, Taken};
 use crate::timers::Timers;
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
@@ -40,7 +42,7 @@ pub use kept::{HostState, Waiting, without_waiting};
 pub use meter::{Failed, Measured, Meter};
 pub use migrations::MigrationProgress;
 use migrations::{Migrated, Restoring};
-use pending::PendingCommand;
+use pending::{Allowed, PendingCommand};
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
 pub use times::Deadlines;
@@ -65,7 +67,7 @@ impl<A: Application> Host<A> {
     /// If a setting is out of range.
     ///
     /// # Panics
-    /// If the application is atomic, but has its own snapshot.
+    /// If the application is atomic, but has its own snapshot. Or if it has streams, and is not atomic.
     pub fn new(application: A, config: HostConfig, sink: EventSink) -> Result<Host<A>, BadHostConfig> {
         let scheduler = Scheduler::new(config.validate()?)?;
         // Undone commands count as running, and the next round still has to fill.
@@ -73,7 +75,10 @@ impl<A: Application> Host<A> {
         if application.atomic() && commands_max < least {
             return Err(BadHostConfig::Commands { commands_max, least });
         }
-        let queue = Mutex::new(ExecutionQueue::new(&config));
+        let mut queue = ExecutionQueue::new(&config);
+        queue.has_streams = application.state().is_some_and(State::has_streams);
+        assert!(application.atomic() || !queue.has_streams, "{STREAMS_NEED_ATOMIC}");
+        let queue = Mutex::new(queue);
         let timers = Arc::new(Timers::new(application.atomic()));
         let application = Arc::new(application);
         let atomic = application.atomic().then(|| {
@@ -472,6 +477,15 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
     let Some(Begun { context, activity, atomic }) = begins else { return Ok(Vec::new()) };
     let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
+    if let Some(request) = stream::Request::of(command).filter(|_| context.has_rules_of_0_3_0()) {
+        if *allowed == Allowed::Reading && !request.verb.only_reads() {
+            return Err(CommandFault::ReadsOnly);
+        }
+        return Ok(match atomic.zip(application.state()) {
+            Some((atomic, state)) => Box::pin(atomic.serve(state, request, context.now())).await.reply(),
+            None => Answer::Refused(StreamError::NoSuchStream).reply(),
+        });
+    }
     if declared::is_undeclared(&*application, &context, command) {
         return Ok(declared::UNDECLARED.to_vec());
     }

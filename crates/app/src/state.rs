@@ -3,7 +3,8 @@
 //!
 //! - [`Table`]: entries by key, in order; entries are locked one by one, several in one call, or all at once;
 //! - [`Cell`]: a single value;
-//! - [`Counter`]: a number.
+//! - [`Counter`]: a number;
+//! - [`Stream`]: events for clients and workers outside.
 //!
 //! ```
 //! use smr_app::{Application, Context};
@@ -106,6 +107,7 @@ mod run;
 mod scan;
 mod section;
 mod stored;
+mod stream;
 mod stripes;
 mod table;
 mod timer_pages;
@@ -134,11 +136,13 @@ pub use migrator::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX};
 pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use stored::entry_name;
 pub(crate) use stored::{Stored, shown};
+pub(crate) use stream::{Room, event_key};
+pub use stream::{STREAMS_NEED_ATOMIC, Stream, StreamOptions, stream_entry};
 pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
 pub use table::Table;
 pub use timer_pages::{TIMER_COMMAND_BYTES_MAX, Timer};
 pub(crate) use timer_pages::{TimerBlocks, TimerChanges, TimerPages};
-pub(crate) use transaction::{Effects, Further, Interrupt, Transaction, lock_key, lock_timer_names};
+pub(crate) use transaction::{Effects, Events, Further, Interrupt, Transaction, lock_key, lock_timer_names};
 pub use tree::Load;
 pub use value::Value;
 pub use versions::MIGRATION_NAME_BYTES_MAX;
@@ -153,6 +157,8 @@ pub const STRIPES: u32 = 16;
 #[derive(Debug, Default)]
 pub struct State {
     tables: BTreeMap<String, Arc<Stripes>>,
+    /// Each is also one of the `tables`.
+    streams: BTreeMap<String, Arc<stream::Shared>>,
     /// Oldest first.
     migrations: Vec<Migration>,
     /// The containers that only other versions of the program declare, and the record of migrations.
@@ -183,9 +189,13 @@ impl State {
     /// If a container has this name already, or the number is out of range.
     pub fn table_in_stripes<K: Key, V: Value>(&mut self, name: &str, stripes: u32) -> Table<K, V> {
         let table = Table::new(name, stripes);
-        let before = self.tables.insert(name.to_owned(), Arc::clone(table.stripes()));
-        assert!(before.is_none(), "two containers have the name {name}");
+        self.add(table.stripes());
         table
+    }
+
+    fn add(&mut self, table: &Arc<Stripes>) {
+        let before = self.tables.insert(table.name.to_string(), Arc::clone(table));
+        assert!(before.is_none(), "two containers have the name {}", table.name);
     }
 
     /// Adds a cell. Its value is `first()` until a command writes one.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_wire::stream::Appended;
 
 /// A write of a command to an entry of a table.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -24,6 +25,7 @@ pub(crate) struct Writes(Arc<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     writes: Mutex<Vec<Write>>,
+    appended: Mutex<ByStream>,
     /// Whether the command tried to read an entry on which replicas differ.
     met_differing: AtomicBool,
     /// Whether its reply stands for an exception.
@@ -31,6 +33,9 @@ struct Inner {
     /// Why the command has failed. It is local, so replicas do not compare it.
     failure: OnceLock<String>,
 }
+
+/// The events of a command in readable streams.
+type ByStream = Vec<(Arc<str>, Vec<Appended>)>;
 
 thread_local! {
     /// The writes of the command that this thread executes.
@@ -46,6 +51,10 @@ impl Writes {
 
     pub(crate) fn all(&self) -> MutexGuard<'_, Vec<Write>> {
         self.0.writes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn appended(&self) -> MutexGuard<'_, ByStream> {
+        self.0.appended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn failure(&self) -> Option<&str> {

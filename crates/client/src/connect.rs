@@ -15,8 +15,10 @@ mod book;
 mod clock;
 mod engine;
 mod link;
+mod streams;
 #[cfg(test)]
 mod tests;
+mod worker;
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -31,6 +33,8 @@ use smr_wire::idempotency::{IdempotencyKey, KeyHeader};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::engine::{Engine, Mail};
+pub use self::streams::{StreamFailure, Subscription};
+pub use self::worker::Worker;
 use crate::config::{BadConfig, Config};
 use crate::invocation::{Invocation, Report};
 use crate::outcome::{Certified, Failure, NO_KEYS, Proven, Unknown};

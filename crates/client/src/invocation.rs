@@ -13,7 +13,7 @@
 //! - [`event`]: events and effects;
 //! - `exchange`: a request in progress; `contacts`: the choice of a contact;
 //! - `replies`: judges the frames of contacts; `sending`: hands requests to contacts;
-//! - `keyed`: calls with an idempotency key.
+//! - `keyed`: calls with an idempotency key; `pushes`: events of streams.
 //!
 //! Only a certified reply settles a command. The window keeps the number of each command in progress above
 //! the lowest number that the service still answers.
@@ -22,6 +22,7 @@ mod contacts;
 pub mod event;
 mod exchange;
 mod keyed;
+mod pushes;
 mod replies;
 mod sending;
 #[cfg(test)]
@@ -34,6 +35,7 @@ use smr_crypto::IdentityKey;
 use smr_crypto::merkle::Climber;
 use smr_wire::client::{CommandId, EXPIRED_WITHIN_MS, REQUEST_COMMANDS_MAX, TimedCommand, ToContact};
 use smr_wire::idempotency::KeyHeader;
+use smr_wire::stream::Push;
 use smr_wire::{
     Call, ClientId, Command, ReplyProof, Request, RequestNumber, ServiceId, SessionId, Timestamp,
 };
@@ -84,6 +86,10 @@ pub struct Invocation {
     effects: Vec<Effect>,
     /// Sessions and proofs of the answers of the last step.
     proven: BTreeMap<Ticket, (SessionId, ReplyProof)>,
+    /// Those of the last step.
+    pushes: Vec<Push>,
+    /// Contacts whose last push was not certified.
+    doubted_pushers: BTreeSet<ContactId>,
     climber: Climber,
 }
 
@@ -186,6 +192,8 @@ impl Invocation {
             clock: Timestamp(0),
             effects: Vec::new(),
             proven: BTreeMap::new(),
+            pushes: Vec::new(),
+            doubted_pushers: BTreeSet::new(),
             climber: Climber::default(),
             config,
             service,
@@ -209,6 +217,7 @@ impl Invocation {
     ) {
         self.clock = clock;
         self.proven.clear();
+        self.pushes.clear();
         for event in events {
             match event {
                 Event::Start => self.open_session(),

@@ -8,6 +8,7 @@
 //! ```
 //!
 //! - [`invocation`]: a client as a pure value; events in, effects out;
+//! - [`follower`]: the position of a subscriber in a stream, as a pure value;
 //! - [`outcome`]: results of a call, and what a caller may conclude from them;
 //! - [`proof`]: verified signatures of the service, shared by all clients of a process;
 //! - [`config`]: limits and timeouts;
@@ -16,12 +17,14 @@
 mod chance;
 pub mod config;
 pub mod connect;
+pub mod follower;
 pub mod invocation;
 pub mod outcome;
 pub mod proof;
 
 pub use config::Config;
-pub use connect::Client;
+pub use connect::{Client, StreamFailure, Subscription, Worker};
+pub use follower::{Follower, StreamEvent};
 pub use invocation::{ContactId, Effect, Event, Invocation, Report, Ticket};
 pub use outcome::{Certified, Failure, NO_KEYS, Proven, Trouble, Unknown};
 pub use proof::{ProofCheck, ServiceProofs};

@@ -3,6 +3,7 @@
 
 pub(crate) mod backups;
 pub(crate) mod collection;
+pub(crate) mod consumers;
 pub(crate) mod core_use;
 pub(crate) mod deposits;
 pub(crate) mod diagnosis;

@@ -38,6 +38,7 @@ pub use commands::remove::{RemoveError, Removed, abandon, remove, remove_unfinis
 pub use commands::{adopt, apply, compare, key_shares, rekey, releases, scheduler};
 pub use inventory::backups::BackupStatus;
 pub use inventory::collection::{health, needs_help, running, watch_of};
+pub use inventory::consumers::consumers;
 pub use inventory::core_use::CoreUse;
 pub use inventory::diagnosis::Diagnosis;
 pub use inventory::links::Link;

@@ -2,8 +2,9 @@
 
 use axum::http::StatusCode;
 use smr_app::declared::has_traceback;
-use smr_client::{Failure, KEY_REUSED, KEYS_FULL};
+use smr_client::{Failure, KEY_REUSED, KEYS_FULL, StreamFailure};
 use smr_wire::Refusal;
+use smr_wire::stream::StreamError;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
@@ -40,6 +41,12 @@ pub(crate) enum Code {
     Busy,
     Expired,
     Unknown,
+    NoStream,
+    Trimmed,
+    Diverged,
+    Slow,
+    Held,
+    LeaseLost,
 }
 
 impl Code {
@@ -70,6 +77,12 @@ impl Code {
             // gRPC libraries report their own timeouts as `DeadlineExceeded`, so it means "may have run".
             Code::Expired => ("expired", StatusCode::GATEWAY_TIMEOUT, Grpc::Aborted),
             Code::Unknown => ("unknown", StatusCode::GATEWAY_TIMEOUT, Grpc::DeadlineExceeded),
+            Code::NoStream => ("no_stream", StatusCode::NOT_FOUND, Grpc::NotFound),
+            Code::Trimmed => ("trimmed", StatusCode::GONE, Grpc::OutOfRange),
+            Code::Diverged => ("diverged", StatusCode::GONE, Grpc::DataLoss),
+            Code::Slow => ("slow", StatusCode::TOO_MANY_REQUESTS, Grpc::ResourceExhausted),
+            Code::Held => ("held", StatusCode::CONFLICT, Grpc::FailedPrecondition),
+            Code::LeaseLost => ("lease_lost", StatusCode::CONFLICT, Grpc::FailedPrecondition),
         }
     }
 }
@@ -99,6 +112,23 @@ impl From<&Failure> for Error {
             | Failure::Strangers { .. }
             | Failure::Overloaded { .. }
             | Failure::Closed => Code::Busy,
+        };
+        code.because(failure.to_string())
+    }
+}
+
+impl From<StreamFailure> for Error {
+    fn from(failure: StreamFailure) -> Error {
+        let code = match &failure {
+            // Each operation on a stream may be repeated.
+            StreamFailure::Call(_) if failure.may_pass() => Code::Busy,
+            StreamFailure::Call(failure) => return failure.into(),
+            StreamFailure::Refused(StreamError::NoSuchStream) => Code::NoStream,
+            StreamFailure::Refused(StreamError::Trimmed { .. }) => Code::Trimmed,
+            StreamFailure::Refused(StreamError::Diverged) => Code::Diverged,
+            StreamFailure::Refused(StreamError::Held { .. }) => Code::Held,
+            StreamFailure::Refused(StreamError::LeaseLost) => Code::LeaseLost,
+            _ => Code::Invalid,
         };
         code.because(failure.to_string())
     }

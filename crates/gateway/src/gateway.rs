@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use smr_app::usage::Usage;
 use smr_client::connect::BadClient;
-use smr_client::{Failure, Proven};
+use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
 use smr_wire::{ClientId, Descriptor};
@@ -21,7 +21,8 @@ use crate::error::{Code, Error};
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
 use crate::sessions::{Ended, Sessions};
-use crate::windows::{Place, Windows};
+use crate::streams::Feeds;
+use crate::windows::{Place, SESSIONS, Windows};
 use crate::words::command_of;
 
 /// The deadline of a call that names none.
@@ -34,6 +35,7 @@ pub struct Gateway {
     pub(crate) config: Config,
     pub(crate) client: ClientId,
     pub(crate) bodies: Budget,
+    pub(crate) feeds: Feeds,
     sessions: Sessions,
     /// The last known `command_bytes_max`.
     limit: AtomicU32,
@@ -58,6 +60,7 @@ impl Gateway {
             state: Mutex::new(State { keys: Keys::new(config.keys), windows: Windows::default() }),
             began: Instant::now(),
             bodies: Budget::default(),
+            feeds: Feeds::new(),
             limit: config.command_bytes_max.into(),
             source: None.into(),
             config,
@@ -121,6 +124,10 @@ impl Gateway {
         })?;
         let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
         Ok(Answer { refused: is_error(&proven.outcome), reply: proven.outcome, proof })
+    }
+
+    pub(crate) fn streams(&self) -> &Client {
+        self.sessions.client(SESSIONS)
     }
 
     /// Whether a command with this key may have run.

@@ -19,7 +19,8 @@ pub(crate) fn service(gateway: Arc<Gateway>) -> GatewayServer<Methods> {
 }
 
 pub(crate) async fn not_found() -> HttpResponse {
-    let methods = "there are Call and Describe of smrcloud.v1.Gateway, health and reflection";
+    let methods =
+        "there are Call and Describe of smrcloud.v1.Gateway, smrcloud.v1.Streams, health and reflection";
     Protocol::Grpc.refuse(Code::NotFound.because(methods))
 }
 

@@ -46,8 +46,8 @@ pub(crate) async fn health(State(gateway): State<Arc<Gateway>>) -> Response {
 
 pub(crate) async fn not_found() -> Error {
     Code::NotFound.because(
-        "there are POST /v1/call, POST /v1/commands/VERB, GET /v1/openapi.json, GET /v1/descriptor and \
-         GET /v1/health",
+        "there are POST /v1/call, POST /v1/commands/VERB, GET /v1/openapi.json, GET /v1/descriptor, \
+         GET /v1/streams/STREAM and GET /v1/health",
     )
 }
 

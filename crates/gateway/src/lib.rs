@@ -8,6 +8,7 @@
 //! ```
 //!
 //! `commands` stands beside `json`. It has the routes of declared commands, and `openapi` their document.
+//! `streams` has the routes of events and consumers, in both protocols.
 
 mod admission;
 mod budget;
@@ -26,6 +27,7 @@ mod routes;
 mod server;
 mod sessions;
 mod standard;
+mod streams;
 mod unread;
 mod unsent;
 mod windows;
@@ -35,4 +37,5 @@ pub use gateway::{Config, Gateway};
 pub use keys::KeyLimits;
 pub use proof::Proof;
 pub use server::serve;
+pub use streams::event_json;
 pub use words::command_of;

@@ -22,7 +22,9 @@ use crate::gateway::Gateway;
 use crate::protocol::Protocol;
 use crate::unread::ReadToEnd;
 use crate::unsent::Unsent;
-use crate::{commands, grpc, headers, json};
+use crate::{commands, grpc, headers, json, streams};
+
+const CONSUMER: &str = "/v1/streams/{stream}/consumers/{consumer}";
 
 pub(crate) struct Routes {
     json: TowerToHyperService<Router>,
@@ -43,6 +45,10 @@ impl Routes {
             .route("/v1/call", post(json::call).route_layer((whole.clone(), DefaultBodyLimit::disable())))
             .route("/v1/descriptor", get(json::descriptor).route_layer(whole.clone()))
             .route("/v1/health", get(json::health))
+            .route("/v1/streams/{stream}", get(streams::subscribe).route_layer(whole.clone()))
+            .route("/v1/streams/{stream}/consumers", get(streams::consumers).route_layer(whole.clone()))
+            .route(&format!("{CONSUMER}/claim"), post(streams::claim).route_layer(whole.clone()))
+            .route(&format!("{CONSUMER}/acknowledge"), post(streams::acknowledge).route_layer(whole.clone()))
             .method_not_allowed_fallback(json::not_found)
             .route("/v1/commands/{verb}", named.fallback(commands::wrong_method))
             .route("/v1/openapi.json", document.fallback(commands::wrong_method))
@@ -52,6 +58,7 @@ impl Routes {
         let grpc = Router::new()
             .route_service("/smrcloud.v1.Gateway/Call", service.clone())
             .route_service("/smrcloud.v1.Gateway/Describe", service)
+            .route_service("/smrcloud.v1.Streams/Subscribe", streams::service(Arc::clone(gateway)))
             .route_layer(whole)
             .merge(standard.route_layer(from_fn_with_state(admission, Admission::streamed)))
             .fallback(grpc::not_found)

@@ -68,6 +68,7 @@ pub async fn serve(
     }
     drop(listener);
     standard.stop().await;
+    gateway.feeds.stop();
     stopping.send_replace(());
     // Each connection holds a receiver until it ends.
     if timeout(GRACE, stopping.closed()).await.is_err() {

@@ -15,7 +15,8 @@ use crate::windows::{SESSIONS, WINDOW};
 /// All sessions but the first open at their first use. Gateways with one client key share its sessions.
 pub(crate) struct Sessions {
     descriptor: Descriptor,
-    clients: [OnceLock<Client>; SESSIONS],
+    /// The last one is for streams, so that no waiting command stops its window.
+    clients: [OnceLock<Client>; SESSIONS + 1],
     /// A copy of the client key for each session that is not open yet.
     spare_keys: Mutex<Vec<IdentityKey>>,
     /// Time for which the service is to keep idempotency keys, unless its own setting holds.
@@ -35,10 +36,10 @@ impl Sessions {
         descriptor: Descriptor,
         key: impl Fn() -> IdentityKey,
     ) -> Result<Sessions, BadClient> {
-        let clients: [OnceLock<Client>; SESSIONS] = Default::default();
+        let clients: [OnceLock<Client>; SESSIONS + 1] = Default::default();
         let first = connect(&descriptor, key())?;
         clients[0].get_or_init(|| first);
-        let spare_keys = Mutex::new((1..SESSIONS).map(|_| key()).collect());
+        let spare_keys = Mutex::new((0..SESSIONS).map(|_| key()).collect());
         Ok(Sessions { descriptor, clients, spare_keys, kept: None })
     }
 

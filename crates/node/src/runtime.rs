@@ -110,6 +110,7 @@ pub(crate) struct Standing {
     pub(crate) endless: u32,
     pub(crate) is_atomic: bool,
     pub(crate) recent_slots: RecentSlots,
+    pub(crate) consumers: Vec<smr_wire::stream::ConsumerStatus>,
 }
 
 /// The receiving ends of the queues of a [`Runtime`].

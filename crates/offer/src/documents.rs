@@ -79,6 +79,8 @@ pub struct Details {
     pub hour: Vec<Interval>,
     /// With `now`: the commands since the start of the replica that has run longest.
     pub verbs: Vec<Verb>,
+    /// With `now`: the consumers of all streams.
+    pub consumers: Vec<Consumer>,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -86,6 +88,20 @@ pub struct Details {
 pub struct DetailsQuery {
     /// Asks the replicas, which takes up to a few seconds while one of them hangs.
     pub now: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Consumer {
+    pub stream: String,
+    pub name: String,
+    /// The number of the last event that it has acknowledged.
+    pub acknowledged: u64,
+    /// The number of later events.
+    pub behind: u64,
+    /// The time of the first of those, in ms since 1970.
+    pub waiting_since_ms: Option<u64>,
+    /// The number of events that it has set aside.
+    pub aside: u32,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -11,8 +11,9 @@ use smr_ledger::{Name, Process, Reading, Release, Replica, Status};
 use smr_node::command_times::VerbTimes;
 use smr_plan::{Application, Commands, Hazard};
 use smr_transport::untrusted::one_line;
+use smr_wire::stream::ConsumerStatus;
 
-use crate::documents::Verb;
+use crate::documents::{Consumer, Verb};
 
 /// Of a text that a replica or its application has chosen.
 const TEXT_CHARS_MAX: usize = 300;
@@ -64,6 +65,14 @@ pub(crate) fn status(
         state_bytes: state.map(|state| state.bytes),
         obstacle: None,
     }
+}
+
+pub(crate) fn consumers(diagnosis: &Diagnosis) -> Vec<Consumer> {
+    let consumer =
+        |ConsumerStatus { stream, consumer: name, acknowledged, behind, waiting_since_ms, aside, .. }| {
+            Consumer { stream, name, acknowledged, behind, waiting_since_ms, aside }
+        };
+    smr_cloud::consumers(diagnosis).into_iter().map(consumer).collect()
 }
 
 /// Those of the replica that has run longest, with the verb that took most time first.

@@ -2,6 +2,7 @@
 
 use smr_app::state::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use smr_app::{TimerError, Unavailable};
+use smr_wire::stream::EVENT_BYTES_MAX;
 
 use crate::limits::{OPERATIONS_MAX, READ_BYTES_MAX};
 
@@ -29,6 +30,8 @@ pub(crate) enum Broken {
     KeyTooLong(usize),
     #[error("it wrote a value that takes {0} bytes, but at most {VALUE_BYTES_MAX} are allowed")]
     ValueTooLong(usize),
+    #[error("it appended an event of {0} bytes, but at most {EVENT_BYTES_MAX} are allowed")]
+    EventTooLong(usize),
     #[error("it wrote a value that cannot be stored as JSON: {0}")]
     Json(String),
     #[error("it did more than {OPERATIONS_MAX} operations")]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use smr_app::host::ATOMIC_NEEDS_STATE;
+use smr_app::state::{STREAMS_NEED_ATOMIC, StreamOptions};
 use smr_commands::{Builds, Commands, Others};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::migration::Change;
@@ -11,7 +12,8 @@ use smr_proto::v1::{Command, Container, Convert, Declaration, Migration, Paramet
 
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 
-/// The versions of the protocol. The second one adds `atomic`, the third typed commands and migrations.
+/// The versions of the protocol. The second one adds `atomic`, the third typed commands, migrations and
+/// streams.
 const VERSIONS: RangeInclusive<u32> = 1..=3;
 
 #[derive(Clone, PartialEq, Debug)]
@@ -61,6 +63,10 @@ impl Declared {
         check_name(&name)?;
         let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
         check_containers(&containers, keeper)?;
+        for stream in containers.iter().filter(|container| container.kind() == Kind::Stream) {
+            let checked = if atomic { stream_options(stream).check() } else { Err(STREAMS_NEED_ATOMIC) };
+            checked.map_err(|why| format!("stream `{}`: {why}", stream.name))?;
+        }
         check_migrations(&declaration.migrations, keeper)?;
         let others = match (has_fallback, version) {
             (false, _) => Others::Refused,
@@ -79,6 +85,13 @@ impl Declared {
             reads_samples: declaration.reads_samples,
         })
     }
+}
+
+pub(crate) fn stream_options(declared: &Container) -> StreamOptions {
+    let declared = declared.stream.unwrap_or_default();
+    let options = declared.bytes_max.into_iter().fold(StreamOptions::new(), StreamOptions::bytes_max);
+    let options = if declared.readable { options.readable() } else { options };
+    if declared.until_acknowledged { options.until_acknowledged() } else { options }
 }
 
 fn command(declared: Command) -> smr_commands::Command {
@@ -167,6 +180,7 @@ mod tests {
         assert!(refusal(|it| it.own_memory = true).contains("only mutexes"));
         assert!(refusal(|it| it.containers[0].kind = 9).contains("kind of `slots`"));
         assert!(refusal(|it| it.containers.extend_from_within(..)).contains("two containers"));
+        assert!(refusal(|it| it.containers[0].set_kind(Kind::Stream)).contains("only an atomic"));
         fn drop(container: &str) -> Migration {
             Migration { name: "m".to_owned(), change: Some(Change::Drop(container.to_owned())) }
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use smr_app::host::JsonNumbers;
-use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Table, VALUE_BYTES_MAX, Whole};
+use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Stream, Table, VALUE_BYTES_MAX, Whole};
 use smr_app::text::{Words, write_word};
 use smr_app::{Context, Origin, Timer};
 use smr_commands::{Call, json};
@@ -12,9 +12,10 @@ use smr_proto::v1::container::Kind;
 use smr_proto::v1::operation::Operation;
 use smr_proto::v1::{self, Entry, ListTimers, Scan, SetTimer, Spawn};
 use smr_wire::Timestamp;
+use smr_wire::stream::EVENT_BYTES_MAX;
 
 use crate::broken::Broken;
-use crate::declaration::Declared;
+use crate::declaration::{Declared, stream_options};
 use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
 
 type Bytes = Vec<u8>;
@@ -23,6 +24,7 @@ type Bytes = Vec<u8>;
 pub(crate) enum Container {
     Entries(Entries),
     Counter(Cell<u64>),
+    Stream(Stream<str>),
 }
 
 /// A table. A cell and a mutex are tables with one key.
@@ -35,6 +37,7 @@ impl Container {
     pub(crate) fn new(declared: &v1::Container, state: &mut State) -> Container {
         let table = match declared.kind() {
             Kind::Counter => return Container::Counter(state.cell(&declared.name, || 0)),
+            Kind::Stream => return Container::Stream(state.stream(&declared.name, stream_options(declared))),
             Kind::Table => state.table(&declared.name),
             Kind::Cell | Kind::Mutex => state.table_in_stripes(&declared.name, 1),
         };
@@ -109,7 +112,7 @@ impl<'a> Run<'a> {
         }
         let container = self.containers.get(operation.container as usize);
         let operation = operation.operation.ok_or(Broken::Unknown)?;
-        let changes = matches!(operation, Operation::Write(_) | Operation::Spawn(_) | Operation::Count(..=-1 | 1..) | Operation::SetTimer(_) | Operation::CancelTimer(_));
+        let changes = matches!(operation, Operation::Write(_) | Operation::Append(_) | Operation::Spawn(_) | Operation::Count(..=-1 | 1..) | Operation::SetTimer(_) | Operation::CancelTimer(_));
         if self.reads_only && changes {
             return Err(Broken::ReadsOnly);
         }
@@ -126,6 +129,7 @@ impl<'a> Run<'a> {
             (Operation::Count(more), Some(Container::Counter(cell))) => {
                 result.count = count(cell, more).await;
             }
+            (Operation::Append(value), Some(Container::Stream(stream))) => stream.append_json(event(&value)?),
             (operation, Some(Container::Entries(of))) => result.entries = self.access(of, operation).await?,
             _ => return Err(Broken::Unknown),
         }
@@ -256,6 +260,13 @@ impl<'a> Run<'a> {
             held => Ok(held),
         }
     }
+}
+
+/// The form in which a stream stores `value`.
+fn event(value: &[u8]) -> Result<Bytes, Broken> {
+    let value =
+        json::canonical(value, JsonNumbers::Exact).map_err(|error| Broken::Json(error.to_string()))?;
+    if value.len() <= EVENT_BYTES_MAX { Ok(value) } else { Err(Broken::EventTooLong(value.len())) }
 }
 
 async fn count(counter: &Cell<u64>, more: i64) -> Option<u64> {

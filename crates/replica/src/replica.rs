@@ -20,6 +20,7 @@ mod peer;
 mod postponed_requests;
 mod program;
 mod program_end;
+mod pushes;
 mod reads;
 mod replay;
 mod reply_expiry;
@@ -64,6 +65,7 @@ use self::orders::PendingOrder;
 use self::postponed_requests::Postponed;
 use self::program::Releasing;
 use self::program_end::Finishing;
+use self::pushes::Subscribers;
 use self::reads::Reading;
 use self::replay::Replaying;
 use self::restart::Restarting;
@@ -170,6 +172,7 @@ pub struct Replica {
     /// Whether the replica resumed from its disk.
     returns: bool,
     waiting: Waiting,
+    subscribers: Subscribers,
     postponed: Vec<Postponed>,
     reading: Reading,
     /// Requests that the ordering has not accepted or refused yet. Empty between steps.
@@ -308,6 +311,7 @@ impl Replica {
             renewal_asked: Timestamp(0),
             returns: false,
             waiting: Waiting::default(),
+            subscribers: Subscribers::default(),
             postponed: Vec::new(),
             reading: Reading::default(),
             offering: BTreeMap::new(),
@@ -375,6 +379,7 @@ impl Replica {
             Event::Closed(connection) => {
                 self.relying.remove(&connection);
                 self.waiting.close(connection);
+                self.subscribers.close(connection);
                 self.drop_postponed_of(connection);
                 self.drop_reads_of(connection);
             }

@@ -92,6 +92,10 @@ pub enum Misdeed {
     NameACore,
     /// Claims that commands had other results, and reports forged ones.
     ForgeReports,
+    /// Sends its subscribers no events.
+    WithholdPushes,
+    /// Drops and forges pushes, and repeats all that it has ever had.
+    MeddleWithPushes,
 }
 
 /// The misdeeds that campaigns draw. Only the last one needs a trusted core.
@@ -149,6 +153,8 @@ impl Misdeed {
             Misdeed::FailMemory => "fail-memory",
             Misdeed::NameACore => "name-a-core",
             Misdeed::ForgeReports => "forge-reports",
+            Misdeed::WithholdPushes => "withhold-pushes",
+            Misdeed::MeddleWithPushes => "meddle-with-pushes",
         }
     }
 }
@@ -186,6 +192,7 @@ pub struct Adversary {
     /// Its proposals in slots of other replicas, with the votes of its trusted core.
     out_of_turn: Vec<(Slot, Batch, Arc<Endorsement>)>,
     last_replies: BTreeMap<SessionId, Reply>,
+    pushes: Vec<Reply>,
     /// Its last signature share.
     signed: Option<SignatureShare>,
     mutation: Mutation,
@@ -229,6 +236,7 @@ impl Adversary {
             late_us,
             out_of_turn: Vec::new(),
             last_replies: BTreeMap::new(),
+            pushes: Vec::new(),
             signed: None,
             mutation,
             borrows: false,

@@ -2,6 +2,7 @@
 //! answers.
 
 mod keyed;
+mod subscriber;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +15,10 @@ use smr_wire::client::{ProofKind, WIRE_VERSION};
 use smr_wire::{ClientId, FromContact, ServiceId, Timestamp, ToContact};
 
 use self::keyed::Role;
+use self::subscriber::READ;
+pub use self::subscriber::Subscriber;
 use crate::careless::{self, CARELESS};
+use crate::events::{self, EVENTS};
 use crate::history::{Ask, BankOp, Op, Record};
 use crate::rng::Rng;
 use crate::setting::{START, Setting};
@@ -66,6 +70,8 @@ struct Client {
     is_careless: bool,
     /// Whether it calls [`crate::transfers`].
     transfers: bool,
+    /// If it calls [`crate::events`].
+    subscriber: Option<Subscriber>,
     asked: u64,
     next_ask_us: u64,
     armed_us: Option<u64>,
@@ -160,6 +166,7 @@ impl Clients {
                 teller: (setting.application == "bank").then(Teller::default),
                 is_careless: setting.application == CARELESS && index == 0,
                 transfers: setting.application == TRANSFERS,
+                subscriber: (setting.application == EVENTS).then(Subscriber::new),
                 asked: 0,
                 next_ask_us: rng.within(0, setting.pause_us_max * 5 / 2),
                 armed_us: None,
@@ -179,6 +186,12 @@ impl Clients {
 
     pub fn history(&self) -> &[Record] {
         &self.history
+    }
+
+    /// # Panics
+    /// Unless the application is [`EVENTS`].
+    pub fn subscriber(&self, client: usize) -> &Subscriber {
+        self.clients[client].subscriber.as_ref().expect("the application has a stream")
     }
 
     pub fn answered(&self) -> usize {
@@ -292,6 +305,9 @@ impl Clients {
         {
             own.step(Event::Close, now_us, history);
         }
+        if let Some(read) = own.subscriber.as_mut().and_then(|subscriber| subscriber.read_if_due(now_us)) {
+            own.step(read, now_us, history);
+        }
         while own.left > 0 && own.in_flight.len() < own.in_flight_max && own.next_ask_us <= now_us {
             own.ask(now_us, history);
         }
@@ -334,7 +350,13 @@ impl Clients {
         let own = &self.clients[client];
         let asks = own.left > 0 && own.in_flight.len() < own.in_flight_max;
         let ask_us = asks.then_some(own.next_ask_us);
-        own.greeting.values().copied().chain(own.armed_us).chain(ask_us).min()
+        own.greeting
+            .values()
+            .copied()
+            .chain(own.armed_us)
+            .chain(ask_us)
+            .chain(own.subscriber.as_ref().and_then(Subscriber::due_us))
+            .min()
     }
 }
 
@@ -362,6 +384,9 @@ impl Client {
                 Ask::Bank(BankOp::Neutral(careless::draw(&mut self.rng)))
             }
             None if self.transfers => Ask::Bank(BankOp::Neutral(transfers::draw(&mut self.rng, self.asked))),
+            None if self.subscriber.is_some() => {
+                Ask::Bank(BankOp::Neutral(events::draw(&mut self.rng, self.index, self.asked)))
+            }
             None => self.draw_kv(),
         };
         self.call(ask, now_us, history);
@@ -443,8 +468,14 @@ impl Client {
     fn step(&mut self, event: Event, now_us: u64, history: &mut [Record]) {
         let mut effects = Vec::new();
         self.invocation.step(Timestamp(now_us / 1000), [event], &mut effects);
+        if let Some(subscriber) = &mut self.subscriber {
+            self.invocation.take_pushes().iter().for_each(|push| subscriber.on_push(push, now_us));
+        }
         for effect in effects {
             match effect {
+                Effect::Done { ticket: READ, result } => {
+                    self.subscriber.as_mut().expect("only a subscriber reads").on_read(result, now_us);
+                }
                 Effect::Connect(contact) => {
                     let contact = index_of(contact);
                     self.greeting.insert(contact, now_us + self.welcome_us);

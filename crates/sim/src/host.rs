@@ -18,6 +18,7 @@ use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
 use crate::adversary::Adversary;
 use crate::careless::{CARELESS, Careless};
 use crate::durable::Durable;
+use crate::events::{EVENTS, Events};
 use crate::transfers::{TRANSFERS, Transfers};
 
 /// A replica with the other parts of its machine.
@@ -76,6 +77,9 @@ fn new_host(machine: usize, genesis: &Genesis, scheduling: &Scheduling, sink: Ev
     let config = genesis.host_config_for(scheduling);
     if genesis.application == CARELESS {
         return Careless::start(machine, config, sink);
+    }
+    if genesis.application == EVENTS {
+        return Events::start(machine, config, sink);
     }
     if genesis.application == TRANSFERS {
         return Transfers::start(config, sink);

@@ -25,6 +25,7 @@ pub mod clients;
 pub mod disk;
 mod durable;
 pub mod event;
+pub mod events;
 pub mod history;
 mod host;
 pub mod network;

@@ -38,10 +38,12 @@ use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Timestamp};
 
 use crate::adversary::Adversary;
+use crate::careless::CARELESS;
 use crate::check::lanes::Watches;
 use crate::clients::{Clients, KnownKey};
 use crate::durable::Durable;
 use crate::event::{Party, SimEvent};
+use crate::history::Ask;
 use crate::host::Machine;
 use crate::network::Network;
 use crate::observe::{Observer, Violation};
@@ -87,6 +89,8 @@ pub struct World {
     /// The checks of the invariants of `lanes`, if the protocol uses that engine.
     watch: Option<Watches>,
     refused: u64,
+    /// Whether results differ on purpose.
+    has_mistakes: bool,
     violation: Option<Violation>,
     /// The state of a scenario, if a script drives this system.
     stage: Option<Stage>,
@@ -181,6 +185,7 @@ impl World {
             observer: Observer::default(),
             watch,
             refused: 0,
+            has_mistakes: setting.application == CARELESS,
             violation: None,
             stage: None,
             trace,
@@ -268,6 +273,13 @@ impl World {
         for client in 0..self.setting.clients {
             self.plan(self.now_us, SimEvent::Client { client });
         }
+    }
+
+    /// Sends a command whose results differ between replicas, until the log has settled it.
+    pub fn make_mistake(&mut self, client: usize, ask: Ask) {
+        self.has_mistakes = true;
+        self.clients.ask(client, ask, self.now_us);
+        self.serve_client(client);
     }
 
     pub fn service(&self) -> ServiceId {

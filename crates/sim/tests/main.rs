@@ -26,6 +26,7 @@ mod slow_primary;
 mod state_limit;
 mod stopped;
 mod store;
+mod streams;
 mod tuning;
 mod twins;
 mod zones;

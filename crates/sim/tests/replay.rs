@@ -245,7 +245,7 @@ fn a_verdict_voids_the_digest_of_a_result_that_it_corrects() {
         // The checkpoint after the verdict is not on its disk yet.
         service.step_until(|world| world.replica(3).system().programs.checkpoint() > Slot(slots));
         service.restart(&[3], None);
-        assert_eq!(service.differing(), [], "{}", service.what);
+        assert!(service.differing().is_empty(), "{}", service.what);
         service.has_kept_its_history();
         assert_eq!(service.world.status(3).heals, 0, "{}", service.what);
     }

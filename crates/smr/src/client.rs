@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 pub use smr_client::connect::BadClient;
 pub use smr_client::{
-    Certified, Client, Config, Failure, IdempotencyKey, KEY_REUSED, KEYS_FULL, NO_KEYS, Proven, Trouble,
-    Unknown,
+    Certified, Client, Config, Failure, IdempotencyKey, KEY_REUSED, KEYS_FULL, NO_KEYS, Proven, StreamEvent,
+    StreamFailure, Subscription, Trouble, Unknown, Worker,
 };
 pub use smr_crypto::IdentityKey;
 pub use smr_wire::client::{Descriptor, ReplyProof};
+pub use smr_wire::stream::{Cursor, Record, Start, StreamError};
 
 /// Bytes of a descriptor file at most.
 const DESCRIPTOR_BYTES_MAX: u64 = 1 << 20;

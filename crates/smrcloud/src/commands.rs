@@ -18,8 +18,10 @@ pub(crate) mod command_line;
 mod command_times;
 mod completion;
 mod console;
+mod consumers;
 mod core_use;
 mod customers;
+mod deliver;
 mod deployment_words;
 mod descriptor;
 mod dev;
@@ -68,6 +70,7 @@ mod trial;
 mod trial_replica;
 mod up;
 mod usage;
+mod watch;
 mod zone;
 
 use std::process::ExitCode;
@@ -188,6 +191,16 @@ verbs! {
         ///
         /// `call --key FILE` uses this key. The section [access] of a service description lists public keys.
         Key: key;
+        /// Print the events of a stream as they happen, verified.
+        Watch: watch;
+        /// Post the events of a stream as signed webhooks.
+        ///
+        /// Events arrive in order, each at least once, by the convention Standard Webhooks. The service keeps
+        /// the cursor. Of several such commands for one consumer, one delivers, and another takes over when
+        /// it ends.
+        Deliver: deliver;
+        /// Show how far the consumers of a stream are behind.
+        Consumers: consumers;
     }
     "Change a running service" {
         /// Create a service, or change it to what its description asks for.

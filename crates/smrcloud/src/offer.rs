@@ -64,18 +64,10 @@ impl Offer {
         let roots = match &login.authority {
             Some(pem) => certificates(pem)?,
             None if login.urls.iter().all(|url| url.starts_with("http:")) => Vec::new(),
-            None => Vec::from_iter(
-                rustls_native_certs::load_native_certs()
-                    .certs
-                    .iter()
-                    .map(|der| Certificate::from_der(der).to_owned()),
-            ),
+            None => system_roots(),
         };
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .root_certs(RootCerts::new_with_certs(&roots));
         let config = Agent::config_builder()
-            .tls_config(tls.build())
+            .tls_config(tls(&roots))
             .http_status_as_error(false)
             .max_redirects(0)
             .timeout_connect(Some(CONNECT_TIMEOUT));
@@ -185,7 +177,19 @@ impl Offer {
     }
 }
 
-pub(crate) fn certificates(pem: &str) -> Result<Vec<Certificate<'static>>, Trouble> {
+/// The certificate authorities that this machine trusts.
+pub(crate) fn system_roots() -> Vec<Certificate<'static>> {
+    let found = rustls_native_certs::load_native_certs().certs;
+    found.iter().map(|der| Certificate::from_der(der).to_owned()).collect()
+}
+
+pub(crate) fn tls(roots: &[Certificate<'static>]) -> TlsConfig {
+    let tls = TlsConfig::builder()
+        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    tls.root_certs(RootCerts::new_with_certs(roots)).build()
+}
+
+fn certificates(pem: &str) -> Result<Vec<Certificate<'static>>, Trouble> {
     let found = parse_pem(pem.as_bytes()).filter_map(|item| match item {
         Ok(PemItem::Certificate(certificate)) => Some(certificate),
         _ => None,

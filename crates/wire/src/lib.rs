@@ -3,12 +3,14 @@
 //! - [`ids`]: newtypes for slots, views, replicas, sessions and more;
 //! - [`codec`]: encodes and decodes values;
 //! - [`client`]: requests, replies and their proofs, the service descriptor, the endpoint certificate;
-//! - [`idempotency`]: commands with a key.
+//! - [`idempotency`]: commands with a key;
+//! - [`stream`]: events, their cursors and consumers.
 
 pub mod client;
 pub mod codec;
 pub mod idempotency;
 pub mod ids;
+pub mod stream;
 
 pub use client::{
     Access, Call, Command, Descriptor, EndpointCertificate, Endpoints, FromContact, Hint, Outcome, Refusal,

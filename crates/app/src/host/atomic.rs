@@ -18,11 +18,13 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use smr_uds::{Access, Condvar, KeyRequest, Mutex, Span};
 use smr_wire::Timestamp;
 use smr_wire::client::{ERROR_PREFIX, is_error};
+use smr_wire::stream::{Answer, Request};
 
 use super::Correction;
 use super::activity::{Activity, watched};
+use super::streams::{Admitted, NoRoom, page_room};
 use crate::application::{Application, Committed, Context, Unavailable, declared};
-use crate::state::{Effects, Further, Interrupt, Transaction, lock_key};
+use crate::state::{Effects, Further, Interrupt, State, Transaction, lock_key};
 use crate::timers::Timers;
 
 /// What the commands of an atomic application share.
@@ -44,6 +46,8 @@ enum Refusal {
     ReadsOnly,
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    #[error(transparent)]
+    Stream(#[from] NoRoom),
 }
 
 impl Atomic {
@@ -85,6 +89,20 @@ impl Atomic {
         })
     }
 
+    /// Answers a client's request for a stream. It never waits for events.
+    pub(super) async fn serve(
+        &self,
+        state: &State,
+        Request { stream, verb }: Request,
+        now: Timestamp,
+    ) -> Answer {
+        let _commits = self.commits.lock().await;
+        let stream = state.readable_stream(&stream);
+        stream
+            .and_then(|it| it.serve(verb, now, page_room(self.reply_bytes_max)))
+            .unwrap_or_else(Answer::Refused)
+    }
+
     /// Locks the entries of `corrections`, and excludes commits until the guard is dropped.
     pub(super) async fn lock_entries(&self, corrections: &[Correction]) -> smr_uds::MutexGuard<'_, ()> {
         let spans = corrections.iter().map(|entry| Span::Key(lock_key(&entry.table, &entry.key))).collect();
@@ -116,7 +134,7 @@ impl Atomic {
         } else if access == Access::Read && effects.has_changes() {
             Err(Refusal::ReadsOnly)
         } else {
-            self.commit(context, activity, effects).await.map_err(Refusal::from)
+            self.commit(context, activity, effects).await
         };
         match committed {
             Ok(()) => reply,
@@ -130,7 +148,7 @@ impl Atomic {
         context: &Context,
         activity: &Activity,
         mut effects: Effects,
-    ) -> Result<(), Unavailable> {
+    ) -> Result<(), Refusal> {
         let (mut at_once, mut delayed) = (Vec::new(), Vec::new());
         for Further { due, place, command } in std::mem::take(&mut effects.further) {
             match due {
@@ -147,13 +165,27 @@ impl Atomic {
                 context.spawn_after(Arc::clone(committed), place, command).await?;
             }
         }
-        if !delayed.is_empty() || effects.timers.is_some() {
-            self.timers.apply(delayed, &effects.timers.take().unwrap_or_default()).await?;
+        // The room of a stream holds only under the lock of commits.
+        let mut events = None;
+        if !effects.events.is_empty() {
+            let commits = self.commits.lock().await;
+            events =
+                Some((commits, Admitted::check(std::mem::take(&mut effects.events), self.reply_bytes_max)?));
         }
-        if effects.has_writes() || !effects.notified.is_empty() {
-            for condition in self.store(activity, effects).await {
-                condition.notify_all().await;
+        if !delayed.is_empty() || effects.timers.is_some() {
+            let timers = effects.timers.take().unwrap_or_default();
+            self.timers.apply(delayed, &timers).await.map_err(Unavailable::from)?;
+        }
+        let commits = match events {
+            Some((commits, admitted)) => {
+                admitted.append(activity, context.now());
+                Some(commits)
             }
+            None if effects.has_writes() || !effects.notified.is_empty() => Some(self.commits.lock().await),
+            None => None,
+        };
+        for condition in commits.map(|commits| self.store(commits, activity, effects)).unwrap_or_default() {
+            condition.notify_all().await;
         }
         if let Some(mut decision) = decision {
             *decision = true;
@@ -162,8 +194,12 @@ impl Atomic {
     }
 
     /// Stores the writes, and returns the conditions to notify.
-    async fn store(&self, activity: &Activity, mut effects: Effects) -> Vec<Arc<Condvar>> {
-        let _commits = self.commits.lock().await;
+    fn store(
+        &self,
+        _commits: smr_uds::MutexGuard<'_, ()>,
+        activity: &Activity,
+        mut effects: Effects,
+    ) -> Vec<Arc<Condvar>> {
         effects.store(&mut activity.writes().all());
         effects.notified.iter().filter_map(|key| self.conditions().remove(key)).collect()
     }

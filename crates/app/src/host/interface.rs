@@ -146,7 +146,8 @@ pub enum HostEvent {
         slot: Slot,
         /// The outcomes of the commands, in their order. `None` for a command that waits on a condition.
         outcomes: Vec<Option<CommandOutcome>>,
-        /// The outcomes of commands from earlier slots that waited and ended here, by position.
+        /// The outcomes of commands from earlier slots that waited and ended here, by position. The
+        /// [pushes](LateOutcome::PUSH) of the block follow them.
         late: Vec<LateOutcome>,
         /// A hash of the outcome and the writes of each command that ended here, and of all that were spawned
         /// here. Equal on all replicas, if the application is deterministic.

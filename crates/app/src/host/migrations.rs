@@ -229,6 +229,9 @@ async fn convert(converter: Converter, batch: Batch, is_atomic: bool) -> Convert
     let attempt = Transaction::attempt(Access::Write, Timestamp(0), converter(batch)).await;
     let waits = |_| Unconverted::new(None, "it waited on a condition".to_owned());
     let (converted, mut effects) = attempt.map_err(waits)?;
+    if !effects.events.is_empty() {
+        return Err(Unconverted::new(None, "a migration can append no event".to_owned()));
+    }
     effects.store(&mut Vec::new());
     converted
 }

@@ -29,6 +29,7 @@ use super::meter::Meter;
 use super::migrations::{Dormant, Migrated};
 use super::pending::{Allowed, PendingCommand};
 use super::recent::Recent;
+use super::streams::pushes;
 use super::times::Times;
 use super::{
     CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, JsonNumbers, Rulings,
@@ -86,6 +87,7 @@ pub(super) struct ExecutionQueue {
     /// mutex during them.
     acting: bool,
     pub(super) meter: Option<Arc<dyn Meter>>,
+    pub(super) has_streams: bool,
 }
 
 impl ExecutionQueue {
@@ -114,6 +116,7 @@ impl ExecutionQueue {
             compares: false,
             acting: false,
             meter: None,
+            has_streams: false,
         }
     }
 
@@ -351,8 +354,10 @@ impl ExecutionQueue {
                     if let Some(meter) = &self.meter {
                         slot.activities.iter().for_each(|activity| activity.report_failure(&**meter));
                     }
+                    let pushes =
+                        if self.has_streams { pushes(slot.slot, &slot.activities) } else { Vec::new() };
                     let results = self.recent.add(slot.slot, std::mem::take(&mut slot.activities));
-                    Act::Report(slot.report(results))
+                    Act::Report(slot.report(results, pushes))
                 });
             }
             if !self.entering.is_empty() {

@@ -47,6 +47,18 @@ pub struct LateOutcome {
     pub outcome: CommandOutcome,
 }
 
+impl LateOutcome {
+    /// The position of an encoded [`Push`](smr_wire::stream::Push), which belongs to no command. Only
+    /// applications with readable streams have such outcomes.
+    pub const PUSH: u32 = u32::MAX;
+
+    /// Whether it has the position [`LateOutcome::PUSH`].
+    #[must_use]
+    pub fn is_push(&self) -> bool {
+        self.position == LateOutcome::PUSH
+    }
+}
+
 /// The outcome of a command. It is equal on all replicas.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub enum CommandOutcome {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::differing::DIFFERS;
-use super::{Chunk, cut};
+use super::{Chunk, cut, stream_entry};
 
 /// Encoded values, by the name of their container and their encoded key.
 #[doc(hidden)]
@@ -17,7 +17,12 @@ pub fn contents(chunks: &[Chunk]) -> Option<Contents> {
     let ((mut reader, pages), mut contents) = (PageReader::begin(chunks)?, Contents::new());
     for page in pages {
         let (name, entries) = reader.read(page)?;
-        contents.extend(entries.map(|(key, value)| ((name.to_owned(), key.to_vec()), value.to_vec())));
+        // Equal events have other digests in other slots.
+        let plain = |(key, value): Pair<'_>| {
+            let shown = stream_entry(key, value).map(|(key, value)| (key.into_bytes(), value));
+            shown.unwrap_or_else(|| (key.to_vec(), value.to_vec()))
+        };
+        contents.extend(entries.map(plain).map(|(key, value)| ((name.to_owned(), key), value)));
     }
     reader.is_complete().then_some(contents)
 }

@@ -15,6 +15,7 @@ use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
 use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
+use super::stream::Shared;
 use super::stripes::Stripes;
 use super::timer_pages::{Timer, TimerChanges};
 use super::tree::{Load, Tree};
@@ -50,6 +51,7 @@ struct Progress {
     tables: BTreeMap<Arc<str>, Used>,
     notified: BTreeSet<Vec<u8>>,
     further: Vec<Further>,
+    events: Vec<Events>,
     timer_names: Locked,
     /// Shared with views. `None` saves most commands an allocation.
     timers: Option<Arc<TimerChanges>>,
@@ -108,7 +110,15 @@ pub(crate) struct Effects {
     /// The [`lock_key`] of each entry whose waiting commands start again.
     pub(crate) notified: BTreeSet<Vec<u8>>,
     pub(crate) further: Vec<Further>,
+    pub(crate) events: Vec<Events>,
     pub(crate) timers: Option<Arc<TimerChanges>>,
+}
+
+/// What a command appends to one stream.
+#[derive(Debug)]
+pub(crate) struct Events {
+    pub(crate) stream: Arc<Shared>,
+    pub(crate) values: Vec<Vec<u8>>,
 }
 
 /// A command that another one starts.
@@ -135,10 +145,11 @@ impl Transaction {
             transaction.progress().interrupt.take().map_or(polled.map(Ok), |why| Poll::Ready(Err(why)))
         });
         let output = output.await?;
-        let Progress { tables, notified, further, timers, .. } = std::mem::take(&mut *transaction.progress());
+        let Progress { tables, notified, further, events, timers, .. } =
+            std::mem::take(&mut *transaction.progress());
         let written = tables.into_values().map(|used| used.written);
         let written = written.filter(|written| !written.entries.is_empty()).collect();
-        Ok((output, Effects { written, notified, further, timers }))
+        Ok((output, Effects { written, notified, further, events, timers }))
     }
 
     /// The transaction of the command that this thread polls.
@@ -149,6 +160,15 @@ impl Transaction {
     /// Starts another command at the commit.
     pub(crate) fn start(&self, further: Further) {
         self.progress().further.push(further);
+    }
+
+    /// Appends an event at the commit.
+    pub(super) fn append(&self, stream: &Arc<Shared>, value: Vec<u8>) {
+        let all = &mut self.progress().events;
+        match all.iter_mut().find(|events| Arc::ptr_eq(&events.stream, stream)) {
+            Some(events) => events.values.push(value),
+            None => all.push(Events { stream: Arc::clone(stream), values: vec![value] }),
+        }
     }
 
     /// Locks those of `keys` that it has not locked yet, in one turn.
@@ -332,7 +352,7 @@ impl Effects {
 
     /// Whether it does anything but notify.
     pub(crate) fn has_changes(&self) -> bool {
-        self.has_writes() || !self.further.is_empty() || self.timers.is_some()
+        self.has_writes() || !self.further.is_empty() || !self.events.is_empty() || self.timers.is_some()
     }
 
     /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,

@@ -9,6 +9,7 @@ use smr_crypto::PublicKey;
 use smr_wire::Timestamp;
 use smr_wire::client::{Descriptor, EndpointCertificate, FromContact, ToContact};
 use smr_wire::idempotency::KeyHeader;
+use smr_wire::stream::Push;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Stats;
@@ -40,6 +41,7 @@ pub(super) enum Mail {
     AskForKeys { limit_ms: u64, done: Asked },
     Again { unknown: Unknown, limit_ms: u64, done: Done },
     Close { done: oneshot::Sender<()> },
+    Listen(String, mpsc::Sender<Arc<Push>>),
 }
 
 /// An invocation with its timer, links and callers.
@@ -56,6 +58,8 @@ pub(super) struct Engine {
     /// The same for [`Mail::AskForKeys`].
     askers: BTreeMap<Ticket, Asked>,
     tickets: u64,
+    /// Subscriptions, each with the name of its stream.
+    listeners: Vec<(String, mpsc::Sender<Arc<Push>>)>,
     /// Callers of `close`. While there is one, the engine refuses further calls.
     closers: Vec<oneshot::Sender<()>>,
     stats: watch::Sender<Stats>,
@@ -93,6 +97,7 @@ impl Engine {
             callers: BTreeMap::new(),
             askers: BTreeMap::new(),
             tickets: 0,
+            listeners: Vec::new(),
             closers: Vec::new(),
             stats,
             said: mpsc::channel(SAID_MAX),
@@ -175,6 +180,10 @@ impl Engine {
                 self.invocation.ask_for_keys(self.now(), Ticket(self.tickets), limit_ms);
                 events.push(Event::Start);
             }
+            Mail::Listen(stream, listener) => {
+                self.listeners.retain(|(_, listener)| !listener.is_closed());
+                self.listeners.push((stream, listener));
+            }
             Mail::Again { unknown, limit_ms, done } => {
                 events.push(Event::AgainWithin { ticket: self.ticket(done), unknown, limit_ms });
             }
@@ -246,6 +255,12 @@ impl Engine {
             for effect in effects {
                 self.act(effect, &mut events);
             }
+            for push in self.invocation.take_pushes().into_iter().map(Arc::new) {
+                for (_, listener) in self.listeners.iter().filter(|(stream, _)| *stream == push.stream) {
+                    // A subscription without room reads these events later.
+                    let _full = listener.try_send(Arc::clone(&push));
+                }
+            }
         }
     }
 
@@ -298,7 +313,7 @@ fn refuse(mail: Mail) {
     let (done, failure) = match mail {
         Mail::Call { done, .. } | Mail::Once { done, .. } => (done, Failure::Closed),
         Mail::Again { unknown, done, .. } => (done, Failure::Unknown(Box::new(unknown))),
-        Mail::AskForKeys { .. } | Mail::Close { .. } => return,
+        Mail::AskForKeys { .. } | Mail::Close { .. } | Mail::Listen(..) => return,
     };
     // An error means that the caller has dropped the future.
     let _gone = done.send(Err(failure));

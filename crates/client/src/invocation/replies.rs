@@ -4,7 +4,8 @@ use smr_wire::client::{
     CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, STATE_FULL, ToContact,
 };
 use smr_wire::idempotency::{KEY_REUSED, KEYS_FULL, freed_by};
-use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId, Timestamp};
+use smr_wire::stream::Push;
+use smr_wire::{ClientId, Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId, Timestamp};
 
 use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
@@ -33,6 +34,7 @@ impl Invocation {
         }
         self.contacts.heard(self.clock, contact);
         match frame {
+            FromContact::Reply(reply) if reply.about.session == Push::SESSION => self.pushed(contact, &reply),
             FromContact::Reply(reply) => self.reply(contact, reply),
             FromContact::Hint { about, hint } => self.hint(contact, about, hint),
             // The runtime keeps the addresses, see [`Event::Moved`](super::Event::Moved).
@@ -59,6 +61,7 @@ impl Invocation {
             return self.lie(contact, lie);
         }
         self.contacts.was_good(contact);
+        self.doubted_pushers.remove(&contact);
         self.last = None;
         self.learn_pace(contact, asked.exchange);
         if let Outcome::Answer(answer) = &reply.outcome
@@ -105,18 +108,24 @@ impl Invocation {
             && exchange.is_some_and(|exchange| exchange.doubted.insert((contact, about)))
     }
 
-    fn judge(&mut self, contact: ContactId, reply: &Reply, asked: Asked) -> Result<(), Lie> {
+    /// Checks the proof of a reply to `client`.
+    pub(super) fn verify(&mut self, contact: ContactId, reply: &Reply, client: ClientId) -> Result<(), Lie> {
         match &reply.proof {
             ReplyProof::Channel { .. } if self.contacts.is_believed(contact) => {}
             ReplyProof::Channel { .. } => return Err(Lie::Unproven),
             ReplyProof::Certified { .. } => {
-                let signed = reply.statement_with(&self.service, &self.client, &mut self.climber);
+                let signed = reply.statement_with(&self.service, &client, &mut self.climber);
                 let (statement, signature) = signed.ok_or(Lie::Path)?;
                 if !self.proofs.verify(&statement, &signature) {
                     return Err(Lie::Signature);
                 }
             }
         }
+        Ok(())
+    }
+
+    fn judge(&mut self, contact: ContactId, reply: &Reply, asked: Asked) -> Result<(), Lie> {
+        self.verify(contact, reply, self.client)?;
         let is_fit = match &reply.outcome {
             Outcome::Opened(_) => asked.caller.is_none(),
             Outcome::Answer(_) => asked.caller.is_some(),

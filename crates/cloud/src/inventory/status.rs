@@ -13,9 +13,11 @@ use smr_plan::PlaceName;
 use smr_replica::programs::Released;
 use smr_replica::witness::Difference;
 use smr_replica::{OldShares, Rights, Settings};
+use smr_wire::stream::ConsumerStatus;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::inventory::backups::BackupStatus;
+use crate::inventory::consumers::consumers;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::memory::StateUse;
 use crate::inventory::problem::Watch;
@@ -41,6 +43,8 @@ pub struct ServiceStatus {
     /// Empty if the service has no wishes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub promises: Vec<Promise>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub consumers: Vec<ConsumerStatus>,
     /// Places that get no replicas.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drained: Vec<PlaceName>,
@@ -121,6 +125,7 @@ impl ServiceStatus {
         let (programs, state) = (reports.released().map(<[_]>::to_vec), StateUse::of(&reports));
         let rights = reports.rights().cloned();
         ServiceStatus {
+            consumers: consumers(&diagnosis),
             group: diagnosis,
             replicas,
             programs: programs.unwrap_or_default(),

@@ -371,6 +371,9 @@ pub struct NodeStatus {
     pub atomic: bool,
     #[serde(default)]
     pub recent_slots: RecentSlots,
+    /// Of all streams.
+    #[serde(default)]
+    pub consumers: Vec<smr_wire::stream::ConsumerStatus>,
     /// Earlier releases do not report it, and never change it.
     #[serde(default)]
     pub checkpoints: Option<Checkpoints>,
@@ -401,7 +404,7 @@ impl NodeStatus {
     }
 
     fn new(runtime: &Runtime, standing: Standing) -> NodeStatus {
-        let Standing { status, core_silent, forgot, endless, is_atomic, recent_slots } = standing;
+        let Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers } = standing;
         let voters = status.voters;
         NodeStatus {
             service: runtime.service,
@@ -470,6 +473,7 @@ impl NodeStatus {
             scheduling: Some(status.scheduling),
             atomic: is_atomic,
             recent_slots,
+            consumers,
             checkpoints: runtime.local.checkpoints().or(Some(runtime.genesis.config.checkpoints.into())),
             rights: status.rights,
             program_faults: status.program_faults.iter().map(ProgramFault::of).collect(),

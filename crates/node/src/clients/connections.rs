@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_replica::ConnectionId;
 use smr_wire::client::{CommandId, SESSION_WINDOW_MAX};
+use smr_wire::stream::Push;
 use smr_wire::{ClientId, FromContact, Hint, Reply, SessionId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -72,6 +73,8 @@ struct Client {
     askers: BTreeMap<CommandId, Vec<SocketId>>,
     /// Number of connections on which its requests came.
     sockets: usize,
+    /// Those on which it has read a stream.
+    subscribed: BTreeSet<SocketId>,
 }
 
 impl Clients {
@@ -156,6 +159,14 @@ impl Clients {
         Ok(name)
     }
 
+    /// Sends the later pushes for `client` also on this connection, on which a request of it has begun.
+    pub(crate) fn subscribe(&self, socket: SocketId, client: ClientId) {
+        let Table { sockets, clients, .. } = &mut *self.table();
+        if let Some(client) = clients.get_mut(&client).filter(|_| sockets.contains_key(&socket)) {
+            client.subscribed.insert(socket);
+        }
+    }
+
     /// Lets a connection wait again for a reply that it has just got. `None` if it got none, or has no room.
     pub(crate) fn again(
         &self,
@@ -205,6 +216,12 @@ impl Clients {
     pub(crate) fn reply(&self, client: ConnectionId, reply: Reply) {
         let mut table = self.table();
         let Some(client) = table.named.get(&client).copied() else { return };
+        if reply.about.session == Push::SESSION && reply.about == Push::about(reply.proof.slot()) {
+            let subscribed = table.clients.get(&client).into_iter().flat_map(|client| &client.subscribed);
+            return subscribed
+                .filter_map(|id| table.sockets.get(id))
+                .for_each(|socket| socket.outbox.offer(&reply));
+        }
         if reply.about.session == SessionId(0) {
             self.openings.answered(client, reply.about, &reply.outcome);
         }
@@ -289,7 +306,7 @@ impl Table {
             socket.speaks_for.insert(client)
         });
         let name = ConnectionId(self.new_name());
-        let new = || Client { name, askers: BTreeMap::new(), sockets: 0 };
+        let new = || Client { name, askers: BTreeMap::new(), sockets: 0, subscribed: BTreeSet::new() };
         let entry = self.clients.entry(client).or_insert_with(new);
         entry.sockets += usize::from(is_new);
         self.named.insert(entry.name, client);
@@ -401,6 +418,7 @@ impl Table {
         for client in self.sockets.remove(&id).into_iter().flat_map(|socket| socket.speaks_for) {
             let Some(entry) = self.clients.get_mut(&client) else { continue };
             entry.sockets -= 1;
+            entry.subscribed.remove(&id);
             if entry.sockets == 0 {
                 gone.push(entry.name);
                 self.named.remove(&entry.name);

@@ -72,6 +72,16 @@ impl Sending {
         self.outbox.put_or_close(Queued { message, _reserved: reserved }, bytes)
     }
 
+    /// Queues a push while half of the client's own room is free. The client reads the events that it misses.
+    pub(crate) fn offer(&self, push: &smr_wire::Reply) {
+        let size = self.outbox.size();
+        if size.frames < self.own.frames_max / 2
+            && size.bytes + smr_wire::encoded_len(push) <= self.own.bytes_max / 2
+        {
+            self.say(FromContact::Reply(push.clone()));
+        }
+    }
+
     /// Whether a new request should wait, so that the rest of the reserve serves commands that already run.
     pub(crate) fn is_congested(&self) -> bool {
         self.reserve.available_permits() < RESERVE_BYTES / 2 && self.outbox.size().bytes > self.own.bytes_max

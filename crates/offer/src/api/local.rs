@@ -169,7 +169,8 @@ async fn list_services(call: Call, (): ()) -> Result<Json<Vec<Summary>>, Error> 
 /// It always asks the replicas.
 async fn get_service(call: Call, _: Query<DetailsQuery>) -> Result<Versioned<Details>, Error> {
     let opened = call.server.opened(&name_of(&call)?)?;
-    let ((status, verbs), releases) = (look(&opened).await?, releases::list(&opened.dir, &opened.record));
+    let ((status, verbs, consumers), releases) =
+        (look(&opened).await?, releases::list(&opened.dir, &opened.record));
     let details = Details {
         service: Summary::new(call.subject()?, state(&opened.record), Some(&status)),
         hour: call
@@ -181,6 +182,7 @@ async fn get_service(call: Call, _: Query<DetailsQuery>) -> Result<Versioned<Det
         releases: releases.iter().flatten().map(views::release).collect(),
         status: Some(status),
         verbs,
+        consumers,
     };
     Ok(Versioned(0, details))
 }

@@ -19,8 +19,8 @@ use super::call::Call;
 use super::input::{HEAVY, Query, within};
 use super::reply::{Json, internal};
 use crate::documents::{
-    Container, Data, DataQuery, Entry, Error, LOG_LINES_MAX, LogLine, LogQuery, Logs, TrialAnswer, TrialCall,
-    Verb,
+    Consumer, Container, Data, DataQuery, Entry, Error, LOG_LINES_MAX, LogLine, LogQuery, Logs, TrialAnswer,
+    TrialCall, Verb,
 };
 use crate::views;
 
@@ -39,10 +39,10 @@ static INSPECTIONS: Semaphore = Semaphore::const_new(2);
 
 pub(super) async fn look(
     Opened { dir, record, provider, shown, .. }: &Opened,
-) -> Result<(Status, Vec<Verb>), Error> {
+) -> Result<(Status, Vec<Verb>, Vec<Consumer>), Error> {
     let diagnosis = health(dir, record, provider, ASK_TIMEOUT).await.map_err(internal)?;
-    let verbs = views::verbs(&diagnosis);
-    Ok((views::status(dir, record, diagnosis, shown), verbs))
+    let (verbs, consumers) = (views::verbs(&diagnosis), views::consumers(&diagnosis));
+    Ok((views::status(dir, record, diagnosis, shown), verbs, consumers))
 }
 
 pub(super) async fn get_logs<B: Backend>(

@@ -18,13 +18,14 @@ pub(super) async fn get_service(
     call: Call,
     Query(query): Query<DetailsQuery>,
 ) -> Result<Versioned<Details>, Error> {
-    let (mut service, mut verbs) = (call.service().await?, Vec::new());
+    let (mut service, mut verbs, mut consumers) = (call.service().await?, Vec::new(), Vec::new());
     if query.now
         && let Some(opened) = Opened::of(&call.server, service.clone())?
     {
-        let (status, seen) = look(&opened).await?;
+        let status;
+        (status, verbs, consumers) = look(&opened).await?;
         let obstacle = service.status.and_then(|status| status.obstacle);
-        (service.status, verbs) = (Some(Status { obstacle, ..status }), seen);
+        service.status = Some(Status { obstacle, ..status });
     }
     let details = Details {
         service: Summary::of(&service),
@@ -32,6 +33,7 @@ pub(super) async fn get_service(
         releases: service.stored.map(|stored| stored.releases).unwrap_or_default(),
         status: service.status,
         verbs,
+        consumers,
     };
     Ok(Versioned(service.version, details))
 }

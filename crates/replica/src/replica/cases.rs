@@ -375,6 +375,7 @@ impl Replica {
         for Settled { run, verdict } in settled {
             if let Verdict::Corrected { command, outcome, .. } = verdict {
                 self.system.reset_results(&history);
+                self.void_pushes(run.block);
                 if let (Some((client, about)), Some(outcome)) = (command, outcome) {
                     self.system.sessions.correct(client, about, &outcome, &self.config);
                     self.system.idempotency.correct(run.block, about, &outcome);

@@ -48,6 +48,7 @@ impl Replica {
         if self.waiting.len_with(&keys) > self.config.waiting_max as usize {
             return self.hint(connection, about, Hint::Busy);
         }
+        self.subscribe(connection, request);
         let (mut unsigned, mut answered) = (BTreeSet::new(), true);
         for key in &keys {
             if self.relying.contains(&connection)
@@ -346,6 +347,7 @@ impl Replica {
 
     pub(super) fn is_awaited(&self, slot: Slot) -> bool {
         self.blocks.answered_by(slot, &self.waiting).next().is_some()
+            || self.subscribers.unsent.contains(&slot)
     }
 
     /// Handles the result of [`Effect::Combine`].
@@ -397,6 +399,7 @@ impl Replica {
             .commands()
             .filter_map(|key| self.blocks.find(key))
             .map(|(slot, _)| slot)
+            .chain(self.subscribers.unsent.iter().copied())
             .filter(|slot| !self.blocks.is_proven(*slot))
             .collect();
         slots.sort_unstable();
@@ -414,6 +417,7 @@ impl Replica {
                 self.effects.push(Effect::Reply { connection, reply });
             }
         }
+        self.push(slot);
     }
 
     /// Repeats messages that may have been lost: shares, an unfinished checkpoint vote and key generation.
@@ -441,6 +445,7 @@ impl Replica {
         self.tick_idling();
         self.tick_state_size();
         self.tick_blocks();
+        self.tick_subscribers();
         self.tick_tuning();
         // Missing shares must not hold up the ordering for longer than a period.
         self.unsettled.clear();

@@ -13,6 +13,7 @@ use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Times
 
 use super::idempotency::Lookup;
 use super::program_end::has_commands;
+use super::pushes::take_pushes;
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
 use crate::orders::Order;
@@ -263,7 +264,7 @@ impl Replica {
         &mut self,
         slot: Slot,
         outcomes: Vec<Option<CommandOutcome>>,
-        late: Vec<LateOutcome>,
+        mut late: Vec<LateOutcome>,
         results: Vec<u64>,
     ) {
         // The slot may belong to a state that was replaced meanwhile.
@@ -274,12 +275,14 @@ impl Replica {
         };
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
+        let pushes = take_pushes(&mut late);
         let mut members = self.end_members(slot, version, members, outcomes, late);
         let copies = self.end_keys(time, lookups, &mut members);
         self.system.sessions.end_slot(slot);
         if !members.is_empty() {
             self.finishing.note_command(slot);
         }
+        members.extend(pushes);
         let block = Block::close(members).with(copies);
         self.system.end_slot(slot, &batch, &block.root());
         self.witness_slot(slot, &history, &results);
@@ -382,6 +385,7 @@ impl Replica {
         let lost = self.blocks.add(slot, block);
         self.forget(&lost);
         self.shares.prune(self.blocks.oldest(), self.endpoints_statement());
+        self.expect_pushes(slot);
         self.certify(slot);
         self.report_settled();
     }

@@ -1,5 +1,7 @@
 //! Wrong results: outcomes, replies, signature shares and states.
 
+use smr_wire::stream::Push;
+
 use super::*;
 
 impl Adversary {
@@ -32,6 +34,27 @@ impl Adversary {
             reply = Reply { about: reply.about, ..earlier };
         }
         reply
+    }
+
+    /// The pushes that it sends in place of this push, or before this other reply. `None` if it is honest.
+    pub fn pushes(&mut self, reply: &Reply) -> Option<Vec<Reply>> {
+        let is_push = reply.about.session == Push::SESSION;
+        match self.misdeed {
+            Misdeed::WithholdPushes => return Some(Vec::new()),
+            Misdeed::MeddleWithPushes if is_push => {}
+            Misdeed::MeddleWithPushes => return Some(self.pushes.clone()),
+            _ => return None,
+        }
+        if !self.pushes.contains(reply) {
+            self.pushes.push(reply.clone());
+        }
+        let mut forged = reply.clone();
+        if let Outcome::Answer(push) = &mut forged.outcome
+            && let Some(quote) = push.iter().rposition(|byte| *byte == b'"').filter(|at| *at > 0)
+        {
+            push[quote - 1] ^= 1;
+        }
+        Some(self.rng.pick(&[vec![], vec![forged], vec![reply.clone(); 2]]).clone())
     }
 
     /// Makes all later outcomes wrong.

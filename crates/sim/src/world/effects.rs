@@ -14,6 +14,7 @@ use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemState;
 use smr_replica::{Effect, Event, Message, Snapshot};
 use smr_wire::client::{FaultModel, WIRE_VERSION, channel_statement};
+use smr_wire::stream::Push;
 use smr_wire::{Call, FromContact, Hint, ReplicaId, Reply, Slot, ToContact};
 
 use super::World;
@@ -181,6 +182,17 @@ impl World {
             }
             Effect::Reply { connection, reply } => {
                 let clock = self.clock();
+                let is_push = reply.about.session == Push::SESSION;
+                if let Some(pushes) =
+                    self.machines[machine].adversary.as_mut().and_then(|it| it.pushes(&reply))
+                {
+                    pushes
+                        .into_iter()
+                        .for_each(|push| self.send_to_client(machine, connection, &FromContact::Reply(push)));
+                    if is_push {
+                        return;
+                    }
+                }
                 let reply = match &mut self.machines[machine].adversary {
                     Some(adversary) => adversary.reply(reply, clock),
                     None => {
@@ -322,8 +334,10 @@ impl World {
     /// Checks that a correct replica sends only provable replies.
     fn proves(&self, machine: usize, connection: ConnectionId, reply: &Reply) -> Result<(), Violation> {
         let client = usize::try_from(connection.0).expect("a connection is a client's index here");
+        let client =
+            if reply.about.session == Push::SESSION { Push::CLIENT } else { self.clients.id(client) };
         let scheme = self.setting.scheme;
-        let is_proven = match reply.statement(&self.group.service, &self.clients.id(client)) {
+        let is_proven = match reply.statement(&self.group.service, &client) {
             Some((digest, signature)) => {
                 // A faulty replica can spoil a signature with its share. The client notices.
                 let is_spoiled =

@@ -112,6 +112,7 @@ impl Rest {
             observer: rest.observer.clone(),
             watch: rest.watch.clone(),
             refused: 0,
+            has_mistakes: rest.has_mistakes,
             violation: None,
             stage: None,
             trace,

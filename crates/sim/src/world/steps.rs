@@ -7,7 +7,6 @@ use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Epoch, FromContact, Slot};
 
 use super::World;
-use crate::careless::CARELESS;
 use crate::clients::CHANNEL;
 use crate::event::{Letter, Note, Party, SimEvent};
 use crate::host::Health;
@@ -150,7 +149,7 @@ impl World {
         if self.is_correct(machine) {
             let status = self.machines[machine].replica.status();
             // Results differ on purpose until the log settles them, and execution may wait for that.
-            if self.setting.application != CARELESS {
+            if !self.has_mistakes {
                 if !self.had_other_code(machine) {
                     let stands = self.observer.stands(machine, status.executed, status.digest);
                     self.fail(stands);

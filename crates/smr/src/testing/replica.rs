@@ -37,7 +37,10 @@ impl<A: Application> Replica<A> {
     pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) -> Result<Outcomes, String> {
         self.host.execute_under(work, rules).expect("slots come in order");
         match self.event() {
-            Some(HostEvent::Executed { outcomes, late, .. }) => Ok((outcomes, late)),
+            Some(HostEvent::Executed { outcomes, mut late, .. }) => {
+                late.retain(|late| !late.is_push());
+                Ok((outcomes, late))
+            }
             other => Err(format!(
                 "the command never ends: it waits for something that no command gives ({other:?})"
             )),

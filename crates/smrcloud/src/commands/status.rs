@@ -159,7 +159,18 @@ fn execution(blueprint: &Blueprint, atomicity: Option<Atomicity>) -> String {
 }
 
 fn render(
-    ServiceStatus { group, replicas, programs, rights, state: size, backups, promises, drained, .. }: &ServiceStatus,
+    ServiceStatus {
+        group,
+        replicas,
+        programs,
+        rights,
+        state: size,
+        backups,
+        promises,
+        consumers,
+        drained,
+        ..
+    }: &ServiceStatus,
     execution: &str,
 ) -> String {
     let Diagnosis { name, n, f, protocol, summary, .. } = group;
@@ -231,6 +242,7 @@ fn render(
     lines.extend(drained.iter().map(|place| format!("the place {place} is drained")));
     lines.extend(cores(replicas));
     lines.extend(core_use::render(replicas.iter().filter_map(|replica| Some((replica.id, replica.cores?)))));
+    lines.extend((!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers))));
     lines.extend(backups.as_ref().map(|backups| format!("\n{}", backups.words())));
     let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));
     lines.extend(

@@ -8,19 +8,10 @@ use smr_client::{Client, Config};
 use smr_crypto::IdentityKey;
 
 use crate::processes::deployed::{Deployed, Kind, PAXOS, PBFT};
-use crate::processes::{example, until};
+use crate::processes::until;
 
 /// How long others may wait for a command without end: the stated limit of 5 s, and 3 s.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
-
-fn deploy(kind: Kind) -> Deployed {
-    let deployed = Deployed::described(kind);
-    let text = std::fs::read_to_string(deployed.description()).expect("a description");
-    let text = text.replace("builtin = \"kv\"", &format!("program = \"{}\"", example("careless").display()));
-    std::fs::write(deployed.description(), text).expect("a description");
-    deployed.up_again();
-    deployed
-}
 
 fn client(deployed: &Deployed, seed: u8) -> Client {
     let config = Config { deadline_ms: 60_000, ..Config::default() };
@@ -43,7 +34,7 @@ async fn book(client: Client, stop: Arc<AtomicBool>, booked: Arc<AtomicU32>) -> 
 }
 
 async fn make_mistakes(kind: Kind, times: u32) {
-    let deployed = deploy(kind);
+    let deployed = Deployed::up_example(kind, "careless");
     let (stop, booked) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
     let load = tokio::spawn(book(client(&deployed, 1), stop.clone(), booked.clone()));
     let careless = client(&deployed, 2);
@@ -104,7 +95,7 @@ async fn a_group_that_only_crashes_settles_mistakes_as_well() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
-    let deployed = deploy(PAXOS);
+    let deployed = Deployed::up_example(PAXOS, "careless");
     // The space makes `call` ask first whether the program declares its commands.
     let booked = deployed.run(&["call", "kv", "book", "mon Ann"]);
     assert_eq!(booked.stdout, b"ok\n");

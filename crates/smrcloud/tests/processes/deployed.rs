@@ -113,6 +113,17 @@ impl Deployed {
         std::fs::write(self.description(), text + lines).expect("a description");
     }
 
+    /// Deploys a program of `crates/smr/examples`, under the name `kv`.
+    pub(crate) fn up_example(kind: Kind, name: &str) -> Deployed {
+        let deployed = Deployed::described(kind);
+        let text = std::fs::read_to_string(deployed.description()).expect("a description");
+        let text =
+            text.replace("builtin = \"kv\"", &format!("program = \"{}\"", super::example(name).display()));
+        std::fs::write(deployed.description(), text).expect("a description");
+        deployed.up_again();
+        deployed
+    }
+
     /// Deploys a service with a supervisor, whose process is the second result.
     pub(crate) fn attended(kind: Kind) -> (Deployed, Child) {
         let deployed = Deployed::described(kind);

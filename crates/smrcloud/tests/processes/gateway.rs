@@ -1,6 +1,8 @@
 //! `smrcloud gateway` in front of a real service, over HTTP and gRPC.
 
 mod exactly_once;
+mod outbox;
+mod streams;
 
 use std::convert::Infallible;
 use std::io::{BufRead, BufReader};

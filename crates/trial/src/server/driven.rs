@@ -76,7 +76,10 @@ impl DrivenHost {
         let began = Instant::now();
         self.host.execute_under(work, rules).map_err(|error| error.to_string())?;
         Ok(self.next_event()?.map(|event| {
-            let HostEvent::Executed { slot, outcomes, late, .. } = event else { unreachable!("{event:?}") };
+            let HostEvent::Executed { slot, outcomes, mut late, .. } = event else {
+                unreachable!("{event:?}")
+            };
+            late.retain(|late| !late.is_push());
             let results =
                 (0..).map_while(|index| self.host.result(slot, &WhichCommand::Nth(index))).collect();
             Executed {

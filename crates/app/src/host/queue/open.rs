@@ -133,13 +133,18 @@ impl OpenSlot {
     }
 
     /// `results` are the hashes of what its commands did.
-    pub(super) fn report(self, results: Vec<u64>) -> HostEvent {
+    pub(super) fn report(self, results: Vec<u64>, pushes: Vec<LateOutcome>) -> HostEvent {
         let late = self.late.into_iter().map(|(place, outcome)| LateOutcome {
             slot: place.slot,
             position: place.position,
             outcome,
         });
-        HostEvent::Executed { slot: self.slot, outcomes: self.outcomes, late: late.collect(), results }
+        HostEvent::Executed {
+            slot: self.slot,
+            outcomes: self.outcomes,
+            late: late.chain(pushes).collect(),
+            results,
+        }
     }
 }
 
@@ -168,7 +173,7 @@ mod tests {
             let held: usize = open.outcomes.iter().flatten().chain(open.late.values()).map(bytes).sum();
             assert!(held <= 2000, "{held} bytes of replies are held, but there is room for 2000");
         }
-        open.report(Vec::new())
+        open.report(Vec::new(), Vec::new())
     }
 
     #[test]

@@ -14,6 +14,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
     let status = NodeStatus {
         core: None,
         core_stall: None,
+        consumers: Vec::new(),
         cpu_us: 0,
         clock: None,
         service: ServiceId(Digest::default()),

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 use smr_app::host::HostState;
-use smr_app::state::{Chunk, PageReader};
+use smr_app::state::{Chunk, PageReader, stream_entry};
 use smr_plan::{Blueprint, ServiceName};
 use smr_wire::{ClientId, Slot, Timestamp};
 
@@ -217,9 +217,9 @@ impl<'a> Reader<'a> {
                 });
             }
             Subject::Container(_) => {
-                inspection.entries = Some(entries.listing(|key, value| Entry {
-                    value: encoding.value(&key, &value),
-                    key: encoding.key(&key),
+                inspection.entries = Some(entries.listing(|key, value| match stream_entry(&key, &value) {
+                    Some((name, text)) => Entry { key: Shown::Text(name), value: Shown::of_text(&text) },
+                    None => Entry { value: encoding.value(&key, &value), key: encoding.key(&key) },
                 }));
             }
         }

@@ -32,6 +32,10 @@ impl Shown {
         declared.map_or_else(|| Shown::of_bytes(command), |text| Shown::Text(text.replacen('\n', " ", 1)))
     }
 
+    pub(super) fn of_text(bytes: &[u8]) -> Shown {
+        json(bytes).unwrap_or_else(|| Shown::of_bytes(bytes))
+    }
+
     /// Text, if the bytes are UTF-8.
     fn of_bytes(bytes: &[u8]) -> Shown {
         str::from_utf8(bytes).map_or_else(|_| Shown::hex(bytes, None), |text| Shown::Text(text.to_owned()))
@@ -105,7 +109,7 @@ impl Encoding {
             (Encoding::Plain, ..) => Shown::of_bytes(value),
             // A counter at 4 has the encoding of a cell with four zero bytes, and is more likely.
             (Encoding::Hosted, Some(4), _) if key.is_empty() => Shown::Json("4".to_owned()),
-            (Encoding::Hosted, _, Some(bytes)) => json(bytes).unwrap_or_else(|| Shown::of_bytes(bytes)),
+            (Encoding::Hosted, _, Some(bytes)) => Shown::of_text(bytes),
             (Encoding::Hosted | Encoding::Numbers, Some(number), _) => Shown::Json(number.to_string()),
             _ => Shown::hex(value, guess_value(value)),
         }

@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use smr_wire::stream::ConsumerStatus;
 use tokio::time::timeout;
 
 use super::{Exposition, Monitored, process};
@@ -53,6 +54,7 @@ impl Monitored for ReplicaMonitor {
             .is(u8::from(status.is_some()));
         if let Some(status) = &status {
             of_status(&mut page, status);
+            of_consumers(&mut page, &status.consumers);
         }
         of_metrics(&mut page, &runtime.metrics);
         of_commands(&mut page, &runtime.metrics.commands.report());
@@ -157,6 +159,17 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
         "Value of each setting that the replica has raised above its default, in the unit of its name.";
     let mut gauge = page.gauge("smrcloud_tuned_setting", help);
     status.tuned.iter().for_each(|tuned| gauge.value(&[("setting", &tuned.setting)], tuned.value));
+}
+
+fn of_consumers(page: &mut Exposition, consumers: &[ConsumerStatus]) {
+    let mut each = |name, help, value: fn(&ConsumerStatus) -> u64| {
+        let mut gauge = page.gauge(name, help);
+        for it in consumers {
+            gauge.value(&[("stream", &it.stream), ("consumer", &it.consumer)], value(it));
+        }
+    };
+    each("smrcloud_consumer_behind_events", "Events that a consumer has not acknowledged.", |it| it.behind);
+    each("smrcloud_consumer_aside_events", "Events that a consumer has set aside.", |it| it.aside.into());
 }
 
 type Count = fn(&PeerReport) -> u64;

@@ -145,8 +145,9 @@ impl Player {
             HostEvent::Executed { slot, outcomes, late, .. } => {
                 let own =
                     (0..).zip(outcomes).filter_map(|(position, it)| Some(((*slot, position), it.as_ref()?)));
-                for (place, outcome) in own.chain(late.iter().map(|it| ((it.slot, it.position), &it.outcome)))
-                {
+                for (place, outcome) in own.chain(
+                    late.iter().filter(|it| !it.is_push()).map(|it| ((it.slot, it.position), &it.outcome)),
+                ) {
                     self.replies.insert(place, Reply::of(outcome.clone(), &mut self.room_bytes));
                 }
                 Ok(())

@@ -201,7 +201,9 @@ impl EventLoop {
                     let endless = self.execution.endless();
                     let is_atomic = self.execution.host().is_atomic();
                     let recent_slots = self.execution.recent_slots();
-                    let _ = reply.send(Standing { status, core_silent, forgot, endless, is_atomic, recent_slots });
+                    let consumers = self.execution.host().containers().map(smr_app::state::State::consumers).unwrap_or_default();
+                    let standing = Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers };
+                    let _ = reply.send(standing);
                 }
                 Control::Step(event) => self.step(event),
                 Control::Certified(slot, reply) => {

@@ -64,14 +64,25 @@ async fn extended_calls_that_are_repeated_at_another_gateway_execute_once_while_
     assert_eq!(gateway.ask(&[], "balance ann").await, CALLS.to_string());
 }
 
-/// Repeats a deposit of 1 at one gateway and its successors until it has the balance.
+/// Deposits 1, and returns the balance.
 async fn deposit(gateways: &Mutex<Vec<Gateway>>, index: usize, call: u64) -> u64 {
+    let reply = until_answered(gateways, index, call, "deposit ann 1").await;
+    reply.parse().unwrap_or_else(|_| panic!("call {call}: {reply}"))
+}
+
+/// Repeats a command at one gateway and its successors until it has a reply.
+pub(super) async fn until_answered(
+    gateways: &Mutex<Vec<Gateway>>,
+    index: usize,
+    call: u64,
+    command: &str,
+) -> String {
     let answered = async {
         loop {
             let gateway = gateways.lock().expect("no panic under it")[index];
-            match gateway.try_once(&call.to_string(), "deposit ann 1").await.as_deref() {
+            match gateway.try_once(&call.to_string(), command).await.as_deref() {
                 None | Some("503 busy" | "504 unknown" | "504 expired") => tokio::time::sleep(POLL).await,
-                Some(reply) => break reply.parse().unwrap_or_else(|_| panic!("call {call}: {reply}")),
+                Some(reply) => break reply.to_owned(),
             }
         }
     };

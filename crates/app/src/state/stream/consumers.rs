@@ -1,0 +1,167 @@
+//! The consumers of a stream: named cursors that one worker at a time moves, under a lease. It is pure.
+//!
+//! A lease only says when another worker may take over. The epoch decides whose acknowledgements count, so
+//! no clock can make the cursor skip an event.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_wire::stream::{
+    ASIDE_MAX, Answer, CONSUMERS_MAX, ConsumerStatus, ConsumerVerb, Cursor, LEASE_MS_MAX, Lease,
+    NAME_BYTES_MAX, REASON_BYTES_MAX, SetAside, StreamError,
+};
+use smr_wire::{Timestamp, encode};
+
+use super::log::{ASIDE, CONSUMER, Log, decode, key, within};
+
+#[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub(super) struct Consumer {
+    /// A number alone, because a correction changes digests.
+    pub(super) acknowledged: u64,
+    epoch: u64,
+    worker: u64,
+    until: Timestamp,
+    aside: u32,
+}
+
+impl Log<'_> {
+    pub(super) fn consume(
+        &mut self,
+        name: &str,
+        verb: ConsumerVerb,
+        now: Timestamp,
+        room: usize,
+    ) -> Result<Answer, StreamError> {
+        check_name(name)?;
+        let found: Option<Consumer> = self.tree.get(&key(CONSUMER, name.as_bytes())).map(decode);
+        let missing = || invalid(format!("the stream has no consumer `{name}`"));
+        let (consumer, answer) = match verb {
+            ConsumerVerb::Claim { worker, lease_ms } => {
+                let consumer =
+                    claimed(found.map_or_else(|| self.new_consumer(), Ok)?, worker, lease_ms, now)?;
+                let cursor = self.position(consumer.acknowledged)?.cursor;
+                (consumer, Answer::Lease(Lease { epoch: consumer.epoch, cursor }))
+            }
+            ConsumerVerb::Acknowledge { worker, epoch, cursor, aside } => {
+                let held = found.filter(|it| (it.worker, it.epoch) == (worker, epoch));
+                (self.acknowledge(name, held.ok_or(StreamError::LeaseLost)?, cursor, aside)?, Answer::Done)
+            }
+            ConsumerVerb::Aside { after } => {
+                found.ok_or_else(missing)?;
+                let entries = self.entries(&aside_key(name, after.saturating_add(1)), name.len() + 3);
+                return Ok(Answer::Aside(within(room, entries.map(|(_, value)| decode(value)))));
+            }
+            ConsumerVerb::Clear { through } => {
+                let consumer = found.ok_or_else(missing)?;
+                (Consumer { aside: consumer.aside - self.clear(name, through), ..consumer }, Answer::Done)
+            }
+            ConsumerVerb::Forget => {
+                found.ok_or_else(missing)?;
+                self.clear(name, u64::MAX);
+                self.tree.remove(&key(CONSUMER, name.as_bytes()));
+                return Ok(Answer::Done);
+            }
+            _ => return Err(super::unknown_verb()),
+        };
+        self.tree.set(&key(CONSUMER, name.as_bytes()), &encode(&consumer));
+        Ok(answer)
+    }
+
+    /// The number up to which no consumer needs the events. The first consumer may be still to come.
+    pub(super) fn acknowledged_by_all(&self) -> u64 {
+        self.consumers().map(|(_, consumer)| consumer.acknowledged).min().unwrap_or_default()
+    }
+
+    pub(super) fn statuses(&self, stream: &str) -> Vec<ConsumerStatus> {
+        let status = |(name, Consumer { acknowledged, until, aside, .. })| ConsumerStatus {
+            stream: stream.to_owned(),
+            consumer: String::from_utf8_lossy(name).into_owned(),
+            acknowledged,
+            behind: self.head.last.cursor.number.saturating_sub(acknowledged),
+            waiting_since_ms: self.event(acknowledged + 1).map(|(_, record)| record.time.0),
+            aside,
+            leased_until_ms: until.0,
+        };
+        self.consumers().map(status).collect()
+    }
+
+    fn consumers(&self) -> impl Iterator<Item = (&[u8], Consumer)> {
+        self.entries(&key(CONSUMER, &[]), 2).map(|(key, value)| (&key[2..], decode(value)))
+    }
+
+    /// It begins with the oldest event.
+    fn new_consumer(&self) -> Result<Consumer, StreamError> {
+        if self.consumers().count() >= CONSUMERS_MAX {
+            return Err(invalid(format!("a stream has at most {CONSUMERS_MAX} consumers")));
+        }
+        Ok(Consumer { acknowledged: self.head.trimmed.cursor.number, ..Consumer::default() })
+    }
+
+    /// A repeat has no effect.
+    fn acknowledge(
+        &mut self,
+        name: &str,
+        consumer: Consumer,
+        cursor: Cursor,
+        aside: Option<String>,
+    ) -> Result<Consumer, StreamError> {
+        if cursor.number <= consumer.acknowledged {
+            return Ok(consumer);
+        }
+        self.check(cursor)?;
+        let mut consumer = Consumer { acknowledged: cursor.number, ..consumer };
+        if let Some(mut reason) = aside {
+            if consumer.aside >= ASIDE_MAX {
+                return Err(invalid(format!(
+                    "the consumer has set {ASIDE_MAX} events aside; clear them first"
+                )));
+            }
+            let oldest = self.head.trimmed.cursor.number + 1;
+            let (_, record) = self.event(cursor.number).ok_or(StreamError::Trimmed { oldest })?;
+            reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+            self.tree.set(&aside_key(name, cursor.number), &encode(&SetAside { cursor, record, reason }));
+            consumer.aside += 1;
+        }
+        Ok(consumer)
+    }
+
+    /// Returns how many events it has deleted.
+    fn clear(&mut self, name: &str, through: u64) -> u32 {
+        let last = aside_key(name, through);
+        let keys = self.entries(&aside_key(name, 0), name.len() + 3).map(|(key, _)| key.to_vec());
+        let keys = Vec::from_iter(keys.take_while(|key| *key <= last));
+        keys.iter().map(|key| u32::from(self.tree.remove(key))).sum()
+    }
+}
+
+fn claimed(consumer: Consumer, worker: u64, lease_ms: u64, now: Timestamp) -> Result<Consumer, StreamError> {
+    let is_own = consumer.epoch > 0 && consumer.worker == worker;
+    if lease_ms > LEASE_MS_MAX {
+        return Err(invalid(format!("a lease lasts at most {LEASE_MS_MAX} ms")));
+    }
+    if !is_own && now < consumer.until {
+        return Err(StreamError::Held { for_ms: consumer.until.since(now) });
+    }
+    Ok(Consumer {
+        epoch: consumer.epoch + u64::from(!is_own),
+        worker,
+        until: now.plus_ms(lease_ms),
+        ..consumer
+    })
+}
+
+fn aside_key(name: &str, number: u64) -> Vec<u8> {
+    key(ASIDE, &[name.as_bytes(), &[0], &number.to_be_bytes()].concat())
+}
+
+fn check_name(name: &str) -> Result<(), StreamError> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if name.len() <= NAME_BYTES_MAX && name.starts_with(char::is_alphanumeric) && name.bytes().all(is_plain) {
+        return Ok(());
+    }
+    Err(invalid(format!(
+        "the name of a consumer has up to {NAME_BYTES_MAX} letters, digits, `-`, `_` and `.`, and begins with a letter or digit"
+    )))
+}
+
+fn invalid(why: String) -> StreamError {
+    StreamError::Invalid(why)
+}

@@ -1,0 +1,241 @@
+//! The events of a stream in the entries of a table. It is pure.
+//!
+//! | key after [`PREFIX`] | value |
+//! | --- | --- |
+//! | `a`, consumer, 0, number | an event that was set aside |
+//! | `c`, consumer | its cursor and lease |
+//! | `e`, number | the digest up to this event, and the event |
+//! | `h` | the [`Head`] |
+
+use std::ops::Bound;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_crypto::Digest;
+use smr_wire::stream::{Appended, Cursor, Page, Record, SetAside, Start, StreamError};
+use smr_wire::{Slot, encode};
+
+use super::StreamOptions;
+use super::consumers::Consumer;
+use crate::state::tree::Tree;
+
+/// No text begins with it, so tools recognise the entries of a stream without its program.
+const PREFIX: u8 = 0xfe;
+
+pub(super) const ASIDE: u8 = b'a';
+pub(super) const CONSUMER: u8 = b'c';
+const EVENT: u8 = b'e';
+const HEAD: [u8; 2] = [PREFIX, b'h'];
+
+/// What an event takes besides its value.
+const EVENT_BYTES: u64 = 96;
+
+/// A stream trims an eighth of its bytes at once, but at most this. Replicas whose events have different
+/// lengths until a correction then rarely trim differently.
+const TRIM_BYTES_MAX: u64 = 256 << 10;
+
+pub(crate) struct Log<'a> {
+    pub(super) tree: &'a mut Tree,
+    options: StreamOptions,
+    pub(super) head: Head,
+}
+
+#[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub(super) struct Head {
+    /// Of the last event that was trimmed.
+    pub(super) trimmed: Position,
+    pub(super) last: Position,
+    /// Of the events between them.
+    bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub(super) struct Position {
+    pub(super) cursor: Cursor,
+    slot: Slot,
+}
+
+/// Shows that events fit, once all up to this number are trimmed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room(u64);
+
+impl<'a> Log<'a> {
+    pub(super) fn new(tree: &'a mut Tree, options: StreamOptions) -> Log<'a> {
+        Log { head: tree.get(&HEAD).map(decode).unwrap_or_default(), tree, options }
+    }
+
+    /// `None` if the stream cannot take these events. It changes nothing.
+    pub(crate) fn room_for(&self, values: &[Vec<u8>]) -> Option<Room> {
+        let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
+        let mut bytes =
+            self.head.bytes + values.iter().map(|value| EVENT_BYTES + value.len() as u64).sum::<u64>();
+        let mut trimmed = self.head.trimmed.cursor.number;
+        if bytes > bytes_max {
+            let free = if awaits_consumers { self.acknowledged_by_all() } else { u64::MAX };
+            let goal = bytes_max - TRIM_BYTES_MAX.min(bytes_max / 8);
+            for (cursor, record) in self.events_after(trimmed) {
+                if bytes <= goal || cursor.number > free {
+                    break;
+                }
+                (bytes, trimmed) = (bytes - size(&record), cursor.number);
+            }
+        }
+        (bytes <= bytes_max).then_some(Room(trimmed))
+    }
+
+    pub(crate) fn append(
+        &mut self,
+        Room(trimmed): Room,
+        records: impl Iterator<Item = Record>,
+    ) -> Vec<Appended> {
+        while self.head.trimmed.cursor.number < trimmed {
+            let (cursor, record) = self.event(self.head.trimmed.cursor.number + 1).expect("it has room");
+            self.tree.remove(&event_key(cursor.number));
+            self.head.bytes -= size(&record);
+            self.head.trimmed = Position { cursor, slot: record.slot };
+        }
+        let appended = records.map(|record| {
+            let previous = self.head.last.slot;
+            self.add(&record);
+            Appended { number: self.head.last.cursor.number, previous, record }
+        });
+        let appended = appended.collect();
+        self.tree.set(&HEAD, &encode(&self.head));
+        appended
+    }
+
+    pub(super) fn read(&self, start: Start, room: usize) -> Result<Page, StreamError> {
+        let Position { cursor: after, slot: previous } = match start {
+            Start::Oldest => self.head.trimmed,
+            Start::Newest => self.head.last,
+            Start::After(cursor) => self.check(cursor)?,
+        };
+        let records = within(room, self.events_after(after.number).map(|(_, record)| record));
+        Ok(Page { after, previous, records, last: self.head.last.cursor.number })
+    }
+
+    /// Gives an event the `agreed` record, or makes it a gap. All later digests follow from that.
+    pub(crate) fn correct(&mut self, key: &[u8], agreed: Option<&[u8]>) {
+        let Some((number, (_, own))) = number_in(key).and_then(|number| Some((number, self.event(number)?)))
+        else {
+            return;
+        };
+        let agreed = agreed.and_then(|bytes| borsh::from_slice(bytes).ok());
+        let later = Vec::from_iter(self.events_after(number).map(|(_, record)| record));
+        self.head.bytes -= size(&own) + later.iter().map(size).sum::<u64>();
+        self.head.last = self.position(number - 1).expect("the event before it is kept, or was trimmed last");
+        let corrected = agreed.unwrap_or(Record { value: None, ..own });
+        [corrected].iter().chain(&later).for_each(|record| self.add(record));
+        self.tree.set(&HEAD, &encode(&self.head));
+    }
+
+    pub(super) fn check(&self, cursor: Cursor) -> Result<Position, StreamError> {
+        Some(self.position(cursor.number)?)
+            .filter(|found| found.cursor == cursor)
+            .ok_or(StreamError::Diverged)
+    }
+
+    pub(super) fn position(&self, number: u64) -> Result<Position, StreamError> {
+        let trimmed = self.head.trimmed.cursor.number;
+        match self.event(number) {
+            Some((cursor, record)) => Ok(Position { cursor, slot: record.slot }),
+            None if number == trimmed => Ok(self.head.trimmed),
+            None if number < trimmed => Err(StreamError::Trimmed { oldest: trimmed + 1 }),
+            None => Err(StreamError::Diverged),
+        }
+    }
+
+    pub(super) fn event(&self, number: u64) -> Option<(Cursor, Record)> {
+        let (digest, record) = decode(self.tree.get(&event_key(number))?);
+        Some((Cursor { number, digest }, record))
+    }
+
+    /// The entries from the key `start` on that share its first `shared` bytes.
+    pub(super) fn entries<'b>(
+        &'b self,
+        start: &[u8],
+        shared: usize,
+    ) -> impl Iterator<Item = (&'b [u8], &'b [u8])> + use<'a, 'b> {
+        let prefix = start[..shared].to_vec();
+        self.tree.from(Bound::Included(start)).take_while(move |(key, _)| key.starts_with(&prefix))
+    }
+
+    fn events_after(&self, number: u64) -> impl Iterator<Item = (Cursor, Record)> {
+        (number + 1..).zip(self.entries(&event_key(number + 1), 2)).map(|(number, (_, value))| {
+            let (digest, record) = decode(value);
+            (Cursor { number, digest }, record)
+        })
+    }
+
+    fn add(&mut self, record: &Record) {
+        let cursor = self.head.last.cursor.then(record);
+        self.tree.set(&event_key(cursor.number), &encode(&(cursor.digest, record)));
+        self.head.last = Position { cursor, slot: record.slot };
+        self.head.bytes += size(record);
+    }
+}
+
+/// The first of `items` whose encodings fit into `room` bytes, but at least one.
+pub(super) fn within<T: BorshSerialize>(room: usize, items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut bytes = 0;
+    let fits = |item: &T| {
+        let is_first = bytes == 0;
+        bytes += smr_wire::encoded_len(item);
+        is_first || bytes <= room
+    };
+    items.take_while(fits).collect()
+}
+
+pub(super) fn key(kind: u8, rest: &[u8]) -> Vec<u8> {
+    [&[PREFIX, kind], rest].concat()
+}
+
+pub(crate) fn event_key(number: u64) -> Vec<u8> {
+    key(EVENT, &number.to_be_bytes())
+}
+
+fn number_in(key: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(key.strip_prefix(&[PREFIX, EVENT])?.try_into().ok()?))
+}
+
+fn size(record: &Record) -> u64 {
+    EVENT_BYTES + record.value.as_ref().map_or(0, Vec::len) as u64
+}
+
+pub(super) fn decode<T: BorshDeserialize>(bytes: &[u8]) -> T {
+    borsh::from_slice(bytes).expect("the entries of a stream were encoded here, or checked by `fits`")
+}
+
+pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {
+    stream_entry(key, value).is_some()
+}
+
+/// An entry of a stream as a name and a text, without its slots and digests. `None` for other entries.
+#[doc(hidden)]
+#[must_use]
+pub fn stream_entry(key: &[u8], value: &[u8]) -> Option<(String, Vec<u8>)> {
+    let text = |record: Record| record.value.unwrap_or_else(|| b"(gap)".to_vec());
+    match key {
+        [PREFIX, EVENT, ..] => {
+            let (_, record) = borsh::from_slice::<(Digest, Record)>(value).ok()?;
+            Some((format!("event {}", number_in(key)?), text(record)))
+        }
+        [PREFIX, CONSUMER, name @ ..] => {
+            let acknowledged = borsh::from_slice::<Consumer>(value).ok()?.acknowledged;
+            Some((
+                format!("consumer {}", str::from_utf8(name).ok()?),
+                format!("after event {acknowledged}").into(),
+            ))
+        }
+        [PREFIX, ASIDE, rest @ ..] => {
+            let SetAside { cursor, record, .. } = borsh::from_slice(value).ok()?;
+            let name = str::from_utf8(rest.split(|byte| *byte == 0).next()?).ok()?;
+            Some((format!("aside {name} {}", cursor.number), text(record)))
+        }
+        _ if key == HEAD => {
+            let Head { trimmed, last, .. } = borsh::from_slice(value).ok()?;
+            let text = format!("{} appended, {} trimmed", last.cursor.number, trimmed.cursor.number);
+            Some(("events".to_owned(), text.into()))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,181 @@
+//! Streams: server-sent events, their form in gRPC, and the routes of consumers.
+
+mod feed;
+mod reader;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::{Path, RawQuery, State};
+use axum::http::HeaderMap;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, BoxStream, StreamExt};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use smr_crypto::Digest;
+use smr_proto::v1::streams_server::{self, StreamsServer};
+use smr_proto::v1::{Event, SubscribeRequest};
+use smr_wire::stream::{Answer, ConsumerVerb, Start, Verb};
+use tokio::time::timeout;
+use tonic::Status;
+
+use crate::error::{Code, Error};
+use crate::gateway::Gateway;
+use crate::headers;
+use crate::json::{JSON, response};
+pub(crate) use feed::Feeds;
+pub use feed::event_json;
+use reader::Reader;
+
+/// A comment after this time without an event keeps proxies from ending the response.
+const QUIET_MAX: Duration = Duration::from_secs(15);
+
+/// `Last-Event-ID` takes precedence, because a client that connects again repeats its first URL.
+pub(crate) async fn subscribe(
+    State(gateway): State<Arc<Gateway>>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, Error> {
+    let from = match query.as_deref().unwrap_or_default() {
+        "" => "",
+        query => query
+            .strip_prefix("from=")
+            .ok_or_else(|| Code::Invalid.because("the only parameter is `from`"))?,
+    };
+    let last = headers.get("last-event-id").map(|id| id.to_str().unwrap_or("?")).filter(|id| !id.is_empty());
+    let reader = Reader::open(gateway, &name, start(last.unwrap_or(from))?).await?;
+    let open = format!("id: {0}\nevent: open\ndata: {{\"cursor\":\"{0}\"}}\n\n", reader.cursor());
+    let events = stream::unfold(Some(reader), async |reader| {
+        let mut reader = reader?;
+        Some(match timeout(QUIET_MAX, reader.next()).await {
+            Ok(Ok(events)) => {
+                (Vec::from_iter(events.iter().map(|it| it.text.as_bytes())).concat(), Some(reader))
+            }
+            Ok(Err(Error { code, text })) => {
+                let end =
+                    json!({ "code": code.forms().0, "error": text, "cursor": reader.cursor().to_string() });
+                (format!("event: end\ndata: {end}\n\n").into_bytes(), None)
+            }
+            Err(_) => (b":\n\n".to_vec(), Some(reader)),
+        })
+    });
+    let body = Body::from_stream(stream::iter([open.into_bytes()]).chain(events).map(Ok::<_, Infallible>));
+    Ok(([(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-store")], body).into_response())
+}
+
+pub(crate) async fn consumers(
+    State(gateway): State<Arc<Gateway>>,
+    Path(name): Path<String>,
+) -> Result<Response, Error> {
+    answer(&gateway, &name, Verb::Consumers).await
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Claim {
+    worker: String,
+    lease_ms: u64,
+}
+
+pub(crate) async fn claim(
+    State(gateway): State<Arc<Gateway>>,
+    Path((name, consumer)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Error> {
+    let Claim { worker, lease_ms } = parse(&headers, &body)?;
+    answer(
+        &gateway,
+        &name,
+        Verb::Consumer(consumer, ConsumerVerb::Claim { worker: number(&worker), lease_ms }),
+    )
+    .await
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Acknowledge {
+    worker: String,
+    epoch: u64,
+    cursor: String,
+    aside: Option<String>,
+}
+
+pub(crate) async fn acknowledge(
+    State(gateway): State<Arc<Gateway>>,
+    Path((name, consumer)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Error> {
+    let Acknowledge { worker, epoch, cursor, aside } = parse(&headers, &body)?;
+    let cursor = cursor.parse().map_err(|why| Code::Invalid.because(why))?;
+    let verb = ConsumerVerb::Acknowledge { worker: number(&worker), epoch, cursor, aside };
+    answer(&gateway, &name, Verb::Consumer(consumer, verb)).await
+}
+
+pub(crate) fn service(gateway: Arc<Gateway>) -> StreamsServer<Methods> {
+    StreamsServer::new(Methods(gateway))
+}
+
+pub(crate) struct Methods(Arc<Gateway>);
+
+#[tonic::async_trait]
+impl streams_server::Streams for Methods {
+    type SubscribeStream = BoxStream<'static, Result<Event, Status>>;
+
+    async fn subscribe(
+        &self,
+        request: tonic::Request<SubscribeRequest>,
+    ) -> Result<tonic::Response<Self::SubscribeStream>, Status> {
+        let SubscribeRequest { stream, from } = request.into_inner();
+        let reader = Reader::open(Arc::clone(&self.0), &stream, start(&from)?).await?;
+        let cursor = reader.cursor().to_string().parse().expect("a cursor is ASCII");
+        let events = stream::unfold(Some(reader), async |reader| {
+            let mut reader = reader?;
+            Some(match reader.next().await {
+                Ok(events) => (Vec::from_iter(events.iter().map(|event| Ok(event.message()))), Some(reader)),
+                Err(error) => (vec![Err(error.into())], None),
+            })
+        });
+        let mut response = tonic::Response::new(events.flat_map(stream::iter).boxed());
+        response.metadata_mut().insert("smrcloud-cursor", cursor);
+        Ok(response)
+    }
+}
+
+async fn answer(gateway: &Gateway, stream: &str, verb: Verb) -> Result<Response, Error> {
+    Ok(response(&match gateway.streams().stream(stream, verb).await? {
+        Answer::Lease(lease) => json!({ "epoch": lease.epoch, "cursor": lease.cursor.to_string() }),
+        Answer::Consumers(consumers) => json!({ "consumers": consumers }),
+        _ => json!({}),
+    }))
+}
+
+fn start(text: &str) -> Result<Start, Error> {
+    if text.is_empty() {
+        Ok(Start::Newest)
+    } else {
+        text.parse().map_err(|why| Code::Invalid.because(format!("no place to begin: {why}")))
+    }
+}
+
+fn parse<T: DeserializeOwned>(headers: &HeaderMap, body: &[u8]) -> Result<T, Error> {
+    if !headers::has_type(headers, JSON) || !body.trim_ascii_start().starts_with(b"{") {
+        return Err(
+            Code::Invalid.because("send a JSON object, with the header `Content-Type: application/json`")
+        );
+    }
+    serde_json::from_slice(body)
+        .map_err(|error| Code::Invalid.because(format!("the body does not fit: {error}")))
+}
+
+/// The number by which the service knows a worker.
+fn number(worker: &str) -> u64 {
+    let Digest(bytes) = Digest::of("SMRCLOUD-GATEWAY-WORKER", &[worker.as_bytes()]);
+    u64::from_le_bytes(std::array::from_fn(|index| bytes[index]))
+}

@@ -1,0 +1,183 @@
+//! One subscription to the service for all callers of a stream. Its last events lie in a ring, from which each
+//! caller takes them at its own pace. So a caller that does not read delays no other.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use serde_json::json;
+use smr_client::{Client, StreamEvent};
+use smr_proto::v1::Event;
+use smr_wire::stream::{Cursor, Start};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::error::{Code, Error};
+
+/// Most callers of all streams together.
+const CALLERS_MAX: usize = 2048;
+
+/// Most streams with callers.
+const FEEDS_MAX: usize = 64;
+
+/// Most bytes of the texts in a ring.
+const RING_BYTES_MAX: usize = 4 << 20;
+
+/// Most callers whose pages are being read from the service, because the ring lacks their events.
+const PAGES_MAX: usize = 4;
+
+/// Each caller adds this to the pause after new events. A write to a caller costs about the same for one event
+/// as for many, so the pause leaves processor time to commands.
+const PAUSE_PER_CALLER: Duration = Duration::from_micros(20);
+
+pub(crate) struct Feeds {
+    by_name: Mutex<BTreeMap<String, Weak<Feed>>>,
+    pub(super) pages: Semaphore,
+}
+
+/// Its task ends with its last caller.
+pub(super) struct Feed {
+    pub(super) ring: watch::Sender<Ring>,
+    _task: JoinSet<()>,
+}
+
+#[derive(Default)]
+pub(super) struct Ring {
+    /// The position before the events. `None` until the service has answered.
+    pub(super) before: Option<Cursor>,
+    pub(super) events: VecDeque<Arc<Shown>>,
+    bytes: usize,
+    /// Why no further event comes.
+    pub(super) end: Option<Error>,
+}
+
+/// An event, encoded once for all callers.
+pub(super) struct Shown {
+    pub(super) event: StreamEvent,
+    key: String,
+    /// As a server-sent event.
+    pub(super) text: String,
+}
+
+impl Feeds {
+    pub(crate) fn new() -> Feeds {
+        Feeds { by_name: Mutex::default(), pages: Semaphore::new(PAGES_MAX) }
+    }
+
+    /// Ends all subscriptions.
+    pub(crate) fn stop(&self) {
+        for feed in self.by_name().values().filter_map(Weak::upgrade) {
+            feed.ring.send_modify(|ring| ring.end = Some(Code::Busy.because("the gateway ends")));
+        }
+    }
+
+    pub(super) fn join(&self, client: &Client, name: &str) -> Result<Arc<Feed>, Error> {
+        let mut by_name = self.by_name();
+        by_name.retain(|_, feed| feed.upgrade().is_some_and(|feed| feed.ring.borrow().end.is_none()));
+        let known = by_name.get(name).and_then(Weak::upgrade);
+        let callers: usize = by_name.values().map(Weak::strong_count).sum();
+        if callers > CALLERS_MAX || known.is_none() && by_name.len() >= FEEDS_MAX {
+            let limits = format!("{CALLERS_MAX} subscribers or {FEEDS_MAX} streams");
+            return Err(Code::Busy.because(format!("the gateway is at its limit of {limits}; call later")));
+        }
+        Ok(known.unwrap_or_else(|| {
+            let (ring, mut task) = (watch::Sender::new(Ring::default()), JoinSet::new());
+            task.spawn(run(client.clone(), name.to_owned(), ring.clone()));
+            let feed = Arc::new(Feed { ring, _task: task });
+            by_name.insert(name.to_owned(), Arc::downgrade(&feed));
+            feed
+        }))
+    }
+
+    fn by_name(&self) -> MutexGuard<'_, BTreeMap<String, Weak<Feed>>> {
+        self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn run(client: Client, name: String, ring: watch::Sender<Ring>) {
+    let Err(end) = follow(&client, &name, &ring).await;
+    ring.send_modify(|ring| ring.end = Some(end));
+}
+
+async fn follow(
+    client: &Client,
+    name: &str,
+    ring: &watch::Sender<Ring>,
+) -> Result<std::convert::Infallible, Error> {
+    let mut events = client.subscribe(name, Start::Newest).await?;
+    ring.send_modify(|ring| ring.before = Some(events.cursor()));
+    let mut pause = Box::pin(sleep(Duration::ZERO)).fuse();
+    let (mut may_wake, mut has_news) = (true, false);
+    loop {
+        tokio::select! {
+            biased;
+            () = &mut pause => may_wake = true,
+            event = events.next() => {
+                let shown = Arc::new(Shown::new(name, event?));
+                ring.send_if_modified(|ring| {
+                    ring.add(shown);
+                    false
+                });
+                has_news = true;
+            }
+        }
+        if may_wake && has_news {
+            ring.send_modify(|_| ());
+            let callers = u32::try_from(ring.receiver_count()).unwrap_or(u32::MAX);
+            (may_wake, has_news, pause) = (false, false, Box::pin(sleep(PAUSE_PER_CALLER * callers)).fuse());
+        }
+    }
+}
+
+impl Ring {
+    /// The position after its events.
+    pub(super) fn last(&self) -> Option<Cursor> {
+        self.events.back().map(|last| last.event.cursor).or(self.before)
+    }
+
+    fn add(&mut self, shown: Arc<Shown>) {
+        self.bytes += shown.text.len();
+        self.events.push_back(shown);
+        while self.bytes > RING_BYTES_MAX
+            && let Some(oldest) = self.events.pop_front()
+        {
+            (self.before, self.bytes) = (Some(oldest.event.cursor), self.bytes - oldest.text.len());
+        }
+    }
+}
+
+impl Shown {
+    pub(super) fn new(stream: &str, event: StreamEvent) -> Shown {
+        let text = format!("id: {}\ndata: {}\n\n", event.cursor, event_json(stream, &event));
+        Shown { key: event.key(stream), text, event }
+    }
+
+    pub(super) fn message(&self) -> Event {
+        let StreamEvent { cursor, record } = &self.event;
+        Event {
+            number: cursor.number,
+            cursor: cursor.to_string(),
+            key: self.key.clone(),
+            time_ms: record.time.0,
+            value_json: record.value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned()),
+        }
+    }
+}
+
+/// An event as one line of JSON. Its value stands there as the service has stored it, with all its digits.
+#[must_use]
+pub fn event_json(stream: &str, event: &StreamEvent) -> String {
+    let (cursor, record) = (event.cursor, &event.record);
+    let head = json!({ "number": cursor.number, "cursor": cursor.to_string(), "key": event.key(stream), "time_ms": record.time.0 });
+    let head = head.to_string();
+    let open = head.trim_end_matches('}');
+    match &record.value {
+        // JSON has line ends only between its tokens.
+        Some(value) => {
+            format!("{open},\"value\":{}}}", String::from_utf8_lossy(value).replace(['\n', '\r'], " "))
+        }
+        None => format!("{open},\"gap\":true}}"),
+    }
+}

@@ -1,0 +1,149 @@
+//! One caller of a stream. It reads pages until it has reached the ring of its feed, and ends if it falls
+//! behind that ring again.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use smr_client::{StreamEvent, StreamFailure};
+use smr_wire::stream::{Answer, Cursor, Start, StreamError, Verb};
+use tokio::sync::watch;
+
+use super::feed::{Feed, Ring, Shown};
+use crate::error::{Code, Error};
+use crate::gateway::Gateway;
+
+/// Events are written together up to this size, so a caller that does not read takes little of the budget.
+const BATCH_BYTES: usize = 16 << 10;
+
+pub(super) struct Reader {
+    gateway: Arc<Gateway>,
+    stream: String,
+    ring: watch::Receiver<Ring>,
+    _feed: Arc<Feed>,
+    /// After the last event that it has returned.
+    cursor: Cursor,
+    /// The rest of its last page.
+    page: VecDeque<Arc<Shown>>,
+    is_live: bool,
+}
+
+/// Where a cursor lies in a ring.
+#[derive(PartialEq, Eq, Debug)]
+enum Position {
+    Behind,
+    /// Before the event with this index.
+    At(usize),
+    /// The feed has not got that event yet, or has another one.
+    Unknown,
+}
+
+impl Reader {
+    pub(super) async fn open(gateway: Arc<Gateway>, stream: &str, start: Start) -> Result<Reader, Error> {
+        let feed = gateway.feeds.join(gateway.streams(), stream)?;
+        let mut ring = feed.ring.subscribe();
+        let known = {
+            let ring = ring.wait_for(|ring| ring.before.is_some() || ring.end.is_some()).await.expect(KEPT);
+            ring.end.clone().map_or(Ok(()), Err)?;
+            match start {
+                Start::Newest => ring.last(),
+                Start::After(cursor) => matches!(position(&ring, cursor), Position::At(_)).then_some(cursor),
+                Start::Oldest => None,
+            }
+        };
+        let (stream, cursor, page) = (stream.to_owned(), known.unwrap_or_default(), VecDeque::new());
+        let mut reader = Reader { gateway, stream, ring, _feed: feed, cursor, page, is_live: false };
+        if known.is_none() {
+            reader.read(start).await?;
+        }
+        Ok(reader)
+    }
+
+    pub(super) fn cursor(&self) -> Cursor {
+        self.cursor
+    }
+
+    /// Waits for at least one event. Dropping the future loses none.
+    pub(super) async fn next(&mut self) -> Result<Vec<Arc<Shown>>, Error> {
+        loop {
+            let mut events = batch(self.page.iter());
+            self.page.drain(..events.len());
+            let mut is_behind = false;
+            if events.is_empty() {
+                let ring = self.ring.borrow_and_update();
+                match position(&ring, self.cursor) {
+                    Position::At(index) => (events, self.is_live) = (batch(ring.events.range(index..)), true),
+                    Position::Behind if self.is_live => {
+                        return Err(Code::Slow
+                            .because("the caller has fallen behind; subscribe again from its cursor"));
+                    }
+                    Position::Behind => is_behind = true,
+                    Position::Unknown
+                        if ring.last().is_some_and(|last| last.number >= self.cursor.number) =>
+                    {
+                        return Err(
+                            Code::Busy.because("the service was restored; subscribe again from the cursor")
+                        );
+                    }
+                    Position::Unknown => {}
+                }
+                ring.end.clone().filter(|_| events.is_empty()).map_or(Ok(()), |end| Err(of_feed(end)))?;
+            }
+            match events.last() {
+                Some(last) => {
+                    self.cursor = last.event.cursor;
+                    return Ok(events);
+                }
+                None if is_behind => self.read(Start::After(self.cursor)).await?,
+                None => self.ring.changed().await.expect(KEPT),
+            }
+        }
+    }
+
+    async fn read(&mut self, start: Start) -> Result<(), Error> {
+        let _turn = self.gateway.feeds.pages.acquire().await;
+        let Answer::Page(page) = self.gateway.streams().stream(&self.stream, Verb::Read(start)).await? else {
+            return Err(StreamFailure::from(StreamError::NoSuchStream).into());
+        };
+        let is_restored = page.last < self.ring.borrow().before.map_or(0, |before| before.number);
+        if is_restored {
+            return Err(Code::Busy.because("the service was restored; subscribe again"));
+        }
+        let mut cursor = page.after;
+        self.cursor = cursor;
+        self.page.extend(page.records.into_iter().map(|record| {
+            cursor = cursor.then(&record);
+            Arc::new(Shown::new(&self.stream, StreamEvent { cursor, record }))
+        }));
+        Ok(())
+    }
+}
+
+const KEPT: &str = "the reader keeps its feed";
+
+/// The cursor of a caller may be valid although that of its feed is not. Its next subscription shows that.
+fn of_feed(end: Error) -> Error {
+    match end.code {
+        Code::Trimmed | Code::Diverged => {
+            Code::Busy.because(format!("the gateway has lost its position: {}", end.text))
+        }
+        _ => end,
+    }
+}
+
+fn position(ring: &Ring, cursor: Cursor) -> Position {
+    let Some(before) = ring.before else { return Position::Unknown };
+    let Some(index) = cursor.number.checked_sub(before.number) else { return Position::Behind };
+    let index = usize::try_from(index).unwrap_or(usize::MAX);
+    let found = index.checked_sub(1).map_or(Some(before), |index| Some(ring.events.get(index)?.event.cursor));
+    if found == Some(cursor) { Position::At(index) } else { Position::Unknown }
+}
+
+fn batch<'a>(events: impl Iterator<Item = &'a Arc<Shown>>) -> Vec<Arc<Shown>> {
+    let mut bytes = 0;
+    let has_room = |event: &&Arc<Shown>| {
+        let has_room = bytes < BATCH_BYTES;
+        bytes += event.text.len();
+        has_room
+    };
+    events.take_while(has_room).cloned().collect()
+}
