@@ -103,7 +103,7 @@ spec:
                 storage: {x-kubernetes-int-or-string: true, description: 'For each new claim. Without it, 10Gi.'}
                 storage_class: {type: string, description: For each new claim.}
                 pod:
-                  description: A strategic merge patch for the pod template. The container's name is `replica`.
+                  description: A strategic merge patch for the metadata, scheduling and imagePullSecrets of the pods.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 may_survive_less: {type: boolean, description: Allows a change after which the service survives less.}

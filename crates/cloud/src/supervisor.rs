@@ -19,6 +19,7 @@ use crate::inventory::status::ServiceStatus;
 use crate::inventory::trend::Trend;
 use crate::planner::news::{News, Repair};
 use crate::planner::{Goal, Planner};
+use crate::provider::kubernetes::supervising;
 use crate::provider::process::{is_seen, this};
 use crate::provider::{Handle, Lifetime, Provider};
 use crate::reconciler::administrator::Administrator;
@@ -107,7 +108,7 @@ impl<'a> Supervision<'a> {
             is_healthy: false,
         };
         // The loop of a supervisor returns no error.
-        let _ = Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run().await;
+        let _ = supervising(Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run()).await;
         on_event(Event::TakenDown { name: service.name().clone() });
     }
 

@@ -86,13 +86,15 @@ async fn start(config: Config) -> Result<Started, Failure> {
         ));
     }
     let listener = Listener::bind(config.listen, config.security).await?;
-    confinement::check().map_err(Failure::of)?;
     let (home, lock) = open(&config.dir)?;
     let this_machine = vec![Place::here(PlaceName::new("this-machine").expect("it is a name"))];
     let places = config.places.as_ref().unwrap_or(&this_machine);
     let KeyFile { secret: key, ledger } = match key_file(&home, config.join.as_deref())? {
         Some(file) if file.ledger.is_some() => file,
-        begun => founding::found(&home, begun.map(|file| file.secret), places).await?,
+        begun => {
+            check_confinement(places)?;
+            founding::found(&home, begun.map(|file| file.secret), places).await?
+        }
     };
     let descriptor = ledger.ok_or_else(|| Failure::of("the ledger has no key"))?;
     let peer_address = config.peer_address.unwrap_or((own_address(&descriptor), 0).into());
@@ -163,6 +165,7 @@ async fn register(
             "an offer keeps its kind of places for good: `ssh`, `kubernetes`, or this machine",
         ));
     }
+    check_confinement(&before)?;
     if are_stated || known.is_empty() {
         let places =
             places.iter().map(founding::empty).map(|it| (it.name, (it.place.capacity, it.place.definition)));
@@ -174,6 +177,15 @@ async fn register(
         secret = Some(text);
     }
     Ok(secret)
+}
+
+/// A server fuzzes the programs of customers. An offer in pods takes none that needs confinement.
+fn check_confinement(places: &[Place]) -> Result<(), Failure> {
+    if places.iter().all(|place| place.cluster().is_some()) {
+        Ok(())
+    } else {
+        confinement::check().map_err(Failure::of)
+    }
 }
 
 fn check_places(places: &[Place]) -> Result<(), Failure> {

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use smr_cloud::apply::{apply, change_plan};
+use smr_cloud::provider::Remains;
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
 use smr_cloud::{
     DeployError, DeployOptions, HandedOver, Home, Losses, Places, Progress, Provider, Record, RecordStore,
     ServiceDir, remove, remove_unfinished,
 };
 use smr_node::program::digest;
-use smr_plan::{Atomicity, Blueprint, Place};
+use smr_plan::{Atomicity, Blueprint, Durability, Place};
 use tokio::sync::watch;
 
 use crate::api::Api;
@@ -61,14 +62,14 @@ impl Service {
         DeployOptions { keeps_program: true, may_run: true, is_supervised: true, ..options }
     }
 
-    /// Stops the service of a deleted resource. Without its record, its pods and claims stay as they are.
-    pub(crate) async fn stop(&self, resource: &Resource) -> Result<(), String> {
+    /// Stops the service, also if its pods are pending. Without its record, its pods and claims stay.
+    pub(crate) async fn stop(&self, remains: Remains) -> Result<(), String> {
         if !self.dir.path().exists() {
             return Ok(());
         }
-        let erases = resource.erases_on_delete();
-        let losses = if erases { Losses::Allowed } else { Losses::Refused };
-        let removed = remove(&self.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, losses);
+        let erases = remains == Remains::Nothing;
+        let removed =
+            remove(&self.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, Losses::Allowed);
         for left in Box::pin(removed).await.map_err(words)?.left {
             tracing::warn!(what = left.what, "this stays in the cluster");
         }
@@ -108,10 +109,14 @@ impl Attempt<'_> {
         };
         let atomicity = if handed.is_atomic { Atomicity::Atomic } else { Atomicity::NotAtomic };
         let blueprint = description::plan(&text, record.as_ref(), atomicity)?;
-        let image = |record: &Record| record.blueprint.place_of(0)?.image.clone();
         // A release restarts all replicas at once, and must not wait for new pods then.
-        if record.is_some_and(|record| !record.stopped && image(&record).as_ref() != Some(&spec.image)) {
-            self.apply(&spec, &blueprint, &self.service.options()).await?;
+        match record.filter(|record| !record.stopped && !record.has_agents_of(&blueprint)) {
+            // No replica can be spared.
+            Some(Record { blueprint: Blueprint { faults: 0, durability: Durability::Disk, .. }, .. }) => {
+                self.service.stop(Remains::Data).await?;
+            }
+            Some(_) => drop(self.apply(&spec, &blueprint, &self.service.options()).await?),
+            None => {}
         }
         let options = DeployOptions { packs: vec![program], keeps_program: false, ..self.service.options() };
         let warnings =

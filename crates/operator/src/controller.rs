@@ -110,7 +110,7 @@ impl Controller {
     async fn finalize(&self, resource: &Resource) -> Stage {
         let stopping = "the service is being stopped";
         note(&self.change, stopping);
-        if let Err(why) = self.service.stop(resource).await {
+        if let Err(why) = self.service.stop(resource.remains()).await {
             return Stage::Failed(format!("cannot stop the service: {why}"));
         }
         self.hold(Hold::Released).await;

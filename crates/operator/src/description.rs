@@ -16,6 +16,17 @@ const SECTIONS: [&str; 6] = ["application", "wish", "protocol", "scheduler", "ac
 /// The keys of a spec that each place gets.
 const PLACE_KEYS: [&str; 5] = ["cores", "memory", "storage_class", "storage", "pod"];
 
+/// The keys of a pod's spec that a resource may patch. Others could mount a volume with keys, or take the
+/// operator's service account.
+const POD_KEYS: [&str; 6] = [
+    "affinity",
+    "imagePullSecrets",
+    "nodeSelector",
+    "priorityClassName",
+    "tolerations",
+    "topologySpreadConstraints",
+];
+
 /// The most replicas of any service.
 const REPLICAS_MAX: usize = 16;
 
@@ -30,6 +41,7 @@ pub(crate) fn text(
     kubectl: &Kubectl,
     zones: &BTreeSet<String>,
 ) -> Result<String, String> {
+    spec.described.get("pod").map_or(Ok(()), check_pod)?;
     let stated = |keys: &[&str]| -> Map<String, Value> {
         keys.iter().filter_map(|key| Some(((*key).to_owned(), spec.described.get(*key)?.clone()))).collect()
     };
@@ -61,6 +73,25 @@ pub(crate) fn text(
     );
     toml::to_string(&description)
         .map_err(|error| format!("the spec has a value that no description can have, such as null: {error}"))
+}
+
+fn check_pod(pod: &Value) -> Result<(), String> {
+    let keys =
+        |value: &Value| Vec::from_iter(value.as_object().into_iter().flatten().map(|(key, _)| key.clone()));
+    let (metadata, spec) = (&pod["metadata"], &pod["spec"]);
+    let of_spec = keys(spec).into_iter().filter(|key| !POD_KEYS.contains(&&**key));
+    let of_metadata = keys(metadata).into_iter().filter(|key| key != "labels" && key != "annotations");
+    // These select the pods of other services, or replace all labels.
+    let labels = keys(&metadata["labels"])
+        .into_iter()
+        .filter(|key| key.starts_with("smrcloud.com/") || key.starts_with('$'));
+    match of_spec.chain(of_metadata).chain(labels).next() {
+        Some(key) => Err(format!(
+            "`pod` may not set `{key}`, but only labels of your own, annotations, {}",
+            POD_KEYS.join(", ")
+        )),
+        None => Ok(()),
+    }
 }
 
 pub(crate) fn plan(text: &str, record: Option<&Record>, program: Atomicity) -> Result<Blueprint, String> {
@@ -138,6 +169,23 @@ mod tests {
             assert!(
                 planned(&[], json!({ "application": application })).unwrap_err().contains("one `command`")
             );
+        }
+    }
+
+    #[test]
+    fn a_patch_for_pods_reaches_no_volume_account_or_other_service() {
+        let patched = |pod| planned(&[], json!({ "application": { "builtin": "kv" }, "pod": pod })).map(drop);
+        assert_eq!(
+            patched(json!({ "metadata": { "labels": { "a": "b" } }, "spec": { "tolerations": [] } })),
+            Ok(())
+        );
+        for pod in [
+            json!({ "spec": { "serviceAccountName": "smrcloud-operator" } }),
+            json!({ "spec": { "volumes": [] } }),
+            json!({ "spec": { "$patch": "replace" } }),
+            json!({ "metadata": { "labels": { "smrcloud.com/agent": "other" } } }),
+        ] {
+            assert!(patched(pod).unwrap_err().starts_with("`pod` may not set"));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use smr_cloud::provider::Remains;
 
 use crate::status::Status;
 
@@ -52,8 +53,8 @@ impl Resource {
         self.metadata.finalizers.iter().any(|name| name == FINALIZER)
     }
 
-    pub(crate) fn erases_on_delete(&self) -> bool {
-        self.spec["on_delete"] == "erase"
+    pub(crate) fn remains(&self) -> Remains {
+        if self.spec["on_delete"] == "erase" { Remains::Nothing } else { Remains::Data }
     }
 
     pub(crate) fn spec(&self) -> Result<Spec, String> {

@@ -73,8 +73,7 @@ pub(super) async fn outdated(
         let (Handle::Agent(away), Some(place)) = (handle, asked.place_of(replica.index())) else {
             return None;
         };
-        let is_outdated = away.image != place.image
-            || !away.place.has_limits_of(place)
+        let is_outdated = !away.fits(place)
             || record.blueprint.is_confined && Limits::of(&away.place) != Limits::of(place)
             || provider.is_outdated(handle).await.unwrap_or(false);
         is_outdated.then_some(replica)

@@ -58,6 +58,11 @@ impl Away {
         self.host.as_ref().unwrap_or(&self.place.address)
     }
 
+    /// Whether the agent runs with the image and the limits of `place`.
+    pub(crate) fn fits(&self, place: &Place) -> bool {
+        self.image == place.image && self.place.has_limits_of(place)
+    }
+
     /// Whether the agent is a copy of the administrator's program. That of a pod comes with its image.
     pub(super) fn runs_own_program(&self) -> bool {
         self.place.cluster().is_none()

@@ -34,6 +34,7 @@ pub use kubectl::{Kubectl, KubectlError};
 pub(super) use objects::name;
 pub use trial::{PodVerb, run_once};
 pub use waiting::reporting_waits;
+pub(crate) use waiting::supervising;
 
 /// Each pod has this variable.
 const IN_POD: &str = "KUBERNETES_SERVICE_HOST";

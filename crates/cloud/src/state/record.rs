@@ -295,6 +295,12 @@ impl Record {
     }
 
     /// The agents of the members.
+    /// Whether each agent has the image and the limits that its place has in `asked`.
+    pub fn has_agents_of(&self, asked: &Blueprint) -> bool {
+        let same = |away: &Away| asked.places.iter().find(|place| place.name == away.place.name);
+        self.agents().all(|away| same(away).is_none_or(|place| away.fits(place)))
+    }
+
     pub(crate) fn agents(&self) -> impl Iterator<Item = &Away> {
         self.replicas.iter().take(self.blueprint.replicas.into()).filter_map(|kept| kept.handle.agent())
     }

@@ -216,5 +216,7 @@ mod tests {
         ] {
             assert_eq!(plain.fixed_difference(&read(more)), key);
         }
+        let moved = parse_places(&PLACE.replace("prod", "test"), "p").unwrap().remove(0);
+        assert_eq!(plain.fixed_difference(&moved), Some("kubernetes"));
     }
 }

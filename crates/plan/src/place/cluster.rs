@@ -54,6 +54,7 @@ impl Place {
     pub fn fixed_difference(&self, asked: &Place) -> Option<&'static str> {
         match (self.cluster(), asked.cluster()) {
             (None, None) => None,
+            (Some(here), Some(asked)) if here.context != asked.context => Some("kubernetes"),
             (Some(here), Some(asked)) if here.namespace != asked.namespace => Some("namespace"),
             (Some(here), Some(asked)) if here.zone_label != asked.zone_label => Some("zone_label"),
             (Some(_), Some(_)) => (self.ports.is_some() != asked.ports.is_some()).then_some("address"),

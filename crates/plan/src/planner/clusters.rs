@@ -12,7 +12,7 @@ pub(super) fn warnings(blueprint: &Blueprint) -> Vec<String> {
         place.cluster().iter().for_each(|cluster| clusters.entry(&cluster.context).or_default().push(place));
     }
     let of_cluster = |(context, places): (&&str, &Vec<&Place>)| {
-        [control_plane(blueprint, context, places.len()), unpinned(context, places)]
+        [control_plane(blueprint, context, places.len()), unpinned(context, places), divided(context, places)]
     };
     clusters.iter().flat_map(of_cluster).flatten().collect()
 }
@@ -41,13 +41,25 @@ fn unpinned(context: &str, places: &[&Place]) -> Option<String> {
     })
 }
 
+fn divided(context: &str, places: &[&Place]) -> Option<String> {
+    let namespaces: BTreeSet<_> =
+        places.iter().filter_map(|place| Some(&place.cluster()?.namespace)).collect();
+    (namespaces.len() > 1).then(|| {
+        format!(
+            "Replicas in different namespaces of the cluster {context} may share a node, and may be evicted \
+             together. Give its places the same `namespace`."
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use crate::{Description, Facts, plan};
 
-    /// The warnings for `paxos` at places with these contexts and labels.
+    /// The warnings for `paxos` at places with these contexts and labels. A `/` precedes a namespace.
     fn warnings(places: [(&str, &str); 3]) -> String {
         let place = |(index, (context, label)): (usize, &(&str, &str))| {
+            let context = context.replace('/', "'\nnamespace = '");
             format!(
                 "[[place]]\nname = 'p{index}'\nkubernetes = '{context}'\nzone_label = '{label}'\nimage = 'i'\n\
                  address = 'lb'\nports = '1-9'\n"
@@ -66,5 +78,8 @@ mod tests {
         assert_eq!(warnings([("a", "x"), ("b", "x"), ("c", "x")]), "");
         assert!(warnings([("a", "x"), ("a", "y"), ("b", "x")]).starts_with("The cluster a has 2 of the 3"));
         assert!(warnings([("a", "x"), ("a", "y"), ("a", "y")]).starts_with("Different zones may share"));
+        assert!(
+            warnings([("a", "x"), ("a", "y"), ("a/b", "z")]).starts_with("Replicas in different namespaces")
+        );
     }
 }

@@ -95,7 +95,7 @@ impl Desk {
     pub(crate) fn list(self) -> &'static str {
         match self {
             Desk::Clinic => "list",
-            Desk::Kv => "scan m 100000",
+            Desk::Kv => "scan m 10000",
         }
     }
 

@@ -8,6 +8,9 @@ use crate::provider::site::AgentState;
 /// The reasons for which a container waits while its start proceeds.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
+/// The scheduler says this while a volume is being made.
+const UNBOUND: &str = "unbound immediate";
+
 /// How the labels end by which local volumes name their node. A zone without nodes may get new ones.
 const NODE_LABELS: [&str; 3] = ["/hostname", "/node", "/nodename"];
 
@@ -20,8 +23,10 @@ pub(super) struct Found {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Pod {
     Runs,
-    /// For a node, a volume or an image, which may take minutes.
+    /// For a volume or an image, which may take minutes.
     Waits(String),
+    /// No node has room for it.
+    Unplaced(String),
     /// Kubernetes tries again, most likely in vain.
     Fails(String),
 }
@@ -56,7 +61,7 @@ impl Found {
                     Pod::Runs => {
                         (AgentState::Runs, format!("its pod {name} on the node {node} does not answer"))
                     }
-                    Pod::Waits(why) | Pod::Fails(why) => {
+                    Pod::Waits(why) | Pod::Unplaced(why) | Pod::Fails(why) => {
                         (AgentState::Unknown, format!("its pod {name} {why}"))
                     }
                 };
@@ -84,7 +89,8 @@ impl Pod {
             Some(unscheduled) => {
                 // The rest says that no other pod can be removed for it.
                 let why = cause(unscheduled).split(" preemption:").next().unwrap_or_default().to_owned();
-                Pod::Waits(format!("is pending: {why}"))
+                let pending = if why.contains(UNBOUND) { Pod::Waits } else { Pod::Unplaced };
+                pending(format!("is pending: {why}"))
             }
             None if state["running"].is_object() => Pod::Runs,
             None if ended.is_object() => {

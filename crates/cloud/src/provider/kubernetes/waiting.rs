@@ -15,6 +15,10 @@ pub(super) const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The same for a pod that keeps failing. In this time, a node tries a pull three times.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(45);
 
+/// The same for a pod without a node, while a supervisor waits. It repairs nothing else meanwhile, and other
+/// commands wait for its lock. An autoscaler has seen the pod by then, and a later attempt finds the new node.
+const UNPLACED_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// A shorter wait is usual, and is not reported.
 const QUIET: Duration = Duration::from_secs(8);
 
@@ -24,6 +28,12 @@ type OnWait = Box<dyn Fn(&str) + Send + Sync>;
 
 tokio::task_local! {
     static ON_WAIT: OnWait;
+    static SUPERVISING: ();
+}
+
+/// Does the `work` of a supervisor, which repeats what fails.
+pub(crate) async fn supervising<T>(work: impl Future<Output = T>) -> T {
+    SUPERVISING.scope((), work).await
 }
 
 /// Does `work`, and gives `on_wait` a line for each pod that takes long. Other work logs these lines.
@@ -41,17 +51,19 @@ impl Pods {
         let mut hopeful = began;
         loop {
             let looked = self.look_at_pod(owner).await;
-            let why = match looked
-                .unwrap_or_else(|error| (owner.to_owned(), Pod::Fails(format!("is unknown: {error}"))))
-            {
-                (name, Pod::Runs) => return Ok(name),
-                (name, Pod::Waits(why)) => {
+            let (name, pod) =
+                looked.unwrap_or_else(|error| (owner.to_owned(), Pod::Fails(format!("is unknown: {error}"))));
+            let (why, timeout) = match pod {
+                Pod::Runs => return Ok(name),
+                Pod::Unplaced(why) if SUPERVISING.try_with(|()| ()).is_ok() => (why, UNPLACED_TIMEOUT),
+                Pod::Fails(why) => (why, FAILURE_TIMEOUT),
+                Pod::Waits(why) | Pod::Unplaced(why) => {
                     hopeful = Instant::now();
-                    format!("the pod {name} {}", one_line(&why))
+                    (why, START_TIMEOUT)
                 }
-                (name, Pod::Fails(why)) => format!("the pod {name} {}", one_line(&why)),
             };
-            if began.elapsed() > START_TIMEOUT || hopeful.elapsed() > FAILURE_TIMEOUT {
+            let why = format!("the pod {name} {}", one_line(&why));
+            if began.elapsed() > START_TIMEOUT || hopeful.elapsed() > timeout {
                 return Err(ProviderError::Site { place: self.place.name.clone(), why });
             }
             if began.elapsed() > QUIET && reported != why {

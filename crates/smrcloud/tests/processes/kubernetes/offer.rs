@@ -5,7 +5,7 @@ use super::cluster::Cluster;
 use crate::processes::offer::scene::Scene;
 
 #[test]
-#[ignore = "needs root, bubblewrap and Kubernetes, and takes minutes; .ci/full runs it"]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
 fn extended_an_offer_runs_built_in_applications_in_pods_and_refuses_commands() {
     let cluster = Cluster::up(3, 77);
     let project = cluster.project();

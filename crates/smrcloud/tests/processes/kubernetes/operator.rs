@@ -56,6 +56,10 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
         cluster.pods("kv", STARTS),
         cluster.run("kubectl get pod smrcloud-operator-0 -o jsonpath={.metadata.uid}"),
     );
+    let status = "kubectl exec smrcloud-operator-0 -- /program status kv --json";
+    let processes =
+        || [0, 1, 2].map(|id| cluster.json(status)["replicas"][id]["generation"].as_u64().expect("a number"));
+    let before = processes();
     // Another digest makes another release of the program.
     let made = cluster.json(
         "cp \"$(command -v smrcloud)\" later; echo >>later; ./later image --operator --output image.tar --json",
@@ -65,10 +69,6 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
         .run(&format!("smrcloud manifests --image {} --namespace shop | kubectl apply -f -", made["name"]));
     cluster.run("kubectl rollout status statefulset/smrcloud-operator --timeout 3m");
     assert_ne!(cluster.run("kubectl get pod smrcloud-operator-0 -o jsonpath={.metadata.uid}"), old);
-    let status = "kubectl exec smrcloud-operator-0 -- /program status kv --json";
-    let processes =
-        || [0, 1, 2].map(|id| cluster.json(status)["replicas"][id]["generation"].as_u64().expect("a number"));
-    let before = processes();
     change(&cluster, "{may_survive_less: false}");
     cluster.await_ready("kv");
     assert_eq!((cluster.pods("kv", STARTS), processes()), (starts, before));
@@ -85,6 +85,20 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
     let limits = "kubectl get pods -l smrcloud.com/service=kv -o jsonpath={..containerStatuses[0].resources.limits.cpu}";
     cluster.until(limits, "250m 250m 250m");
     assert_eq!((cluster.pods("kv", STARTS), &*get()), (starts, "1"));
+
+    cluster.step("delete a node, and add one");
+    let claims = || cluster.run("kubectl get pvc -l smrcloud.com/service=kv -o jsonpath={..volumeName}");
+    let (own, before) =
+        (cluster.run("kubectl get pod smrcloud-operator-0 -o jsonpath={.spec.nodeName}"), claims());
+    let node = if own == "node2" { "node3" } else { "node2" };
+    cluster.control("stop", node);
+    cluster.run(&format!("kubectl delete node {node}"));
+    cluster.until("kubectl get smr/kv -o jsonpath={.status}", "which is deleted");
+    cluster.until("kubectl logs smrcloud-operator-0 | grep 'a repair fails'", "is pending");
+    assert_eq!(get(), "1");
+    cluster.control("start", node);
+    cluster.await_ready("kv");
+    assert_ne!(claims(), before);
 
     cluster.step("delete, and create again");
     cluster.run("kubectl delete smr/kv --timeout 3m");
@@ -118,4 +132,24 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
         cluster.run(&format!("kubectl delete smr/kv --timeout 3m >&2; kubectl get pods,{objects} -o name")),
         ""
     );
+}
+
+#[test]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
+fn extended_a_single_replica_gets_another_pod_and_is_deleted_while_it_is_pending() {
+    let cluster = Cluster::up(1, 77);
+    cluster.install_operator();
+    cluster.write("kv.yaml", &example("kv.yaml", &cluster.image).replace("survives: [zone]", "faults: 0"));
+    cluster.run("kubectl apply -f kv.yaml");
+    cluster.await_ready("kv");
+    cluster.run(&format!("{}; smrcloud call kv.json put a 1", fetch("kv")));
+    change(&cluster, "{memory: 1Gi}");
+    cluster.await_ready("kv");
+    assert_eq!(cluster.pods("kv", "{.spec.containers[0].resources.limits.memory}"), "1Gi");
+
+    cluster.run("kubectl cordon node1; kubectl delete pods -l smrcloud.com/service=kv");
+    cluster.until("kubectl get smr/kv -o jsonpath={.status}", "is pending");
+    cluster.run("kubectl delete smr/kv --timeout 3m; kubectl uncordon node1; kubectl apply -f kv.yaml");
+    cluster.await_ready("kv");
+    assert_eq!(cluster.run("smrcloud call kv.json get a"), "1");
 }
