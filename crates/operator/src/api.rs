@@ -1,12 +1,11 @@
 //! The operator's own requests to the API server.
 
-use std::collections::BTreeSet;
-
 use serde_json::{Value, json};
 use smr_cloud::provider::kubernetes::{Kubectl, KubectlError};
 use smr_plan::Cluster;
 use tracing::warn;
 
+use crate::description::Node;
 use crate::resource::{FINALIZER, Metadata, Resource};
 use crate::status::Status;
 
@@ -23,11 +22,13 @@ impl Api {
         Ok(self.0.list(RESOURCES, "").await?.into_iter().filter_map(read).collect())
     }
 
-    /// The zones that have a node besides those of the control plane.
-    pub(crate) async fn zones(&self) -> Result<BTreeSet<String>, KubectlError> {
-        let nodes = self.0.list("nodes", "!node-role.kubernetes.io/control-plane").await?;
-        let zone = |node: &Value| Some(node["metadata"]["labels"][Cluster::ZONE_KEY].as_str()?.to_owned());
-        Ok(nodes.iter().filter_map(zone).collect())
+    pub(crate) async fn nodes(&self) -> Result<Vec<Node>, KubectlError> {
+        let node = |node: &Value| {
+            let labels = &node["metadata"]["labels"];
+            let zone = labels[Cluster::ZONE_KEY].as_str().map(str::to_owned);
+            Node { zone, is_worker: labels["node-role.kubernetes.io/control-plane"].is_null() }
+        };
+        Ok(self.0.list("nodes", "").await?.iter().map(node).collect())
     }
 
     /// Adds or removes the finalizer. Fails if the resource has changed since it was listed.

@@ -1,5 +1,6 @@
 //! Brings a service to its spec, or stops it. Each attempt can be repeated from its beginning.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -85,17 +86,17 @@ impl Attempt<'_> {
     async fn try_run(&self) -> Result<Stage, String> {
         let Service { dir, provider, api, home } = self.service;
         let spec = self.resource.spec()?;
-        let zones = match BTreeSet::from_iter(spec.zones.iter().cloned()) {
-            stated if stated.is_empty() => api.zones().await.map_err(words)?,
-            stated => stated,
-        };
-        let text = description::text(dir.name(), &spec, &api.0, &zones)?;
+        let nodes = api.nodes().await.map_err(words)?;
+        let text = description::text(dir.name(), &spec, &api.0, &description::zones(&spec, &nodes))?;
         remove_unfinished(dir, provider, STOP_TIMEOUT).await.map_err(words)?;
         let record = self.service.record()?;
         // A mistake shows before any pod starts. Only its pod knows whether the program is atomic.
         let hoped = description::plan(&text, record.as_ref(), Atomicity::Atomic)?;
         match &record {
-            Some(record) => drop(change_plan(record, &hoped).map_err(words)?),
+            Some(record) => {
+                change_plan(record, &hoped).map_err(words)?;
+                description::check_room(&record.blueprint, &hoped, &nodes)?;
+            }
             None if self.is_known(&hoped.places[0]).await? => return Ok(Stage::KeyLost(KEY_LOST.to_owned())),
             None => {}
         }
@@ -139,12 +140,18 @@ impl Attempt<'_> {
         options: &DeployOptions,
     ) -> Result<Vec<String>, String> {
         let Service { home, provider, .. } = self.service;
-        let on_progress = |progress: Progress| (self.on_progress)(&progress.words());
+        let not_started = RefCell::new(None);
+        let on_progress = |progress: Progress| {
+            (self.on_progress)(&progress.words());
+            if let Progress::NotStarted { replica, why } = progress {
+                not_started.replace(Some(format!("replica {replica} does not start: {why}")));
+            }
+        };
         let applying =
             apply(home, blueprint, options, provider, spec.may_survive_less, on_progress, self.superseded());
         match Box::pin(applying).await {
             Ok(deployed) if deployed.shortfalls().is_empty() => Ok(deployed.warnings()),
-            Ok(deployed) => Err(deployed.shortfalls().join("\n")),
+            Ok(deployed) => Err(not_started.take().unwrap_or_else(|| deployed.shortfalls().join("\n"))),
             Err(DeployError::Weaker { why, .. }) => Err(format!(
                 "the service would survive less: {why}. `may_survive_less: true` in the spec allows that"
             )),

@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 use smr_cloud::Record;
 use smr_cloud::provider::kubernetes::Kubectl;
 use smr_plan::planner::PLACES_MAX;
-use smr_plan::{Application, Atomicity, Blueprint, Description, Existing, Facts, Problems, ServiceName};
+use smr_plan::{
+    Application, Atomicity, Blueprint, Cluster, Description, Existing, Facts, Problems, ServiceName,
+};
 
 use crate::resource::Spec;
 
@@ -32,6 +34,46 @@ const REPLICAS_MAX: usize = 16;
 
 /// Leaves room for a number in the name of a place.
 const ZONE_CHARS_MAX: usize = 36;
+
+pub(crate) struct Node {
+    pub(crate) zone: Option<String>,
+    pub(crate) is_worker: bool,
+}
+
+/// The zones of a spec, or else those that have a worker node.
+pub(crate) fn zones(spec: &Spec, nodes: &[Node]) -> BTreeSet<String> {
+    if spec.zones.is_empty() {
+        nodes.iter().filter(|node| node.is_worker).filter_map(|node| node.zone.clone()).collect()
+    } else {
+        spec.zones.iter().cloned().collect()
+    }
+}
+
+/// Refuses a change that gives a zone more replicas than it has nodes. It would remove replicas whose
+/// successors cannot start.
+pub(crate) fn check_room(before: &Blueprint, after: &Blueprint, nodes: &[Node]) -> Result<(), String> {
+    let clusters = |blueprint: &Blueprint| {
+        Vec::from_iter(
+            (0..blueprint.replicas.into()).filter_map(|it| blueprint.place_of(it)?.cluster().cloned()),
+        )
+    };
+    let (before, after) = (clusters(before), clusters(after));
+    let is_apart =
+        |cluster: &&Cluster| cluster.pod.as_ref().is_none_or(|pod| pod["spec"]["affinity"].is_null());
+    for zone in after.iter().filter(is_apart).map(|cluster| &cluster.zone_label) {
+        let count =
+            |clusters: &[Cluster]| clusters.iter().filter(|cluster| cluster.zone_label == *zone).count();
+        let room = nodes.iter().filter(|node| zone.is_none() || node.zone == *zone).count();
+        if count(&after) > room.max(count(&before)) {
+            let area = zone.as_ref().map_or("the cluster".to_owned(), |zone| format!("the zone {zone}"));
+            return Err(format!(
+                "each replica needs a node, and {area} has {room} for {}: add nodes first",
+                count(&after)
+            ));
+        }
+    }
+    Ok(())
+}
 
 /// The description of a resource. Replicas keep to different nodes, so each place takes one, and stands for
 /// a node of its zone. Without `zones`, all nodes count as one zone.
@@ -149,6 +191,21 @@ mod tests {
         let unzoned = planned(&[], spec("intruder")).unwrap();
         assert_eq!((unzoned.replicas, labels(&unzoned)), (4, [None].into()));
         assert!(planned(&["a", "b"], spec("zone")).is_err());
+    }
+
+    #[test]
+    fn a_service_grows_only_onto_nodes_that_exist() {
+        let plan = |hazard| {
+            planned(&[], json!({ "application": { "builtin": "kv" }, "wish": { "survives": [hazard] } }))
+                .unwrap()
+        };
+        let (three, four) = (plan("machine"), plan("intruder"));
+        let nodes = |count| Vec::from_iter((0..count).map(|_| Node { zone: None, is_worker: true }));
+        assert!(check_room(&three, &four, &nodes(3)).unwrap_err().contains("has 3 for 4"));
+        assert_eq!(
+            [check_room(&three, &four, &nodes(4)), check_room(&three, &three, &nodes(2))],
+            [Ok(()), Ok(())]
+        );
     }
 
     #[test]

@@ -58,6 +58,12 @@ impl Away {
         self.host.as_ref().unwrap_or(&self.place.address)
     }
 
+    /// With the place as its pod has it, whatever image that is to get.
+    pub(super) fn as_it_runs(&self) -> Away {
+        let image = if self.runs_own_program() { &self.place.image } else { &self.image };
+        Away { place: Place { image: image.clone(), ..self.place.clone() }, ..self.clone() }
+    }
+
     /// Whether the agent runs with the image and the limits of `place`.
     pub(crate) fn fits(&self, place: &Place) -> bool {
         self.image == place.image && self.place.has_limits_of(place)

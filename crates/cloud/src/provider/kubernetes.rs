@@ -28,18 +28,20 @@ use tokio::time::{Instant, sleep, timeout};
 use super::ProviderError;
 use super::site::{AgentState, NewAgent, Remains};
 use facts::Found;
-use objects::{AGENT_LABEL, CONTAINER, Objects};
+use objects::{AGENT_LABEL, CONTAINER, Objects, template_digest};
+use waiting::Waiter;
 
 pub use kubectl::{Kubectl, KubectlError};
 pub(super) use objects::name;
 pub use trial::{PodVerb, run_once};
+pub(super) use waiting::is_supervising;
 pub use waiting::reporting_waits;
 pub(crate) use waiting::supervising;
 
 /// Each pod has this variable.
 const IN_POD: &str = "KUBERNETES_SERVICE_HOST";
 
-/// How long the question why an agent is silent may delay a look at its service.
+/// How long each question about a silent agent may delay a look at its service.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long deleted objects may take to disappear.
@@ -77,7 +79,13 @@ impl Pods {
         self.check_reach()?;
         let started = match self.create(agent).await {
             Ok(false) => return Ok(false),
-            Ok(true) => self.await_pod(&name(agent)).await.map(|_| true),
+            Ok(true) => self
+                .await_pod(
+                    &name(agent),
+                    if agent.token.is_some() { Waiter::Patient } else { Waiter::Hurried },
+                )
+                .await
+                .map(|_| true),
             Err(error) => Err(self.failed(error)),
         };
         if started.is_err() && agent.token.is_some() {
@@ -100,21 +108,19 @@ impl Pods {
                 Some(format!("neither its pod nor its cluster answers: {}", why.to_string())),
             )
         };
-        let examined = async {
-            let found = self.find(agent).await?;
-            // The user may lack the right to see nodes.
-            Ok::<_, KubectlError>(match self.deleted_node(&found).await.ok().flatten() {
-                Some(node) => {
-                    (AgentState::Lost, format!("its volume was on the node {node}, which is deleted"))
-                }
-                None => found.state(),
-            })
+        let found = match timeout(LOOK_TIMEOUT, self.find(agent)).await {
+            Ok(Ok(found)) => found,
+            Ok(Err(error)) => return unknown(&error),
+            Err(_) => return unknown(&format!("`kubectl` takes more than {LOOK_TIMEOUT:?}")),
         };
-        match timeout(LOOK_TIMEOUT, examined).await {
-            Ok(Ok((state, reason))) => (state, Some(one_line(&reason))),
-            Ok(Err(error)) => unknown(&error),
-            Err(_) => unknown(&format!("`kubectl` takes more than {LOOK_TIMEOUT:?}")),
-        }
+        // What is known of the pod stands if the cluster is slow, or the user lacks the right to see nodes.
+        let (state, reason) = match timeout(LOOK_TIMEOUT, self.deleted_node(&found)).await {
+            Ok(Ok(Some(node))) => {
+                (AgentState::Lost, format!("its volume was on the node {node}, which is deleted"))
+            }
+            _ => found.state(&template_digest(&self.place)),
+        };
+        (state, Some(one_line(&reason)))
     }
 
     pub(super) async fn has_claim(&self, agent: &NewAgent) -> Result<bool, ProviderError> {
@@ -174,6 +180,8 @@ impl Pods {
             // An interrupted deployment may have left them. Nothing is lost, because no record knows them.
             self.delete_pod(agent, Remains::Nothing).await?;
             self.kubectl.create(&[objects.secret(token), objects.claim()]).await?;
+        } else if self.find(agent).await?.is_stuck(&template_digest(&self.place)) {
+            self.delete_pod(agent, Remains::Data).await?;
         }
         self.kubectl.apply(&self.stateful_set(agent).await?).await.map(|()| true)
     }

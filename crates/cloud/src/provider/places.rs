@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::away::{Away, Left, Spot};
 use super::enrolment::{begin, patiently};
-use super::kubernetes::own_host;
+use super::kubernetes::{is_supervising, own_host};
 use super::process::Processes;
 use super::site::{AfterReboot, AgentState, NewAgent, Remains, Site};
 use super::{Handle, Launch, Provider, ProviderError, Transfer, Work};
@@ -270,11 +270,23 @@ impl Places {
     async fn start_away(&self, launch: &Launch, spot: &Spot) -> Result<Handle, ProviderError> {
         let administrator = self.keys.current(&spot.service)?;
         let at = |error| ProviderError::Agent { place: spot.place.name.clone(), error };
-        let (mut client, port) = match &spot.before {
+        let (mut client, away) = match &spot.before {
             Some(Handle::Agent(before)) => {
-                (self.find_current(before, &spot.place, &administrator).await?, before.port)
+                let (client, renewal) = self.find_current(before, &spot.place, &administrator).await?;
+                let away = self.away(spot, before.port, client.key)?;
+                match renewal {
+                    Renewal::Done => (client, away),
+                    Renewal::Undone => {
+                        let place = away.place.with_limits_of(&before.place);
+                        (client, Away { place, image: before.image.clone(), ..away })
+                    }
+                }
             }
-            _ => self.begin(spot, &administrator).await?,
+            _ => {
+                let (client, port) = self.begin(spot, &administrator).await?;
+                let away = self.away(spot, port, client.key)?;
+                (client, away)
+            }
         };
         if let (Some(_), Reply::Seen(seen)) = (&spot.before, client.perform(Request::Look).await.map_err(at)?)
             && !seen.has_genesis
@@ -283,11 +295,10 @@ impl Places {
         }
         let program = digest(&launch.program)?;
         client.send_program(&launch.program, program).await.map_err(at)?;
-        let away = self.away(spot, port, client.key)?;
         let started = client.start(Start {
             program,
-            address: away.host().with_port(port + 1),
-            workers: spot.place.cores.map(Cores::threads),
+            address: away.host().with_port(away.port + 1),
+            workers: away.place.cores.map(Cores::threads),
             limits: launch.limits,
             core: launch.core,
             tpm: launch.tpm.as_ref().map(ToString::to_string),
@@ -303,24 +314,37 @@ impl Places {
 
     /// As [`Places::find`], but replaces an agent of another release or image, or with other limits than
     /// `place` has. Its replica has ended.
+    ///
+    /// Only a cluster knows whether a node takes another pod. If none does, the previous pod returns. A command
+    /// then fails, and a supervisor continues with that pod.
     async fn find_current(
         &self,
         away: &Away,
         place: &Place,
         administrator: &ChannelKey,
-    ) -> Result<Client, ProviderError> {
-        let mut client = self.find(away, administrator).await?;
+    ) -> Result<(Client, Renewal), ProviderError> {
+        let previous = away.as_it_runs();
+        let mut client = self.find(&previous, administrator).await?;
         if away.image == away.place.image
             && away.place.has_limits_of(place)
             && (!away.runs_own_program() || client.runs(own_digest()?).await)
         {
-            return Ok(client);
+            return Ok((client, Renewal::Done));
         }
         let away = &Away { place: away.place.with_limits_of(place), ..away.clone() };
         let (site, agent) = (Site::of(&away.place).await?, self.agent(away)?);
         site.check(&agent).await?;
         site.remove(&agent, Remains::Data).await?;
-        self.find(away, administrator).await
+        match self.find(away, administrator).await {
+            Err(error) if away.place.cluster().is_some() => match self.find(&previous, administrator).await {
+                Ok(client) if is_supervising() => {
+                    tracing::warn!("replica {} keeps its previous pod: {error}", away.replica);
+                    Ok((client, Renewal::Undone))
+                }
+                _ => Err(error),
+            },
+            found => Ok((found?, Renewal::Done)),
+        }
     }
 
     /// Connects to an agent that was started before. Starts it again if it has ended.
@@ -417,6 +441,12 @@ pub(super) fn has_metrics() -> bool {
     MonitoringAddress::from_env() != Ok(MonitoringAddress::Off)
 }
 
+/// Whether an agent has the image and the limits that its place asks for.
+enum Renewal {
+    Done,
+    Undone,
+}
+
 /// Names the metrics of a replica as others reach them.
 fn seen_from_here(away: &Away, reply: Reply) -> Reply {
     let Reply::Seen(mut seen) = reply else { return reply };
@@ -430,7 +460,7 @@ fn seen_from_here(away: &Away, reply: Reply) -> Reply {
 async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
     // A cluster answers also for a node that does not.
     let is_silent = error.is_timeout() && away.place.cluster().is_none();
-    let site = if is_silent { None } else { Site::of(&away.place).await.ok() };
+    let site = if is_silent { None } else { Site::of(&away.as_it_runs().place).await.ok() };
     let (state, obstacle) = match site {
         // A new agent answers there, because the directory of the old one is gone.
         _ if error.is_other_agent() => (AgentState::Lost, None),

@@ -101,6 +101,8 @@ impl Administrator<'_> {
         let mut erased = Ok(());
         if let Some(handle) = unrecorded_at(record, replica, place) {
             erased = self.provider.clear(&handle, Remains::Nothing).await;
+            // The budget has counted it. If this fails, the budget only stays strict.
+            let _ = self.write_budgets(&record.blueprint, record.replicas.len(), place).await;
         }
         record.change.iter_mut().for_each(|change| drop(change.unrecorded.remove(&replica)));
         self.service.keep(record)?;

@@ -42,3 +42,36 @@ fn pods_keep_their_data_through_a_restart_and_leave_nothing_behind() {
     cluster.await_ready("one");
     assert_eq!(cluster.run(&format!("{}; smrcloud call one.json put b 2", operator::fetch("one"))), "ok");
 }
+
+#[test]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
+fn extended_a_change_whose_pod_finds_no_node_is_taken_back() {
+    let cluster = Cluster::up(1, 77);
+    let good = [KV, &cluster.place(1, &cluster.image, 30_000), TOGETHER].concat();
+    cluster.write("kv.toml", &good);
+    cluster.write("bad.toml", &format!("{good}pod.spec.nodeSelector.disk = 'none'"));
+    cluster.write("large.toml", &good.replace("faults = 1", "faults = 2"));
+    cluster.run("smrcloud up kv.toml --detach");
+    let is_pending = || cluster.until("kubectl get pods", "Pending");
+
+    cluster.step("a patch that fails");
+    assert!(cluster.said("smrcloud apply bad.toml 2>&1").contains("Unschedulable"));
+    cluster.await_healthy("kv");
+
+    cluster.step("the same, killed");
+    let kill = |command| {
+        cluster.run(&format!("smrcloud {command} &>/dev/null & echo $! >pid"));
+        is_pending();
+        cluster.run("kill -KILL $(cat pid)");
+    };
+    kill("apply bad.toml");
+    cluster.until("smrcloud apply kv.toml && echo applied", "applied");
+    cluster.await_healthy("kv");
+
+    cluster.step("more replicas, which the supervisor tries too");
+    cluster.run("kubectl cordon node1");
+    kill("apply large.toml --yes");
+    cluster.until("cat $SMRCLOUD_HOME/services/kv/supervisor.log", "is pending");
+    cluster.run("smrcloud apply kv --withdraw");
+    cluster.until("kubectl get pdb -o jsonpath='allowed: {..disruptionsAllowed}'", "allowed: 1");
+}

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::objects::CONTAINER;
+use super::objects::{CONTAINER, TEMPLATE};
 use crate::provider::site::AgentState;
 
 /// The reasons for which a container waits while its start proceeds.
@@ -44,8 +44,9 @@ impl Found {
         found
     }
 
-    /// The state of an agent that does not answer, with the reason.
-    pub(super) fn state(&self) -> (AgentState, String) {
+    /// The state of an agent that does not answer, with the reason. `template` is the digest that its pod
+    /// should have.
+    pub(super) fn state(&self, template: &str) -> (AgentState, String) {
         let (state, reason) = match (&self.claim, &self.set, &self.pod) {
             (Some(claim), ..) if claim["status"]["phase"] == "Lost" => {
                 (AgentState::Lost, "its volume is deleted")
@@ -62,12 +63,21 @@ impl Found {
                         (AgentState::Runs, format!("its pod {name} on the node {node} does not answer"))
                     }
                     Pod::Waits(why) | Pod::Unplaced(why) | Pod::Fails(why) => {
-                        (AgentState::Unknown, format!("its pod {name} {why}"))
+                        let state =
+                            if self.is_stuck(template) { AgentState::Ended } else { AgentState::Unknown };
+                        (state, format!("its pod {name} {why}"))
                     }
                 };
             }
         };
         (state, reason.to_owned())
+    }
+
+    /// Whether a change that was given up has left a pod that does not start.
+    pub(super) fn is_stuck(&self, template: &str) -> bool {
+        self.pod.as_ref().is_some_and(|pod| {
+            pod["metadata"]["annotations"][TEMPLATE] != template && Pod::of(pod) != Pod::Runs
+        })
     }
 
     /// The volume of a pod that has no node.
@@ -88,7 +98,10 @@ impl Pod {
             _ if is_deleted(pod) => Pod::Waits(format!("is being stopped on the node {node}")),
             Some(unscheduled) => {
                 // The rest says that no other pod can be removed for it.
-                let why = cause(unscheduled).split(" preemption:").next().unwrap_or_default().to_owned();
+                let all = cause(unscheduled);
+                let why = [" preemption:", " no new claims"]
+                    .iter()
+                    .fold(&*all, |why, rest| why.split(rest).next().unwrap_or_default());
                 let pending = if why.contains(UNBOUND) { Pod::Waits } else { Pod::Unplaced };
                 pending(format!("is pending: {why}"))
             }
@@ -161,8 +174,10 @@ mod tests {
         let unbound = json!({ "kind": "PersistentVolumeClaim", "status": { "phase": "Lost" } });
         let condition =
             json!({ "type": "PodScheduled", "status": "False", "message": "0/3 nodes. preemption: no" });
-        let pending =
+        let stuck =
             json!({ "kind": "Pod", "metadata": { "name": "p" }, "status": { "conditions": [condition] } });
+        let mut pending = stuck.clone();
+        pending["metadata"]["annotations"][TEMPLATE] = "t".into();
         let runs = container(json!({ "running": {} }));
         for (objects, state, reason) in [
             (vec![&set, &pending], AgentState::Lost, "its claim is deleted"),
@@ -171,10 +186,11 @@ mod tests {
             (vec![&claim], AgentState::Ended, "its StatefulSet is deleted"),
             (vec![&claim, &set], AgentState::Unknown, "its StatefulSet has no pod"),
             (vec![&claim, &set, &pending], AgentState::Unknown, "its pod p is pending: 0/3 nodes."),
+            (vec![&claim, &set, &stuck], AgentState::Ended, "its pod p is pending: 0/3 nodes."),
             (vec![&claim, &set, &runs], AgentState::Runs, "its pod p on the node n does not answer"),
         ] {
             assert_eq!(
-                Found::among(objects.into_iter().cloned().collect()).state(),
+                Found::among(objects.into_iter().cloned().collect()).state("t"),
                 (state, reason.to_owned())
             );
         }

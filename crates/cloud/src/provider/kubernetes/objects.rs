@@ -2,7 +2,7 @@
 //! <https://kubernetes.io/docs/concepts/security/pod-security-standards/>.
 
 use serde_json::{Value, json};
-use smr_crypto::PublicKey;
+use smr_crypto::{Digest, PublicKey};
 use smr_docker::{DATA, PROGRAM, USER};
 use smr_plan::{Cluster, Place, ServiceName};
 
@@ -17,6 +17,9 @@ pub(super) const GROUP_LABEL: &str = "smrcloud.com/group";
 
 /// The [`name`] of a replica, or that of a trial.
 pub(super) const AGENT_LABEL: &str = "smrcloud.com/agent";
+
+/// The annotation of a pod with its [`template_digest`].
+pub(super) const TEMPLATE: &str = "smrcloud.com/template";
 
 pub(super) const CONTAINER: &str = "replica";
 
@@ -51,6 +54,12 @@ pub(super) fn group_labels(service: &ServiceName, first: PublicKey) -> Value {
         SERVICE_LABEL: label(service),
         GROUP_LABEL: group(service, first),
     })
+}
+
+/// Covers all that a place may change in the pod of a replica.
+pub(super) fn template_digest(place: &Place) -> String {
+    let parts = json!([place.image, resources(place), place.cluster().map(|cluster| &cluster.pod)]);
+    format!("{:.16}", Digest::plain(&[parts.to_string().as_bytes()]).to_string())
 }
 
 /// A label ends with a letter or a digit.
@@ -104,7 +113,10 @@ impl Objects<'_> {
             "selector": { "matchLabels": { AGENT_LABEL: name(self.agent) } },
             // Only the planner knows whether the service can spare this replica.
             "updateStrategy": { "type": "OnDelete" },
-            "template": { "metadata": { "labels": self.labels() }, "spec": self.pod() },
+            "template": {
+                "metadata": { "labels": self.labels(), "annotations": { TEMPLATE: template_digest(self.place) } },
+                "spec": self.pod(),
+            },
         });
         json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": self.metadata(), "spec": spec })
     }

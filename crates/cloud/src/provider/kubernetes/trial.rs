@@ -11,7 +11,7 @@ use smr_plan::Place;
 use tokio::time::timeout;
 
 use super::objects::{self, CONTAINER};
-use super::waiting::START_TIMEOUT;
+use super::waiting::{START_TIMEOUT, Waiter};
 use super::{KubectlError, Pods};
 use crate::provider::ProviderError;
 
@@ -47,7 +47,7 @@ pub async fn run_once(
     let _job = Job { pods: &pods, name: &name };
     let created = async { pods.kubectl.create(&[pods.patched(job).await?]).await };
     created.await.map_err(|error| pods.failed(error))?;
-    let pod = pods.await_pod(&name).await?;
+    let pod = pods.await_pod(&name, Waiter::Patient).await?;
     exec(&pods, &pod, verb, time_limit).await.map_err(|error| pods.failed(error))
 }
 

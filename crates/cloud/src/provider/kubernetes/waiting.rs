@@ -15,8 +15,8 @@ pub(super) const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The same for a pod that keeps failing. In this time, a node tries a pull three times.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// The same for a pod without a node, while a supervisor waits. It repairs nothing else meanwhile, and other
-/// commands wait for its lock. An autoscaler has seen the pod by then, and a later attempt finds the new node.
+/// The same for a pod without a node, for a [`Waiter::Hurried`]. An autoscaler has seen the pod by then, and a
+/// later attempt finds the new node.
 const UNPLACED_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A shorter wait is usual, and is not reported.
@@ -29,6 +29,18 @@ type OnWait = Box<dyn Fn(&str) + Send + Sync>;
 tokio::task_local! {
     static ON_WAIT: OnWait;
     static SUPERVISING: ();
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Waiter {
+    Patient,
+    /// A replica has stopped for this pod. A supervisor is always hurried: it repairs nothing else meanwhile,
+    /// and other commands wait for its lock.
+    Hurried,
+}
+
+pub(in crate::provider) fn is_supervising() -> bool {
+    SUPERVISING.try_with(|()| ()).is_ok()
 }
 
 /// Does the `work` of a supervisor, which repeats what fails.
@@ -46,7 +58,7 @@ pub async fn reporting_waits<T>(
 
 impl Pods {
     /// Waits until the pod of the StatefulSet or Job `owner` runs. Returns its name.
-    pub(super) async fn await_pod(&self, owner: &str) -> Result<String, ProviderError> {
+    pub(super) async fn await_pod(&self, owner: &str, waiter: Waiter) -> Result<String, ProviderError> {
         let (began, mut reported) = (Instant::now(), String::new());
         let mut hopeful = began;
         loop {
@@ -55,14 +67,16 @@ impl Pods {
                 looked.unwrap_or_else(|error| (owner.to_owned(), Pod::Fails(format!("is unknown: {error}"))));
             let (why, timeout) = match pod {
                 Pod::Runs => return Ok(name),
-                Pod::Unplaced(why) if SUPERVISING.try_with(|()| ()).is_ok() => (why, UNPLACED_TIMEOUT),
+                Pod::Unplaced(why) if waiter == Waiter::Hurried || is_supervising() => {
+                    (why, UNPLACED_TIMEOUT)
+                }
                 Pod::Fails(why) => (why, FAILURE_TIMEOUT),
                 Pod::Waits(why) | Pod::Unplaced(why) => {
                     hopeful = Instant::now();
                     (why, START_TIMEOUT)
                 }
             };
-            let why = format!("the pod {name} {}", one_line(&why));
+            let why = format!("the pod {name} {}{}", one_line(&why), self.needs(&why));
             if began.elapsed() > START_TIMEOUT || hopeful.elapsed() > timeout {
                 return Err(ProviderError::Site { place: self.place.name.clone(), why });
             }
@@ -73,6 +87,15 @@ impl Pods {
                 reported = why;
             }
             sleep((began.elapsed() / 8).clamp(POLL, POLL_MAX)).await;
+        }
+    }
+
+    /// The scheduler names neither the class nor the zone that it lacks.
+    fn needs(&self, why: &str) -> String {
+        match (&self.cluster.storage_class, &self.cluster.zone_label) {
+            (Some(class), _) if why.contains("unbound") => format!(" (its storage class is {class})"),
+            (_, Some(zone)) if why.contains("node affinity") => format!(" (its zone is {zone})"),
+            _ => String::new(),
         }
     }
 

@@ -12,6 +12,8 @@ fn extended_an_offer_runs_built_in_applications_in_pods_and_refuses_commands() {
     let places: String = (1..=3).map(|node| cluster.place(node, &cluster.image, 30_000) + TOGETHER).collect();
     project.write("places.toml", &places);
     let (scene, _server) = Scene::start(project, "--places places.toml");
+    // No signal reaches the server in the cluster's namespaces, so the cluster has to end first.
+    let cluster = cluster;
     scene.customer("ann", "");
     scene.kv("ann", "kv", "survives = ['zone']");
     assert_eq!(scene.run("ann", "call kv put a 1"), "ok");

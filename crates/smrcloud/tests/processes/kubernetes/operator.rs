@@ -78,8 +78,14 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
     cluster.until(&condition("Applied"), "`cores` cannot be");
     assert!(cluster.run(&condition("Available")).contains("True"));
 
+    change(&cluster, "{cores: null, wish: {survives: [intruder]}}");
+    cluster.until(&condition("Applied"), "add nodes first");
+    change(&cluster, "{memory: 512Gi, wish: {survives: [zone]}}");
+    cluster.until(&condition("Applied"), "replica 0 does not start");
+    assert!(cluster.run(&condition("Applied")).contains("Insufficient memory"));
+
     cluster.step("resize in place");
-    change(&cluster, "{cores: 0.25-1}");
+    change(&cluster, "{memory: null, cores: 0.25-1}");
     cluster.await_ready("kv");
     let starts = cluster.pods("kv", STARTS);
     let limits = "kubectl get pods -l smrcloud.com/service=kv -o jsonpath={..containerStatuses[0].resources.limits.cpu}";
@@ -145,7 +151,10 @@ fn extended_a_single_replica_gets_another_pod_and_is_deleted_while_it_is_pending
     cluster.run(&format!("{}; smrcloud call kv.json put a 1", fetch("kv")));
     change(&cluster, "{memory: 1Gi}");
     cluster.await_ready("kv");
-    assert_eq!(cluster.pods("kv", "{.spec.containers[0].resources.limits.memory}"), "1Gi");
+    assert_eq!(
+        cluster.pods("kv", "{.spec.containers[0].resources.limits.memory}"),
+        (1_u32 << 30).to_string()
+    );
 
     cluster.run("kubectl cordon node1; kubectl delete pods -l smrcloud.com/service=kv");
     cluster.until("kubectl get smr/kv -o jsonpath={.status}", "is pending");
