@@ -1,5 +1,6 @@
 //! Brings a service to its spec, or stops it. Each attempt can be repeated from its beginning.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -7,13 +8,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use smr_cloud::apply::{apply, change_plan};
+use smr_cloud::provider::Remains;
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
 use smr_cloud::{
     DeployError, DeployOptions, HandedOver, Home, Losses, Places, Progress, Provider, Record, RecordStore,
     ServiceDir, remove, remove_unfinished,
 };
 use smr_node::program::digest;
-use smr_plan::{Atomicity, Blueprint, Place};
+use smr_plan::{Atomicity, Blueprint, Durability, Place};
 use tokio::sync::watch;
 
 use crate::api::Api;
@@ -61,14 +63,14 @@ impl Service {
         DeployOptions { keeps_program: true, may_run: true, is_supervised: true, ..options }
     }
 
-    /// Stops the service of a deleted resource. Without its record, its pods and claims stay as they are.
-    pub(crate) async fn stop(&self, resource: &Resource) -> Result<(), String> {
+    /// Stops the service, also if its pods are pending. Without its record, its pods and claims stay.
+    pub(crate) async fn stop(&self, remains: Remains) -> Result<(), String> {
         if !self.dir.path().exists() {
             return Ok(());
         }
-        let erases = resource.erases_on_delete();
-        let losses = if erases { Losses::Allowed } else { Losses::Refused };
-        let removed = remove(&self.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, losses);
+        let erases = remains == Remains::Nothing;
+        let removed =
+            remove(&self.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, Losses::Allowed);
         for left in Box::pin(removed).await.map_err(words)?.left {
             tracing::warn!(what = left.what, "this stays in the cluster");
         }
@@ -84,17 +86,17 @@ impl Attempt<'_> {
     async fn try_run(&self) -> Result<Stage, String> {
         let Service { dir, provider, api, home } = self.service;
         let spec = self.resource.spec()?;
-        let zones = match BTreeSet::from_iter(spec.zones.iter().cloned()) {
-            stated if stated.is_empty() => api.zones().await.map_err(words)?,
-            stated => stated,
-        };
-        let text = description::text(dir.name(), &spec, &api.0, &zones)?;
+        let nodes = api.nodes().await.map_err(words)?;
+        let text = description::text(dir.name(), &spec, &api.0, &description::zones(&spec, &nodes))?;
         remove_unfinished(dir, provider, STOP_TIMEOUT).await.map_err(words)?;
         let record = self.service.record()?;
         // A mistake shows before any pod starts. Only its pod knows whether the program is atomic.
         let hoped = description::plan(&text, record.as_ref(), Atomicity::Atomic)?;
         match &record {
-            Some(record) => drop(change_plan(record, &hoped).map_err(words)?),
+            Some(record) => {
+                change_plan(record, &hoped).map_err(words)?;
+                description::check_room(&record.blueprint, &hoped, &nodes)?;
+            }
             None if self.is_known(&hoped.places[0]).await? => return Ok(Stage::KeyLost(KEY_LOST.to_owned())),
             None => {}
         }
@@ -108,10 +110,14 @@ impl Attempt<'_> {
         };
         let atomicity = if handed.is_atomic { Atomicity::Atomic } else { Atomicity::NotAtomic };
         let blueprint = description::plan(&text, record.as_ref(), atomicity)?;
-        let image = |record: &Record| record.blueprint.place_of(0)?.image.clone();
         // A release restarts all replicas at once, and must not wait for new pods then.
-        if record.is_some_and(|record| !record.stopped && image(&record).as_ref() != Some(&spec.image)) {
-            self.apply(&spec, &blueprint, &self.service.options()).await?;
+        match record.filter(|record| !record.stopped && !record.has_agents_of(&blueprint)) {
+            // No replica can be spared.
+            Some(Record { blueprint: Blueprint { faults: 0, durability: Durability::Disk, .. }, .. }) => {
+                self.service.stop(Remains::Data).await?;
+            }
+            Some(_) => drop(self.apply(&spec, &blueprint, &self.service.options()).await?),
+            None => {}
         }
         let options = DeployOptions { packs: vec![program], keeps_program: false, ..self.service.options() };
         let warnings =
@@ -134,12 +140,18 @@ impl Attempt<'_> {
         options: &DeployOptions,
     ) -> Result<Vec<String>, String> {
         let Service { home, provider, .. } = self.service;
-        let on_progress = |progress: Progress| (self.on_progress)(&progress.words());
+        let not_started = RefCell::new(None);
+        let on_progress = |progress: Progress| {
+            (self.on_progress)(&progress.words());
+            if let Progress::NotStarted { replica, why } = progress {
+                not_started.replace(Some(format!("replica {replica} does not start: {why}")));
+            }
+        };
         let applying =
             apply(home, blueprint, options, provider, spec.may_survive_less, on_progress, self.superseded());
         match Box::pin(applying).await {
             Ok(deployed) if deployed.shortfalls().is_empty() => Ok(deployed.warnings()),
-            Ok(deployed) => Err(deployed.shortfalls().join("\n")),
+            Ok(deployed) => Err(not_started.take().unwrap_or_else(|| deployed.shortfalls().join("\n"))),
             Err(DeployError::Weaker { why, .. }) => Err(format!(
                 "the service would survive less: {why}. `may_survive_less: true` in the spec allows that"
             )),

@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 use smr_cloud::Record;
 use smr_cloud::provider::kubernetes::Kubectl;
 use smr_plan::planner::PLACES_MAX;
-use smr_plan::{Application, Atomicity, Blueprint, Description, Existing, Facts, Problems, ServiceName};
+use smr_plan::{
+    Application, Atomicity, Blueprint, Cluster, Description, Existing, Facts, Problems, ServiceName,
+};
 
 use crate::resource::Spec;
 
@@ -16,11 +18,62 @@ const SECTIONS: [&str; 6] = ["application", "wish", "protocol", "scheduler", "ac
 /// The keys of a spec that each place gets.
 const PLACE_KEYS: [&str; 5] = ["cores", "memory", "storage_class", "storage", "pod"];
 
+/// The keys of a pod's spec that a resource may patch. Others could mount a volume with keys, or take the
+/// operator's service account.
+const POD_KEYS: [&str; 6] = [
+    "affinity",
+    "imagePullSecrets",
+    "nodeSelector",
+    "priorityClassName",
+    "tolerations",
+    "topologySpreadConstraints",
+];
+
 /// The most replicas of any service.
 const REPLICAS_MAX: usize = 16;
 
 /// Leaves room for a number in the name of a place.
 const ZONE_CHARS_MAX: usize = 36;
+
+pub(crate) struct Node {
+    pub(crate) zone: Option<String>,
+    pub(crate) is_worker: bool,
+}
+
+/// The zones of a spec, or else those that have a worker node.
+pub(crate) fn zones(spec: &Spec, nodes: &[Node]) -> BTreeSet<String> {
+    if spec.zones.is_empty() {
+        nodes.iter().filter(|node| node.is_worker).filter_map(|node| node.zone.clone()).collect()
+    } else {
+        spec.zones.iter().cloned().collect()
+    }
+}
+
+/// Refuses a change that gives a zone more replicas than it has nodes. It would remove replicas whose
+/// successors cannot start.
+pub(crate) fn check_room(before: &Blueprint, after: &Blueprint, nodes: &[Node]) -> Result<(), String> {
+    let clusters = |blueprint: &Blueprint| {
+        Vec::from_iter(
+            (0..blueprint.replicas.into()).filter_map(|it| blueprint.place_of(it)?.cluster().cloned()),
+        )
+    };
+    let (before, after) = (clusters(before), clusters(after));
+    let is_apart =
+        |cluster: &&Cluster| cluster.pod.as_ref().is_none_or(|pod| pod["spec"]["affinity"].is_null());
+    for zone in after.iter().filter(is_apart).map(|cluster| &cluster.zone_label) {
+        let count =
+            |clusters: &[Cluster]| clusters.iter().filter(|cluster| cluster.zone_label == *zone).count();
+        let room = nodes.iter().filter(|node| zone.is_none() || node.zone == *zone).count();
+        if count(&after) > room.max(count(&before)) {
+            let area = zone.as_ref().map_or("the cluster".to_owned(), |zone| format!("the zone {zone}"));
+            return Err(format!(
+                "each replica needs a node, and {area} has {room} for {}: add nodes first",
+                count(&after)
+            ));
+        }
+    }
+    Ok(())
+}
 
 /// The description of a resource. Replicas keep to different nodes, so each place takes one, and stands for
 /// a node of its zone. Without `zones`, all nodes count as one zone.
@@ -30,6 +83,7 @@ pub(crate) fn text(
     kubectl: &Kubectl,
     zones: &BTreeSet<String>,
 ) -> Result<String, String> {
+    spec.described.get("pod").map_or(Ok(()), check_pod)?;
     let stated = |keys: &[&str]| -> Map<String, Value> {
         keys.iter().filter_map(|key| Some(((*key).to_owned(), spec.described.get(*key)?.clone()))).collect()
     };
@@ -61,6 +115,25 @@ pub(crate) fn text(
     );
     toml::to_string(&description)
         .map_err(|error| format!("the spec has a value that no description can have, such as null: {error}"))
+}
+
+fn check_pod(pod: &Value) -> Result<(), String> {
+    let keys =
+        |value: &Value| Vec::from_iter(value.as_object().into_iter().flatten().map(|(key, _)| key.clone()));
+    let (metadata, spec) = (&pod["metadata"], &pod["spec"]);
+    let of_spec = keys(spec).into_iter().filter(|key| !POD_KEYS.contains(&&**key));
+    let of_metadata = keys(metadata).into_iter().filter(|key| key != "labels" && key != "annotations");
+    // These select the pods of other services, or replace all labels.
+    let labels = keys(&metadata["labels"])
+        .into_iter()
+        .filter(|key| key.starts_with("smrcloud.com/") || key.starts_with('$'));
+    match of_spec.chain(of_metadata).chain(labels).next() {
+        Some(key) => Err(format!(
+            "`pod` may not set `{key}`, but only labels of your own, annotations, {}",
+            POD_KEYS.join(", ")
+        )),
+        None => Ok(()),
+    }
 }
 
 pub(crate) fn plan(text: &str, record: Option<&Record>, program: Atomicity) -> Result<Blueprint, String> {
@@ -121,6 +194,21 @@ mod tests {
     }
 
     #[test]
+    fn a_service_grows_only_onto_nodes_that_exist() {
+        let plan = |hazard| {
+            planned(&[], json!({ "application": { "builtin": "kv" }, "wish": { "survives": [hazard] } }))
+                .unwrap()
+        };
+        let (three, four) = (plan("machine"), plan("intruder"));
+        let nodes = |count| Vec::from_iter((0..count).map(|_| Node { zone: None, is_worker: true }));
+        assert!(check_room(&three, &four, &nodes(3)).unwrap_err().contains("has 3 for 4"));
+        assert_eq!(
+            [check_room(&three, &four, &nodes(4)), check_room(&three, &three, &nodes(2))],
+            [Ok(()), Ok(())]
+        );
+    }
+
+    #[test]
     fn a_spec_names_nothing_that_would_run_beside_the_keys() {
         let spec = json!({
             "application": { "builtin": "kv" },
@@ -138,6 +226,23 @@ mod tests {
             assert!(
                 planned(&[], json!({ "application": application })).unwrap_err().contains("one `command`")
             );
+        }
+    }
+
+    #[test]
+    fn a_patch_for_pods_reaches_no_volume_account_or_other_service() {
+        let patched = |pod| planned(&[], json!({ "application": { "builtin": "kv" }, "pod": pod })).map(drop);
+        assert_eq!(
+            patched(json!({ "metadata": { "labels": { "a": "b" } }, "spec": { "tolerations": [] } })),
+            Ok(())
+        );
+        for pod in [
+            json!({ "spec": { "serviceAccountName": "smrcloud-operator" } }),
+            json!({ "spec": { "volumes": [] } }),
+            json!({ "spec": { "$patch": "replace" } }),
+            json!({ "metadata": { "labels": { "smrcloud.com/agent": "other" } } }),
+        ] {
+            assert!(patched(pod).unwrap_err().starts_with("`pod` may not set"));
         }
     }
 
