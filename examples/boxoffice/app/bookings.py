@@ -16,14 +16,23 @@ class Booking(Hold):
     name: str
 
 
+class Confirmation(Hold):
+    name: str
+    email: str
+
+
 bookings = office.table("bookings", Booking)
+confirmations = office.stream("confirmations", Confirmation, readable=True, until_acknowledged=True)
 
 
 @office.command
-def book(ctx: Context, hold: Number, name: Text) -> Booking:
+def book(ctx: Context, hold: Number, name: Text, email: Text | None = None) -> Booking:
     """Books the seats of a hold."""
-    booked = Booking(**end_hold(ctx, hold).model_dump(), name=name)
+    held = end_hold(ctx, hold)
+    booked = Booking(**held.model_dump(), name=name)
     bookings.put(ctx, str(hold), booked)
+    if email is not None:
+        confirmations.append(ctx, Confirmation(**held.model_dump(), name=name, email=email))
     return booked
 
 

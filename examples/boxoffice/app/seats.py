@@ -18,10 +18,17 @@ class Hold(BaseModel):
     seats: list[int]
 
 
+class Change(BaseModel):
+    show: str
+    seats: list[int]
+    are_free: bool
+
+
 sizes = office.table("sizes", int)
 taken = office.table("taken", int)  # "SHOW/SEAT": the number of the hold
 holds = office.table("holds", Hold)
 numbers = office.counter("numbers")
+changes = office.stream("changes", Change, readable=True)
 
 
 @office.command
@@ -50,6 +57,7 @@ def hold(ctx: Context, show: Show, seats: Annotated[list[Seat], Field(min_length
         taken.put(ctx, f"{show}/{seat}", held.number)
     holds.put(ctx, str(held.number), held)
     ctx.set_timer(f"hold/{held.number}", timedelta(minutes=10), "expire", held.number)
+    changes.append(ctx, Change(show=show, seats=seats, are_free=False))
     return held
 
 
@@ -58,6 +66,7 @@ def expire(ctx: Context, number: int) -> None:
     held = end_hold(ctx, number)
     for seat in held.seats:
         taken.delete(ctx, f"{held.show}/{seat}")
+    changes.append(ctx, Change(show=held.show, seats=held.seats, are_free=True))
 
 
 def end_hold(ctx: Context, number: int) -> Hold:

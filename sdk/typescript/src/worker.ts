@@ -161,7 +161,7 @@ export interface ConsumeOptions<Value> {
   attempts?: number;
   /** Stops the worker. A running handler finishes first. */
   signal?: AbortSignal;
-  /** Gets each failure that the worker outlasts, with the event if it is the handler's. The default prints. */
+  /** Gets each passing failure, with the event if it is the handler's. The default prints it. */
   onError?: (error: unknown, event?: StreamEvent) => void;
 }
 

@@ -21,6 +21,11 @@ class Booking(Hold):
     customer: Customer
 
 
+class Confirmation(Hold):
+    name: str
+    email: str
+
+
 class FirstBooking(Hold):
     name: str
 
@@ -34,14 +39,18 @@ def remove_customer(ctx: Context, key: str, new: Booking) -> FirstBooking:
 
 
 bookings = office.table("bookings", Booking)
+confirmations = office.stream("confirmations", Confirmation, readable=True, until_acknowledged=True)
 office.convert("customers", "bookings", add_customer, reverse=remove_customer)
 
 
 @office.command
 def book(ctx: Context, hold: Number, name: Text, email: Text | None = None) -> Booking:
     """Books the seats of a hold."""
-    booked = Booking(**end_hold(ctx, hold).model_dump(), customer=Customer(name=name, email=email))
+    held = end_hold(ctx, hold)
+    booked = Booking(**held.model_dump(), customer=Customer(name=name, email=email))
     bookings.put(ctx, str(hold), booked)
+    if email is not None:
+        confirmations.append(ctx, Confirmation(**held.model_dump(), name=name, email=email))
     return booked
 
 
