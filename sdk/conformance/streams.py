@@ -339,6 +339,7 @@ def a_lasting_failure_ends_a_worker(gateway: Gateway, follower: Follower) -> Non
     follower.send(f"consume {gateway.url} 0")
     follower.prints("failed no_stream")
     follower.send(f"consume {gateway.url} 0")
+    gateway.open(0).finish(end("diverged", 0))
     gateway.open(0).finish(end("trimmed", 0))
     follower.prints("failed trimmed")
     expect("the number of worker names", len({claim["worker"] for claim in gateway.requests["claim"]}), 2)

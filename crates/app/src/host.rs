@@ -42,7 +42,7 @@ pub use kept::{HostState, Waiting, without_waiting};
 pub use meter::{Failed, Measured, Meter};
 pub use migrations::MigrationProgress;
 use migrations::{Migrated, Restoring};
-use pending::{Allowed, PendingCommand};
+use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
 pub use times::Deadlines;
@@ -478,7 +478,7 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
     let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
     if let Some(request) = stream::Request::of(command).filter(|_| context.has_rules_of_0_3_0()) {
-        if *allowed == Allowed::Reading && !request.verb.only_reads() {
+        if !allowed.includes_verb(&request.verb) {
             return Err(CommandFault::ReadsOnly);
         }
         return Ok(match atomic.zip(application.state()) {

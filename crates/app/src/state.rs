@@ -137,7 +137,7 @@ pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use stored::entry_name;
 pub(crate) use stored::{Stored, shown};
 pub(crate) use stream::{Room, event_key};
-pub use stream::{STREAMS_NEED_ATOMIC, Stream, StreamOptions, stream_entry};
+pub use stream::{STREAMS_NEED_ATOMIC, Stream, StreamOptions, is_event_key, stream_entry};
 pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
 pub use table::Table;
 pub use timer_pages::{TIMER_COMMAND_BYTES_MAX, Timer};

@@ -43,7 +43,9 @@ impl StreamEvent {
     /// streams, also after a restore.
     #[must_use]
     pub fn key(&self, stream: &str) -> String {
-        format!("{:.32}", Digest::of_value("SMRCLOUD-EVENT-KEY-V1", &(stream, self.cursor)).to_string())
+        // The correction of an earlier event changes the digest.
+        let event = (stream, self.cursor.number, self.record.slot, self.record.time);
+        format!("{:.32}", Digest::of_value("SMRCLOUD-EVENT-KEY-V1", &event).to_string())
     }
 }
 
@@ -52,8 +54,8 @@ impl StreamEvent {
 pub struct Follower {
     stream: String,
     start: Start,
-    /// The slot of the event at the cursor, and that of the last read.
-    slots: Option<(Slot, Slot)>,
+    /// The slot of the last read.
+    read_in: Option<Slot>,
     /// Pushed events that do not follow the cursor yet.
     early: BTreeMap<u64, Appended>,
     early_bytes: usize,
@@ -70,7 +72,7 @@ impl Follower {
     #[must_use]
     pub fn new(stream: &str, start: Start) -> Follower {
         let (stream, early, due) = (stream.to_owned(), BTreeMap::new(), Some(Timestamp(0)));
-        Follower { stream, start, slots: None, early, early_bytes: 0, last: 0, due, usual: Timestamp(0) }
+        Follower { stream, start, read_in: None, early, early_bytes: 0, last: 0, due, usual: Timestamp(0) }
     }
 
     /// The time of the next read. `None` while one is in progress.
@@ -93,7 +95,7 @@ impl Follower {
 
     /// Takes the answer to the read, which `slot` has decided.
     pub fn on_page(&mut self, now: Timestamp, slot: Slot, page: Page) -> Vec<StreamEvent> {
-        (self.start, self.slots) = (Start::After(page.after), Some((page.previous, slot)));
+        (self.start, self.read_in) = (Start::After(page.after), Some(slot));
         let mut events = Vec::from_iter(page.records.into_iter().map(|record| self.advance(record)));
         self.early.retain(|_, event| event.record.slot >= slot);
         self.last = self.early.keys().copied().fold(page.last, u64::max);
@@ -115,7 +117,7 @@ impl Follower {
             return Vec::new();
         }
         self.last = self.last.max(push.last);
-        let oldest = self.slots.map_or(Slot(0), |(_, read)| read);
+        let oldest = self.read_in.unwrap_or_default();
         for event in push.events.iter().filter(|event| event.record.slot >= oldest) {
             if self.early_bytes < EARLY_BYTES_MAX {
                 self.early_bytes += smr_wire::encoded_len(event);
@@ -123,16 +125,15 @@ impl Follower {
             }
         }
         // The page of a read in progress begins at the cursor.
-        if self.due.is_none() || self.slots.is_none() { Vec::new() } else { self.catch_up(now) }
+        if self.due.is_none() || self.read_in.is_none() { Vec::new() } else { self.catch_up(now) }
     }
 
     /// Returns the early events that follow the cursor, and plans a read if others are missing.
     fn catch_up(&mut self, now: Timestamp) -> Vec<StreamEvent> {
         let mut events = Vec::new();
         self.early = self.early.split_off(&(self.cursor().number + 1));
-        while let Some((previous, _)) = self.slots
-            && let Some(event) = self.early.remove(&(self.cursor().number + 1))
-            && event.previous == previous
+        while let Some(event) = self.early.remove(&(self.cursor().number + 1))
+            && event.previous == self.cursor().slot
         {
             events.push(self.advance(event.record));
         }
@@ -144,7 +145,7 @@ impl Follower {
 
     fn advance(&mut self, record: Record) -> StreamEvent {
         let cursor = self.cursor().then(&record);
-        (self.start, self.slots) = (Start::After(cursor), self.slots.map(|(_, read)| (record.slot, read)));
+        self.start = Start::After(cursor);
         StreamEvent { cursor, record }
     }
 }
@@ -167,7 +168,7 @@ mod tests {
 
     /// A read in `slot` finds the event 1, which is of slot 11.
     fn page(follower: &mut Follower, slot: u64) -> Vec<u64> {
-        let page = Page { after: Cursor::default(), previous: Slot(0), records: vec![record(11)], last: 1 };
+        let page = Page { after: Cursor::default(), records: vec![record(11)], last: 1 };
         numbers(follower.on_page(NOW, Slot(slot), page))
     }
 

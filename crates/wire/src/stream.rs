@@ -41,11 +41,13 @@ pub const SUBSCRIBED_MS: u64 = 12_000;
 /// Begins each request and each answer. Commands with its first ten bytes belong to the host.
 const MARK: &[u8] = b"\xffsmrcloud\xff/stream ";
 
-/// A position in a stream: after the event with this number and this digest. Its text is `NUMBER-DIGEST`.
+/// A position in a stream: after an event. Its text is `NUMBER-SLOT-DIGEST`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Cursor {
     /// Events count from 1. The cursor 0 lies before the first one.
     pub number: u64,
+    /// That of the event. A restored service uses numbers again, but no slots.
+    pub slot: Slot,
     /// Covers all events up to this one.
     pub digest: Digest,
 }
@@ -55,13 +57,13 @@ impl Cursor {
     #[must_use]
     pub fn then(self, record: &Record) -> Cursor {
         let digest = Digest::of_value("SMRCLOUD-EVENT-V1", &(self.digest, record));
-        Cursor { number: self.number.saturating_add(1), digest }
+        Cursor { number: self.number.saturating_add(1), slot: record.slot, digest }
     }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.number, self.digest)
+        write!(f, "{}-{}-{}", self.number, self.slot.0, self.digest)
     }
 }
 
@@ -69,11 +71,16 @@ impl FromStr for Cursor {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Cursor, &'static str> {
-        let parts = text.trim().split_once('-');
-        let cursor = parts.and_then(|(number, digest)| {
-            Some(Cursor { number: number.parse().ok()?, digest: digest.parse().ok()? })
-        });
-        cursor.ok_or("a cursor is a number, `-` and 64 hexadecimal digits, as an event has it")
+        let parse = || {
+            let (number, rest) = text.trim().split_once('-')?;
+            let (slot, digest) = rest.split_once('-')?;
+            Some(Cursor {
+                number: number.parse().ok()?,
+                slot: Slot(slot.parse().ok()?),
+                digest: digest.parse().ok()?,
+            })
+        };
+        parse().ok_or("a cursor is two numbers and 64 hexadecimal digits, joined by `-`, as an event has it")
     }
 }
 
@@ -119,8 +126,6 @@ pub struct Record {
 pub struct Page {
     /// The position before the first of them.
     pub after: Cursor,
-    /// The slot of the event at that position.
-    pub previous: Slot,
     /// As many as fit into a reply.
     pub records: Vec<Record>,
     /// The number of the stream's last event.
@@ -166,7 +171,7 @@ impl Push {
 pub struct Appended {
     /// Its number.
     pub number: u64,
-    /// The slot of the event before it. A restored service uses numbers again, but no slots.
+    /// The slot of the event before it.
     pub previous: Slot,
     /// The event.
     pub record: Record,
@@ -221,6 +226,12 @@ impl Verb {
     #[must_use]
     pub fn only_reads(&self) -> bool {
         matches!(self, Verb::Read(_) | Verb::Consumers | Verb::Consumer(_, ConsumerVerb::Aside { .. }))
+    }
+
+    /// Whether it adds an event to the state.
+    #[must_use]
+    pub fn sets_aside(&self) -> bool {
+        matches!(self, Verb::Consumer(_, ConsumerVerb::Acknowledge { aside: Some(_), .. }))
     }
 }
 
@@ -283,6 +294,12 @@ impl Answer {
     #[must_use]
     pub fn reply(&self) -> Vec<u8> {
         [MARK, &crate::encode(self)].concat()
+    }
+
+    /// Whether `reply` is a page of events.
+    #[must_use]
+    pub fn is_page(reply: &[u8]) -> bool {
+        reply.starts_with(MARK) && matches!(Answer::of(reply), Answer::Page(_))
     }
 
     /// A host without streams has given any other reply.

@@ -63,7 +63,8 @@ func (c *Client) Consume(ctx context.Context, consumer Consumer, handle Handler)
 		switch failure, _ := errors.AsType[*Error](err); {
 		case ctx.Err() != nil:
 			return nil
-		case failure != nil && failure.Code.isLasting():
+		// After a restore or a correction, the cursor of the consumer still holds.
+		case failure != nil && failure.Code.isLasting() && failure.Code != Diverged:
 			return failure
 		case !errors.Is(err, held):
 			w.Logger.Warn("the worker claims its lease again", "error", err)

@@ -56,7 +56,8 @@ export class Worker<Value> {
           hasHeld = true;
           await this.#work(lease);
         } catch (error) {
-          if (!(error instanceof StreamError) || error.isLasting) throw error;
+          // After a restore or a correction, the cursor of the consumer still holds.
+          if (!(error instanceof StreamError) || (error.isLasting && error.code !== "diverged")) throw error;
           if (error.code !== "held") this.#onError(error);
           await pause(SERVICE_PAUSE_MS, this.#stop);
         }

@@ -46,6 +46,14 @@ impl Allowed {
             Allowed::Reading => declared::only_reads(application, ctx, command),
         }
     }
+
+    pub(super) fn includes_verb(self, verb: &smr_wire::stream::Verb) -> bool {
+        match self {
+            Allowed::All => true,
+            Allowed::ReadingOrFreeing => !verb.sets_aside(),
+            Allowed::Reading => verb.only_reads(),
+        }
+    }
 }
 
 impl PendingCommand {

@@ -38,12 +38,15 @@ impl State {
     ) {
         let Some(stripes) = self.tables.get(table) else { return };
         let stripes: &Stripes = stripes;
-        let stream = self.streams.get(table);
-        if let Some(stream) = stream {
-            stream.with(|log| log.correct(key, agreed.as_ref().and_then(Option::as_deref)));
+        let mut own = Some(own);
+        // A faulty replica may name any event in its report, so only those of the command are corrected.
+        if let Some(stream) = self.streams.get(table)
+            && let Some(own) = own.take().and_then(|own| own()).flatten()
+        {
+            stream.with(|log| log.correct(key, &own, agreed.as_ref().and_then(Option::as_deref)));
         }
         let correct = |tree: &mut Tree| {
-            if stream.is_none() && own().is_some_and(|own| own.as_deref() == tree.get(key)) {
+            if own.and_then(|own| own()).is_some_and(|own| own.as_deref() == tree.get(key)) {
                 tree.store(key, agreed.as_ref().map_or(Some(DIFFERS), Option::as_deref));
             }
             let mut rebuilt = Tree::default();

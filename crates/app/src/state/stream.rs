@@ -20,8 +20,8 @@ use smr_wire::stream::{Answer, ConsumerStatus, EVENT_BYTES_MAX, NAME_BYTES_MAX, 
 
 use super::State;
 use super::stripes::Stripes;
-pub use log::stream_entry;
 pub(crate) use log::{Log, Room, event_key};
+pub use log::{is_event_key, stream_entry};
 
 /// The reason why an application that is not atomic has no streams.
 pub const STREAMS_NEED_ATOMIC: &str = "only an atomic application may have streams: an event leaves with the \
@@ -149,7 +149,11 @@ impl State {
     /// All consumers of all streams. It takes no turn, so it depends on timing while commands run.
     #[must_use]
     pub fn consumers(&self) -> Vec<ConsumerStatus> {
-        self.streams.values().flat_map(|stream| stream.with(|log| log.statuses(stream.name()))).collect()
+        let of = |stream: &Arc<Shared>| {
+            let _outside = stream.table.at(0).outside();
+            stream.with(|log| log.statuses(stream.name()))
+        };
+        self.streams.values().flat_map(of).collect()
     }
 
     pub(crate) fn has_streams(&self) -> bool {

@@ -40,12 +40,19 @@ pub(super) struct Stripe {
     pub(super) changed: Condvar,
     /// Bytes of the pages of the tree.
     gauge: Arc<AtomicU64>,
+    outside: std::sync::Mutex<()>,
 }
 
 impl Stripe {
     /// Looks at the entries, while no command runs.
     pub(super) fn at_rest<R>(&self, look: impl FnOnce(&Tree) -> R) -> R {
+        let _outside = self.outside();
         self.tree.at_rest(|tree| look(tree)).expect(AT_REST)
+    }
+
+    /// Excludes other threads that use the tree outside of commands, such as for a checkpoint and a status.
+    pub(super) fn outside(&self) -> std::sync::MutexGuard<'_, ()> {
+        self.outside.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 
@@ -54,7 +61,12 @@ impl Stripes {
         assert!((1..=STRIPES_MAX).contains(&count), "table {name} has {count} stripes; 1..={STRIPES_MAX}");
         let stripe = |_| {
             let gauge = Arc::default();
-            Stripe { tree: Mutex::new(Tree::with_gauge(Arc::clone(&gauge))), changed: Condvar::new(), gauge }
+            Stripe {
+                tree: Mutex::new(Tree::with_gauge(Arc::clone(&gauge))),
+                changed: Condvar::new(),
+                gauge,
+                outside: std::sync::Mutex::default(),
+            }
         };
         Stripes {
             name: Arc::from(name),
@@ -192,6 +204,7 @@ impl Stripes {
     /// Replaces the trees of all stripes, while no command runs.
     pub(super) fn replace(&self, trees: Vec<Tree>) {
         for (stripe, new) in self.stripes.iter().zip(trees) {
+            let _outside = stripe.outside();
             stripe.tree.at_rest(|tree| tree.assign(new)).expect(AT_REST);
         }
     }

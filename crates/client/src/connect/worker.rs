@@ -67,7 +67,11 @@ impl Worker {
             tokio::select! {
                 biased;
                 _ = renewal.join_next() => self.held = None,
-                next = events.next() => return next.inspect_err(|_| self.held = None),
+                next = events.next() => match next {
+                    // After a restore or a correction, the cursor of the consumer still holds.
+                    Err(StreamFailure::Refused(StreamError::Diverged)) => self.held = None,
+                    next => return next.inspect_err(|_| self.held = None),
+                },
             }
         }
     }

@@ -5,15 +5,19 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use smr_client::{StreamEvent, StreamFailure};
-use smr_wire::stream::{Answer, Cursor, Start, StreamError, Verb};
+use smr_wire::stream::{Answer, Cursor, Record, Start, StreamError, Verb};
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 
 use super::feed::{Feed, Ring, Shown};
 use crate::error::{Code, Error};
-use crate::gateway::Gateway;
+use crate::gateway::{DEADLINE_MAX, Gateway};
 
 /// Events are written together up to this size, so a caller that does not read takes little of the budget.
 const BATCH_BYTES: usize = 16 << 10;
+
+/// The server drops a connection soon after this time without a request.
+const LIFE_MAX: std::time::Duration = DEADLINE_MAX;
 
 pub(super) struct Reader {
     gateway: Arc<Gateway>,
@@ -23,7 +27,8 @@ pub(super) struct Reader {
     /// After the last event that it has returned.
     cursor: Cursor,
     /// The rest of its last page.
-    page: VecDeque<Arc<Shown>>,
+    page: VecDeque<Record>,
+    ends: Instant,
     is_live: bool,
 }
 
@@ -51,7 +56,16 @@ impl Reader {
             }
         };
         let (stream, cursor, page) = (stream.to_owned(), known.unwrap_or_default(), VecDeque::new());
-        let mut reader = Reader { gateway, stream, ring, _feed: feed, cursor, page, is_live: false };
+        let mut reader = Reader {
+            gateway,
+            stream,
+            ring,
+            _feed: feed,
+            cursor,
+            page,
+            ends: Instant::now() + LIFE_MAX,
+            is_live: false,
+        };
         if known.is_none() {
             reader.read(start).await?;
         }
@@ -64,14 +78,30 @@ impl Reader {
 
     /// Waits for at least one event. Dropping the future loses none.
     pub(super) async fn next(&mut self) -> Result<Vec<Arc<Shown>>, Error> {
+        let next =
+            if Instant::now() < self.ends { timeout_at(self.ends, self.wait()).await.ok() } else { None };
+        next.unwrap_or_else(|| {
+            Err(Code::Busy.because("a subscription lasts an hour; subscribe again from the cursor"))
+        })
+    }
+
+    async fn wait(&mut self) -> Result<Vec<Arc<Shown>>, Error> {
         loop {
-            let mut events = batch(self.page.iter());
+            let mut events = batch(self.page.iter().scan(self.cursor, |cursor, record| {
+                *cursor = cursor.then(record);
+                Some(Arc::new(Shown::new(
+                    &self.stream,
+                    StreamEvent { cursor: *cursor, record: record.clone() },
+                )))
+            }));
             self.page.drain(..events.len());
             let mut is_behind = false;
             if events.is_empty() {
                 let ring = self.ring.borrow_and_update();
                 match position(&ring, self.cursor) {
-                    Position::At(index) => (events, self.is_live) = (batch(ring.events.range(index..)), true),
+                    Position::At(index) => {
+                        (events, self.is_live) = (batch(ring.events.range(index..).cloned()), true)
+                    }
                     Position::Behind if self.is_live => {
                         return Err(Code::Slow
                             .because("the caller has fallen behind; subscribe again from its cursor"));
@@ -108,12 +138,7 @@ impl Reader {
         if is_restored {
             return Err(Code::Busy.because("the service was restored; subscribe again"));
         }
-        let mut cursor = page.after;
-        self.cursor = cursor;
-        self.page.extend(page.records.into_iter().map(|record| {
-            cursor = cursor.then(&record);
-            Arc::new(Shown::new(&self.stream, StreamEvent { cursor, record }))
-        }));
+        (self.cursor, self.page) = (page.after, page.records.into());
         Ok(())
     }
 }
@@ -138,12 +163,12 @@ fn position(ring: &Ring, cursor: Cursor) -> Position {
     if found == Some(cursor) { Position::At(index) } else { Position::Unknown }
 }
 
-fn batch<'a>(events: impl Iterator<Item = &'a Arc<Shown>>) -> Vec<Arc<Shown>> {
+fn batch(events: impl Iterator<Item = Arc<Shown>>) -> Vec<Arc<Shown>> {
     let mut bytes = 0;
-    let has_room = |event: &&Arc<Shown>| {
+    let has_room = |event: &Arc<Shown>| {
         let has_room = bytes < BATCH_BYTES;
         bytes += event.text.len();
         has_room
     };
-    events.take_while(has_room).cloned().collect()
+    events.take_while(has_room).collect()
 }

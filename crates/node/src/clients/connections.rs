@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_replica::ConnectionId;
 use smr_wire::client::{CommandId, SESSION_WINDOW_MAX};
-use smr_wire::stream::Push;
+use smr_wire::stream::{Answer, Push, SUBSCRIBED_MS};
 use smr_wire::{ClientId, FromContact, Hint, Reply, SessionId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -73,8 +73,8 @@ struct Client {
     askers: BTreeMap<CommandId, Vec<SocketId>>,
     /// Number of connections on which its requests came.
     sockets: usize,
-    /// Those on which it has read a stream.
-    subscribed: BTreeSet<SocketId>,
+    /// When each got its last page of a stream. A signed request alone does not count, since it may be an old one.
+    subscribed: BTreeMap<SocketId, Instant>,
 }
 
 impl Clients {
@@ -159,14 +159,6 @@ impl Clients {
         Ok(name)
     }
 
-    /// Sends the later pushes for `client` also on this connection, on which a request of it has begun.
-    pub(crate) fn subscribe(&self, socket: SocketId, client: ClientId) {
-        let Table { sockets, clients, .. } = &mut *self.table();
-        if let Some(client) = clients.get_mut(&client).filter(|_| sockets.contains_key(&socket)) {
-            client.subscribed.insert(socket);
-        }
-    }
-
     /// Lets a connection wait again for a reply that it has just got. `None` if it got none, or has no room.
     pub(crate) fn again(
         &self,
@@ -219,13 +211,19 @@ impl Clients {
         if reply.about.session == Push::SESSION && reply.about == Push::about(reply.proof.slot()) {
             let subscribed = table.clients.get(&client).into_iter().flat_map(|client| &client.subscribed);
             return subscribed
-                .filter_map(|id| table.sockets.get(id))
+                .filter(|(_, read)| read.elapsed().as_millis() < SUBSCRIBED_MS.into())
+                .filter_map(|(id, _)| table.sockets.get(id))
                 .for_each(|socket| socket.outbox.offer(&reply));
         }
         if reply.about.session == SessionId(0) {
             self.openings.answered(client, reply.about, &reply.outcome);
         }
         let askers = table.settle((client, reply.about));
+        if matches!(&reply.outcome, smr_wire::Outcome::Answer(answer) if Answer::is_page(answer))
+            && let Some(client) = table.clients.get_mut(&client)
+        {
+            client.subscribed.extend(askers.iter().map(|socket| (*socket, Instant::now())));
+        }
         table.send(askers, FromContact::Reply(reply));
     }
 
@@ -306,7 +304,7 @@ impl Table {
             socket.speaks_for.insert(client)
         });
         let name = ConnectionId(self.new_name());
-        let new = || Client { name, askers: BTreeMap::new(), sockets: 0, subscribed: BTreeSet::new() };
+        let new = || Client { name, askers: BTreeMap::new(), sockets: 0, subscribed: BTreeMap::new() };
         let entry = self.clients.entry(client).or_insert_with(new);
         entry.sockets += usize::from(is_new);
         self.named.insert(entry.name, client);

@@ -13,7 +13,6 @@ use smr_consensus::{Entry, Refused};
 use smr_crypto::Signature;
 use smr_replica::{ConnectionId, Event};
 use smr_wire::client::{CommandId, FaultModel, WIRE_VERSION, channel_statement};
-use smr_wire::stream;
 use smr_wire::{Call, ClientId, FromContact, Hint, Request, ServiceId, ToContact};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{Notify, watch};
@@ -290,7 +289,6 @@ async fn take_request(
         return say(Hint::NotReady);
     }
     let closes = if let Call::Close { session } = request.call { Some(session) } else { None };
-    let subscribes = request.call.contents().any(|command| stream::Request::subscribed_by(command).is_some());
     let entry = Entry::new(EntryBody::Client(request));
     let bytes_max = runtime.genesis.config.request_bytes_max;
     if entry.bytes() > bytes_max as usize {
@@ -315,9 +313,6 @@ async fn take_request(
             return say(Hint::Busy);
         }
     };
-    if subscribes {
-        runtime.clients.subscribe(connection.socket, client);
-    }
     runtime.metrics.counters.requests.one();
     if !matches!(connection.hears, Hears::AddressesAsKnown(_)) && shown.relies != Some(name) {
         queue(runtime, Event::Relies(name), 0).await?;

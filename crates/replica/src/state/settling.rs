@@ -19,6 +19,7 @@ pub mod waits;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::state::is_event_key;
 use smr_app::{CommandFault, Correction, Place, Write};
 use smr_consensus::Group;
 use smr_crypto::Digest;
@@ -489,7 +490,13 @@ impl Settling {
                 let value = &account.writes[found].1;
                 Some((value.digest, value))
             });
-            let value = shared(values, group).and_then(|value| self.bytes_of(run, value));
+            let agreed = shared(values.clone(), group);
+            let value = agreed.and_then(|value| self.bytes_of(run, value));
+            // A long event that a quorum shares stays, because subscribers may have it. Other replicas heal.
+            let sharers = values.filter(|(digest, _)| agreed.is_some_and(|it| it.digest == *digest));
+            if value.is_none() && is_event_key(&entry.key) && sharers.count() >= group.available() {
+                continue;
+            }
             if value.is_none() {
                 differing.push(entry.clone());
             }

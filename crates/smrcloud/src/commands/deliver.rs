@@ -23,6 +23,8 @@ use webhook::{Receiver, Rejection};
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+
 /// The pause after the service has failed to answer.
 const SERVICE_PAUSE: Duration = Duration::from_secs(1);
 
@@ -132,7 +134,7 @@ impl Deliver {
                     return passed(attempts, Some(why));
                 }
                 Err(Rejection::Failed { why, retry_after }) => {
-                    let wait = pause.max(retry_after).min(PAUSE_MAX);
+                    let wait = pause.max(retry_after.min(RETRY_AFTER_MAX));
                     output.warning(&format!("event {number}: {why}; the next attempt follows in {wait:?}"));
                     sleep(wait).await;
                     pause = PAUSE_MAX.min(2 * pause);

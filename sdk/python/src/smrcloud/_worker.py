@@ -60,7 +60,8 @@ class Worker:
                     has_held = True
                     self._work(*lease)
                 except StreamError as error:
-                    if error.is_lasting:
+                    # After a restore or a correction, the cursor of the consumer still holds.
+                    if error.is_lasting and error.code != "diverged":
                         raise
                     if error.code != "held":
                         _LOG.warning("consumer %s: %s; the worker claims it again", self.consumer, error)

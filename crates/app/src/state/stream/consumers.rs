@@ -6,7 +6,7 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::stream::{
     ASIDE_MAX, Answer, CONSUMERS_MAX, ConsumerStatus, ConsumerVerb, Cursor, LEASE_MS_MAX, Lease,
-    NAME_BYTES_MAX, REASON_BYTES_MAX, SetAside, StreamError,
+    NAME_BYTES_MAX, REASON_BYTES_MAX, Record, SetAside, StreamError,
 };
 use smr_wire::{Timestamp, encode};
 
@@ -37,7 +37,7 @@ impl Log<'_> {
             ConsumerVerb::Claim { worker, lease_ms } => {
                 let consumer =
                     claimed(found.map_or_else(|| self.new_consumer(), Ok)?, worker, lease_ms, now)?;
-                let cursor = self.position(consumer.acknowledged)?.cursor;
+                let cursor = self.position(consumer.acknowledged)?;
                 (consumer, Answer::Lease(Lease { epoch: consumer.epoch, cursor }))
             }
             ConsumerVerb::Acknowledge { worker, epoch, cursor, aside } => {
@@ -75,12 +75,22 @@ impl Log<'_> {
             stream: stream.to_owned(),
             consumer: String::from_utf8_lossy(name).into_owned(),
             acknowledged,
-            behind: self.head.last.cursor.number.saturating_sub(acknowledged),
+            behind: self.head.last.number.saturating_sub(acknowledged),
             waiting_since_ms: self.event(acknowledged + 1).map(|(_, record)| record.time.0),
             aside,
             leased_until_ms: until.0,
         };
         self.consumers().map(status).collect()
+    }
+
+    /// Corrects the copies of an event that consumers have set aside.
+    pub(super) fn correct_aside(&mut self, number: u64, record: &Record) {
+        let keys = self.consumers().map(|(name, _)| aside_key(&String::from_utf8_lossy(name), number));
+        for key in Vec::from_iter(keys) {
+            if let Some(copy) = self.tree.get(&key).map(decode) {
+                self.tree.set(&key, &encode(&SetAside { record: record.clone(), ..copy }));
+            }
+        }
     }
 
     fn consumers(&self) -> impl Iterator<Item = (&[u8], Consumer)> {
@@ -92,7 +102,7 @@ impl Log<'_> {
         if self.consumers().count() >= CONSUMERS_MAX {
             return Err(invalid(format!("a stream has at most {CONSUMERS_MAX} consumers")));
         }
-        Ok(Consumer { acknowledged: self.head.trimmed.cursor.number, ..Consumer::default() })
+        Ok(Consumer { acknowledged: self.head.trimmed.number, ..Consumer::default() })
     }
 
     /// A repeat has no effect.
@@ -106,7 +116,12 @@ impl Log<'_> {
         if cursor.number <= consumer.acknowledged {
             return Ok(consumer);
         }
-        self.check(cursor)?;
+        // Replicas may have different digests until a correction, so only the slot shows a lost history.
+        match self.position(cursor.number) {
+            Ok(found) if found.slot == cursor.slot => {}
+            Ok(_) | Err(StreamError::Diverged) => return Err(StreamError::LeaseLost),
+            Err(error) => return Err(error),
+        }
         let mut consumer = Consumer { acknowledged: cursor.number, ..consumer };
         if let Some(mut reason) = aside {
             if consumer.aside >= ASIDE_MAX {
@@ -114,7 +129,7 @@ impl Log<'_> {
                     "the consumer has set {ASIDE_MAX} events aside; clear them first"
                 )));
             }
-            let oldest = self.head.trimmed.cursor.number + 1;
+            let oldest = self.head.trimmed.number + 1;
             let (_, record) = self.event(cursor.number).ok_or(StreamError::Trimmed { oldest })?;
             reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
             self.tree.set(&aside_key(name, cursor.number), &encode(&SetAside { cursor, record, reason }));

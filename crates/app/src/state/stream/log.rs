@@ -11,8 +11,8 @@ use std::ops::Bound;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
+use smr_wire::encode;
 use smr_wire::stream::{Appended, Cursor, Page, Record, SetAside, Start, StreamError};
-use smr_wire::{Slot, encode};
 
 use super::StreamOptions;
 use super::consumers::Consumer;
@@ -42,16 +42,10 @@ pub(crate) struct Log<'a> {
 #[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub(super) struct Head {
     /// Of the last event that was trimmed.
-    pub(super) trimmed: Position,
-    pub(super) last: Position,
+    pub(super) trimmed: Cursor,
+    pub(super) last: Cursor,
     /// Of the events between them.
     bytes: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
-pub(super) struct Position {
-    pub(super) cursor: Cursor,
-    slot: Slot,
 }
 
 /// Shows that events fit, once all up to this number are trimmed.
@@ -68,7 +62,7 @@ impl<'a> Log<'a> {
         let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
         let mut bytes =
             self.head.bytes + values.iter().map(|value| EVENT_BYTES + value.len() as u64).sum::<u64>();
-        let mut trimmed = self.head.trimmed.cursor.number;
+        let mut trimmed = self.head.trimmed.number;
         if bytes > bytes_max {
             let free = if awaits_consumers { self.acknowledged_by_all() } else { u64::MAX };
             let goal = bytes_max - TRIM_BYTES_MAX.min(bytes_max / 8);
@@ -87,16 +81,16 @@ impl<'a> Log<'a> {
         Room(trimmed): Room,
         records: impl Iterator<Item = Record>,
     ) -> Vec<Appended> {
-        while self.head.trimmed.cursor.number < trimmed {
-            let (cursor, record) = self.event(self.head.trimmed.cursor.number + 1).expect("it has room");
+        while self.head.trimmed.number < trimmed {
+            let (cursor, record) = self.event(self.head.trimmed.number + 1).expect("it has room");
             self.tree.remove(&event_key(cursor.number));
             self.head.bytes -= size(&record);
-            self.head.trimmed = Position { cursor, slot: record.slot };
+            self.head.trimmed = cursor;
         }
         let appended = records.map(|record| {
             let previous = self.head.last.slot;
             self.add(&record);
-            Appended { number: self.head.last.cursor.number, previous, record }
+            Appended { number: self.head.last.number, previous, record }
         });
         let appended = appended.collect();
         self.tree.set(&HEAD, &encode(&self.head));
@@ -104,40 +98,43 @@ impl<'a> Log<'a> {
     }
 
     pub(super) fn read(&self, start: Start, room: usize) -> Result<Page, StreamError> {
-        let Position { cursor: after, slot: previous } = match start {
+        let after = match start {
             Start::Oldest => self.head.trimmed,
             Start::Newest => self.head.last,
             Start::After(cursor) => self.check(cursor)?,
         };
         let records = within(room, self.events_after(after.number).map(|(_, record)| record));
-        Ok(Page { after, previous, records, last: self.head.last.cursor.number })
+        Ok(Page { after, records, last: self.head.last.number })
     }
 
-    /// Gives an event the `agreed` record, or makes it a gap. All later digests follow from that.
-    pub(crate) fn correct(&mut self, key: &[u8], agreed: Option<&[u8]>) {
-        let Some((number, (_, own))) = number_in(key).and_then(|number| Some((number, self.event(number)?)))
-        else {
-            return;
-        };
+    /// Gives the event that this replica has appended as `own` the `agreed` record, or makes it a gap. All later
+    /// digests follow from that.
+    pub(crate) fn correct(&mut self, key: &[u8], own: &[u8], agreed: Option<&[u8]>) {
+        let Some(number) = number_in(key) else { return };
         let agreed = agreed.and_then(|bytes| borsh::from_slice(bytes).ok());
-        let later = Vec::from_iter(self.events_after(number).map(|(_, record)| record));
-        self.head.bytes -= size(&own) + later.iter().map(size).sum::<u64>();
-        self.head.last = self.position(number - 1).expect("the event before it is kept, or was trimmed last");
-        let corrected = agreed.unwrap_or(Record { value: None, ..own });
-        [corrected].iter().chain(&later).for_each(|record| self.add(record));
+        let corrected = agreed.unwrap_or_else(|| Record { value: None, ..decode(own) });
+        self.correct_aside(number, &corrected);
+        let kept = self.head.trimmed.number.max(number - 1);
+        let mut records = Vec::from_iter(self.events_after(kept).map(|(_, record)| record));
+        self.head.bytes -= records.iter().map(size).sum::<u64>();
+        match records.first_mut().filter(|_| number > kept) {
+            Some(first) => *first = corrected,
+            // The chain cannot be computed again, so it begins again.
+            None => self.head.trimmed.digest = Digest::default(),
+        }
+        self.head.last = self.position(kept).unwrap_or(self.head.last);
+        records.iter().for_each(|record| self.add(record));
         self.tree.set(&HEAD, &encode(&self.head));
     }
 
-    pub(super) fn check(&self, cursor: Cursor) -> Result<Position, StreamError> {
-        Some(self.position(cursor.number)?)
-            .filter(|found| found.cursor == cursor)
-            .ok_or(StreamError::Diverged)
+    fn check(&self, cursor: Cursor) -> Result<Cursor, StreamError> {
+        Some(self.position(cursor.number)?).filter(|found| *found == cursor).ok_or(StreamError::Diverged)
     }
 
-    pub(super) fn position(&self, number: u64) -> Result<Position, StreamError> {
-        let trimmed = self.head.trimmed.cursor.number;
+    pub(super) fn position(&self, number: u64) -> Result<Cursor, StreamError> {
+        let trimmed = self.head.trimmed.number;
         match self.event(number) {
-            Some((cursor, record)) => Ok(Position { cursor, slot: record.slot }),
+            Some((cursor, _)) => Ok(cursor),
             None if number == trimmed => Ok(self.head.trimmed),
             None if number < trimmed => Err(StreamError::Trimmed { oldest: trimmed + 1 }),
             None => Err(StreamError::Diverged),
@@ -145,8 +142,7 @@ impl<'a> Log<'a> {
     }
 
     pub(super) fn event(&self, number: u64) -> Option<(Cursor, Record)> {
-        let (digest, record) = decode(self.tree.get(&event_key(number))?);
-        Some((Cursor { number, digest }, record))
+        Some(event(number, self.tree.get(&event_key(number))?))
     }
 
     /// The entries from the key `start` on that share its first `shared` bytes.
@@ -160,16 +156,15 @@ impl<'a> Log<'a> {
     }
 
     fn events_after(&self, number: u64) -> impl Iterator<Item = (Cursor, Record)> {
-        (number + 1..).zip(self.entries(&event_key(number + 1), 2)).map(|(number, (_, value))| {
-            let (digest, record) = decode(value);
-            (Cursor { number, digest }, record)
-        })
+        (number + 1..)
+            .zip(self.entries(&event_key(number + 1), 2))
+            .map(|(number, (_, value))| event(number, value))
     }
 
     fn add(&mut self, record: &Record) {
-        let cursor = self.head.last.cursor.then(record);
+        let cursor = self.head.last.then(record);
         self.tree.set(&event_key(cursor.number), &encode(&(cursor.digest, record)));
-        self.head.last = Position { cursor, slot: record.slot };
+        self.head.last = cursor;
         self.head.bytes += size(record);
     }
 }
@@ -191,6 +186,18 @@ pub(super) fn key(kind: u8, rest: &[u8]) -> Vec<u8> {
 
 pub(crate) fn event_key(number: u64) -> Vec<u8> {
     key(EVENT, &number.to_be_bytes())
+}
+
+fn event(number: u64, stored: &[u8]) -> (Cursor, Record) {
+    let (digest, record): (Digest, Record) = decode(stored);
+    (Cursor { number, slot: record.slot, digest }, record)
+}
+
+/// Whether an entry with this key may be an event.
+#[doc(hidden)]
+#[must_use]
+pub fn is_event_key(key: &[u8]) -> bool {
+    number_in(key).is_some()
 }
 
 fn number_in(key: &[u8]) -> Option<u64> {
@@ -233,7 +240,7 @@ pub fn stream_entry(key: &[u8], value: &[u8]) -> Option<(String, Vec<u8>)> {
         }
         _ if key == HEAD => {
             let Head { trimmed, last, .. } = borsh::from_slice(value).ok()?;
-            let text = format!("{} appended, {} trimmed", last.cursor.number, trimmed.cursor.number);
+            let text = format!("{} appended, {} trimmed", last.number, trimmed.number);
             Some(("events".to_owned(), text.into()))
         }
         _ => None,

@@ -47,7 +47,7 @@ fn a_cursor_that_was_trimmed_or_is_of_another_history_is_refused() {
     let stream = stream(StreamOptions::new());
     assert_eq!(append(&stream, 1..=11), 11);
     let page = read(&stream, Start::Oldest).unwrap();
-    assert_eq!((page.after, page.previous, page.last), (cursor(1..=3), Slot(3), 11));
+    assert_eq!((page.after, page.last), (cursor(1..=3), 11));
     assert_eq!(page.records, Vec::from_iter((4..=11).map(record)));
     assert_eq!(read(&stream, Start::After(cursor(1..=3))), Ok(page));
     assert_eq!(read(&stream, Start::Newest).unwrap().after, cursor(1..=11));
@@ -89,7 +89,7 @@ fn only_the_worker_of_the_last_epoch_moves_the_cursor() {
         (200, claim(9), lease(2, 2)),
         (201, acknowledge(0, 1, 3, None), Err(StreamError::LeaseLost)),
         (201, acknowledge(0, 2, 3, None), Err(StreamError::LeaseLost)),
-        (201, acknowledge(9, 2, 6, None), Err(StreamError::Diverged)),
+        (201, acknowledge(9, 2, 6, None), Err(StreamError::LeaseLost)),
         (201, acknowledge(9, 2, 1, None), Ok(Answer::Done)),
         (202, ConsumerVerb::Claim { worker: 9, lease_ms: 0 }, lease(2, 2)),
         (202, claim(0), lease(3, 2)),
@@ -121,24 +121,32 @@ fn an_event_that_is_set_aside_outlasts_the_trimming_until_it_is_cleared() {
     assert_eq!(stream.with(|log| log.statuses("s")).iter().map(|it| it.aside).collect::<Vec<_>>(), [1, 2]);
 }
 
+/// Its second event has this byte, and is set aside.
+fn differing(second: u8, later: impl IntoIterator<Item = u8>) -> Arc<Shared> {
+    let stream = stream(StreamOptions::new());
+    append(&stream, [1]);
+    let differing = Record { value: Some(vec![second; 104]), ..record(2) };
+    stream.with(|log| log.append(log.room_for(&[]).unwrap(), [differing].into_iter()));
+    consume(&stream, "c", 0, claim(1)).unwrap();
+    consume(&stream, "c", 0, acknowledge(1, 1, 2, Some("no"))).unwrap();
+    append(&stream, later);
+    stream
+}
+
+fn correct(stream: &Shared, agreed: Option<Record>) -> Vec<(Vec<u8>, Vec<u8>)> {
+    stream.with(|log| {
+        log.correct(&event_key(2), &encode(&record(2)), agreed.map(|it| encode(&it)).as_deref());
+        Vec::from_iter(log.entries(&[], 0).map(|(key, value)| (key.to_vec(), value.to_vec())))
+    })
+}
+
 #[test]
-fn a_correction_gives_all_replicas_the_same_chain() {
-    let [right, wrong, other] = [2, 8, 9].map(|second| {
-        let stream = stream(StreamOptions::new());
-        append(&stream, [1]);
-        let differing = Record { value: Some(vec![second; usize::from(second) * 52]), ..record(2) };
-        stream.with(|log| log.append(log.room_for(&[]).unwrap(), [differing].into_iter()));
-        append(&stream, [3]);
-        stream
-    });
-    let entries = |stream: &Shared| {
-        stream.with(|log| {
-            Vec::from_iter(log.entries(&[], 0).map(|(key, value)| (key.to_vec(), value.to_vec())))
-        })
-    };
-    wrong.with(|log| log.correct(&event_key(2), Some(&encode(&record(2)))));
-    assert_eq!(entries(&wrong), entries(&right));
-    [&right, &other].into_iter().for_each(|stream| stream.with(|log| log.correct(&event_key(2), None)));
-    assert_eq!(entries(&other), entries(&right));
+fn a_correction_gives_all_replicas_the_same_entries_also_after_trimming() {
+    for (last, agreed) in [(3, Some(record(2))), (3, None), (30, Some(record(2))), (30, None)] {
+        let [one, other] = [2, 8].map(|second| correct(&differing(second, 3..=last), agreed.clone()));
+        assert_eq!(one, other);
+    }
+    let other = differing(9, [3]);
+    correct(&other, None);
     assert_eq!(read(&other, Start::Oldest).unwrap().records[1], Record { value: None, ..record(2) });
 }

@@ -127,7 +127,7 @@ public final class Client {
    * <p>It ends only by an exception. It waits for the handler then, and releases the lease.
    *
    * @throws InterruptedException if the thread is interrupted, which is the way to stop it
-   * @throws StreamException after a lasting failure
+   * @throws StreamException after a lasting failure other than {@code diverged}
    */
   public void consume(String stream, String consumer, EventHandler handler)
       throws InterruptedException {

@@ -75,7 +75,8 @@ final class Worker {
   private record Lease(long epoch, String cursor) {}
 
   private void outlast(StreamException failure) throws InterruptedException {
-    if (failure.isLasting()) {
+    // After a restore or a correction, the cursor of the consumer still holds.
+    if (failure.isLasting() && !failure.code().equals("diverged")) {
       throw failure;
     }
     if (failure.code().equals("held")) {
