@@ -18,10 +18,10 @@ use tokio::time::timeout;
 
 use crate::budget::Budget;
 use crate::error::{Code, Error};
+use crate::feed::Feeds;
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
 use crate::sessions::{Ended, Sessions};
-use crate::streams::Feeds;
 use crate::windows::{Place, SESSIONS, Windows};
 use crate::words::command_of;
 

@@ -14,6 +14,7 @@ mod admission;
 mod budget;
 mod commands;
 mod error;
+mod feed;
 mod gateway;
 mod grpc;
 mod headers;
@@ -33,9 +34,9 @@ mod unsent;
 mod windows;
 mod words;
 
+pub use feed::event_json;
 pub use gateway::{Config, Gateway};
 pub use keys::KeyLimits;
 pub use proof::Proof;
 pub use server::serve;
-pub use streams::event_json;
 pub use words::command_of;

@@ -1,6 +1,5 @@
 //! Streams: server-sent events, their form in gRPC, and the routes of consumers.
 
-mod feed;
 mod reader;
 
 use std::convert::Infallible;
@@ -27,8 +26,6 @@ use crate::error::{Code, Error};
 use crate::gateway::Gateway;
 use crate::headers;
 use crate::json::{JSON, response};
-pub(crate) use feed::Feeds;
-pub use feed::event_json;
 use reader::Reader;
 
 /// A comment after this time without an event keeps proxies from ending the response.

@@ -39,7 +39,7 @@ fn finish(world: &mut World, is_done: impl Fn(&World) -> bool, mut check: impl F
     let (began_us, mut done_us) = (world.now_us(), None);
     while done_us.is_none_or(|done_us| world.now_us() < done_us + DELAY_US_MAX) {
         assert!(world.now_us() < began_us + 30 * DELAY_US_MAX, "{:?}", world.clients().unanswered());
-        world.run(world.now_us() + LOOK_US, u64::MAX).unwrap();
+        world.run(world.now_us() + LOOK_US, u64::MAX).expect("no violation");
         check(world);
         done_us = done_us.or((world.clients().are_done() && is_done(world)).then(|| world.now_us()));
     }
@@ -61,10 +61,10 @@ fn check(world: &World, history: &[Record], is_late: impl Fn(u64, u64) -> bool) 
         let mut arrivals: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
         first.iter().zip(seen).for_each(|(word, (at_us, _))| arrivals.entry(word).or_default().push(*at_us));
         for record in history {
-            let command = String::from_utf8(record.command()).unwrap();
+            let command = String::from_utf8(record.command()).expect("text");
             let word = command.split(' ').nth(1).unwrap_or("(gap)");
             let (arrived, (answered_us, answer)) =
-                (arrivals.remove(word).unwrap_or_default(), record.answer.as_ref().unwrap());
+                (arrivals.remove(word).unwrap_or_default(), record.answer.as_ref().expect("an answer"));
             assert_eq!(arrived.len(), if answer == "ok" { times(word) } else { 0 }, "{record:?}");
             assert!(
                 !arrived.iter().any(|at_us| is_late(*answered_us, *at_us)),
@@ -84,17 +84,15 @@ fn live_subscribers_get_their_events_without_reads() {
     for (protocol, seed) in [(Pbft, 1), (Pbft, 2), (Paxos, 3), (Paxos, 4), (Ebawa, 5)] {
         let mut world = world(protocol, None, seed);
         finish(&mut world, |_| true, |_| ());
-        let before = Vec::from_iter(
-            (0..CLIENTS).map(|client| world.clients().subscriber(client)).map(|it| it.seen.len() - it.pushed),
-        );
+        let reads =
+            |world: &World| (0..CLIENTS).map(|client| world.clients().subscriber(client).reads).sum::<u64>();
+        let (before, began_us) = (reads(&world), world.now_us());
         world.load(20);
         finish(&mut world, |_| true, |_| ());
         check_all(&world);
-        for (client, before) in before.into_iter().enumerate() {
-            let subscriber = world.clients().subscriber(client);
-            let read = subscriber.seen.len() - subscriber.pushed - before;
-            assert!(read < 10, "{protocol}: client {client} has read {read} events");
-        }
+        let usual =
+            CLIENTS as u64 * (world.now_us() - began_us).div_ceil(1000 * smr_client::follower::READ_EVERY_MS);
+        assert!(reads(&world) - before <= usual, "{protocol}: {} reads", reads(&world) - before);
     }
 }
 

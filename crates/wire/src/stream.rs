@@ -140,7 +140,8 @@ pub struct Page {
 pub struct Push {
     /// The name of the stream.
     pub stream: String,
-    /// In ascending order, as many as fit. Slots execute side by side, so other blocks may have events between.
+    /// In ascending order, as many as fit. Slots execute side by side, so other blocks may have events
+    /// between.
     pub events: Vec<Appended>,
     /// The number of the block's last event.
     pub last: u64,

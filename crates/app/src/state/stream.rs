@@ -1,7 +1,7 @@
 //! A sequence of events that atomic commands append, and that clients read.
 //!
-//! A stream is stored like a table of one stripe. It changes only under the lock of commits, so appending takes
-//! no key lock, and commands that append to one stream run side by side.
+//! A stream is stored like a table of one stripe. It changes only under the lock of commits, so appending
+//! takes no key lock, and commands that append to one stream run side by side.
 //!
 //! - `log`: the events, their chain of digests, and retention;
 //! - `consumers`: cursors and leases of workers.

@@ -54,7 +54,8 @@ impl Client {
 }
 
 impl Worker {
-    /// Waits for the lease, and for the next event. [Acknowledge](Worker::acknowledge) it before the next call.
+    /// Waits for the lease, and for the next event. [Acknowledge](Worker::acknowledge) it before the next
+    /// call.
     ///
     /// # Errors
     /// As [`Subscription::next`]. A further call begins after the last acknowledged event.

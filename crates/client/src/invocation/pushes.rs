@@ -12,8 +12,8 @@ impl Invocation {
         std::mem::take(&mut self.pushes)
     }
 
-    /// A wrong signature may be the fault of another replica, so the contact keeps its channel. But its pushes
-    /// cost no further verification until it has given a right reply.
+    /// A wrong signature may be the fault of another replica, so the contact keeps its channel. But its
+    /// pushes cost no further verification until it has given a right reply.
     pub(super) fn pushed(&mut self, contact: ContactId, reply: &Reply) {
         let is_certified =
             !self.doubted_pushers.contains(&contact) && self.verify(contact, reply, Push::CLIENT).is_ok();

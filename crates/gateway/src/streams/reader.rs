@@ -9,8 +9,8 @@ use smr_wire::stream::{Answer, Cursor, Record, Start, StreamError, Verb};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::feed::{Feed, Ring, Shown};
 use crate::error::{Code, Error};
+use crate::feed::{Feed, Ring, Shown};
 use crate::gateway::{DEADLINE_MAX, Gateway};
 
 /// Events are written together up to this size, so a caller that does not read takes little of the budget.
@@ -100,7 +100,7 @@ impl Reader {
                 let ring = self.ring.borrow_and_update();
                 match position(&ring, self.cursor) {
                     Position::At(index) => {
-                        (events, self.is_live) = (batch(ring.events.range(index..).cloned()), true)
+                        (events, self.is_live) = (batch(ring.events.range(index..).cloned()), true);
                     }
                     Position::Behind if self.is_live => {
                         return Err(Code::Slow

@@ -73,7 +73,8 @@ struct Client {
     askers: BTreeMap<CommandId, Vec<SocketId>>,
     /// Number of connections on which its requests came.
     sockets: usize,
-    /// When each got its last page of a stream. A signed request alone does not count, since it may be an old one.
+    /// When each got its last page of a stream. A signed request alone does not count, since it may be an old
+    /// one.
     subscribed: BTreeMap<SocketId, Instant>,
 }
 

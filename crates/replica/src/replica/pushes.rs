@@ -1,7 +1,8 @@
-//! Sends the events of each block to the clients that have read their stream lately; see [`smr_wire::stream`].
+//! Sends the events of each block to the clients that have read their stream lately; see
+//! [`smr_wire::stream`].
 //!
-//! All replicas put a leaf for each stream into the block, so its signature covers the events. Only the contact
-//! knows its subscribers. They are no waiting commands, and take none of their room.
+//! All replicas put a leaf for each stream into the block, so its signature covers the events. Only the
+//! contact knows its subscribers. They are no waiting commands, and take none of their room.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,6 +18,7 @@ pub struct Subscriber {
     pub diverged: usize,
     /// How many of its events have come without a read.
     pub pushed: usize,
+    pub reads: u64,
 }
 
 impl Subscriber {
@@ -27,6 +28,7 @@ impl Subscriber {
             seen: Vec::new(),
             diverged: 0,
             pushed: 0,
+            reads: 0,
         }
     }
 
@@ -36,6 +38,7 @@ impl Subscriber {
 
     pub(super) fn read_if_due(&mut self, now_us: u64) -> Option<Event> {
         self.due_us().filter(|due_us| *due_us <= now_us)?;
+        self.reads += 1;
         Some(Event::Call { ticket: READ, command: self.follower.read().command() })
     }
 

@@ -1,4 +1,5 @@
-//! `smrcloud consumers`: shows and deletes the consumers of a stream, and the events that they have set aside.
+//! `smrcloud consumers`: shows and deletes the consumers of a stream, and the events that they have set
+//! aside.
 
 use std::process::ExitCode;
 

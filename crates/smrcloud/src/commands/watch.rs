@@ -38,7 +38,7 @@ impl Watch {
             let event = loop {
                 match events.next().await {
                     Err(failure) if failure.may_pass() => {
-                        output.warning(&format!("events may be late: {failure}"))
+                        output.warning(&format!("events may be late: {failure}"));
                     }
                     next => break next.map_err(|failure| self.of.trouble(&failure))?,
                 }

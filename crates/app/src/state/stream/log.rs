@@ -107,8 +107,8 @@ impl<'a> Log<'a> {
         Ok(Page { after, records, last: self.head.last.number })
     }
 
-    /// Gives the event that this replica has appended as `own` the `agreed` record, or makes it a gap. All later
-    /// digests follow from that.
+    /// Gives the event that this replica has appended as `own` the `agreed` record, or makes it a gap. All
+    /// later digests follow from that.
     pub(crate) fn correct(&mut self, key: &[u8], own: &[u8], agreed: Option<&[u8]>) {
         let Some(number) = number_in(key) else { return };
         let agreed = agreed.and_then(|bytes| borsh::from_slice(bytes).ok());

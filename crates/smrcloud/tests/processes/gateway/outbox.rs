@@ -51,7 +51,7 @@ async fn deliver(seats: u64, kills: u64) {
                 && let seat = call - (call + 1) / 5
                 && seat < seats
             {
-                allowed.wait_for(|allowed| seat < *allowed).await.expect("the test goes on");
+                allowed.wait_for(|allowed| seat < *allowed).await.expect("the test continues");
                 if until_answered(&gateways, 0, call, &format!("book {seat} p{call}")).await == "ok" {
                     accepted.push(json!([seat, format!("p{call}")]).to_string());
                 }

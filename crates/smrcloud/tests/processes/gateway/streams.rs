@@ -42,30 +42,32 @@ async fn subscribers_get_the_events_of_accepted_commands_and_continue_after_a_re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "appends 200 MB; .ci/run runs it"]
-async fn a_subscriber_that_stops_reading_takes_bounded_memory_and_delays_no_other() {
+#[ignore = "appends 200 MB; .ci/full runs it"]
+async fn extended_a_subscriber_that_stops_reading_takes_bounded_memory_and_delays_no_other() {
     let deployed = Deployed::up_example(PAXOS, "bookings");
     let (process, gateway) = start(&deployed);
-    let (mut stalled, mut reading) = (gateway.subscribe("", "").await, gateway.subscribe("", "").await);
+    let subscribe = || gateway.subscribe("", "");
+    let (_stalled, mut late, mut reading) = (subscribe().await, subscribe().await, subscribe().await);
     let name = "x".repeat(100_000);
-    let mut peaks_kib = Vec::new();
-    for seat in 1..=2000 {
-        assert_eq!(gateway.ask(&[], &format!("book {seat} {name}")).await, "ok");
-        assert_eq!(reading.next().await["number"], seat);
-        peaks_kib.push(peak_kib(process.0.id()));
-    }
-    let (tenth, all) = (peaks_kib[200], peaks_kib[1999]);
-    println!("the gateway had {tenth} KiB after 20 MB, and {all} KiB after 200 MB");
-    assert!(all < tenth + (32 << 10));
-
-    let mut last = Value::Null;
+    let mut peak_kib_after = async |seats: std::ops::RangeInclusive<u64>| {
+        for seat in seats {
+            assert_eq!(gateway.ask(&[], &format!("book {seat} {name}")).await, "ok");
+            assert_eq!(reading.next().await["number"], seat);
+        }
+        peak_kib(process.0.id())
+    };
+    let (tenth, mut last) = (peak_kib_after(1..=200).await, Value::Null);
     let end = loop {
-        match stalled.next().await {
+        match late.next().await {
             event if event["code"].is_null() => last = event,
             end => break end,
         }
     };
     assert_eq!((&end["code"], &end["cursor"]), (&json!("slow"), &last["cursor"]));
+
+    let all = peak_kib_after(201..=2000).await;
+    println!("the gateway had {tenth} KiB after 20 MB, and {all} KiB after 200 MB");
+    assert!(all < tenth + (32 << 10));
     let path = format!("/v1/streams/booked?from={}", end["cursor"].as_str().unwrap());
     assert_eq!(brief(gateway.get(&path).await), "410 trimmed");
 }

@@ -1,5 +1,5 @@
-//! One subscription to the service for all callers of a stream. Its last events lie in a ring, from which each
-//! caller takes them at its own pace. So a caller that does not read delays no other.
+//! One subscription to the service for all callers of a stream. Its last events lie in a ring, from which
+//! each caller takes them at its own pace. So a caller that does not read delays no other.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -28,37 +28,37 @@ const RING_BYTES_MAX: usize = 4 << 20;
 /// Most callers whose pages are being read from the service, because the ring lacks their events.
 const PAGES_MAX: usize = 4;
 
-/// Each caller adds this to the pause after new events. A write to a caller costs about the same for one event
-/// as for many, so the pause leaves processor time to commands.
+/// Each caller adds this to the pause after new events. A write to a caller costs about the same for one
+/// event as for many, so the pause leaves processor time to commands.
 const PAUSE_PER_CALLER: Duration = Duration::from_micros(20);
 
 pub(crate) struct Feeds {
     by_name: Mutex<BTreeMap<String, Weak<Feed>>>,
-    pub(super) pages: Semaphore,
+    pub(crate) pages: Semaphore,
 }
 
 /// Its task ends with its last caller.
-pub(super) struct Feed {
-    pub(super) ring: watch::Sender<Ring>,
+pub(crate) struct Feed {
+    pub(crate) ring: watch::Sender<Ring>,
     _task: JoinSet<()>,
 }
 
 #[derive(Default)]
-pub(super) struct Ring {
+pub(crate) struct Ring {
     /// The position before the events. `None` until the service has answered.
-    pub(super) before: Option<Cursor>,
-    pub(super) events: VecDeque<Arc<Shown>>,
+    pub(crate) before: Option<Cursor>,
+    pub(crate) events: VecDeque<Arc<Shown>>,
     bytes: usize,
     /// Why no further event comes.
-    pub(super) end: Option<Error>,
+    pub(crate) end: Option<Error>,
 }
 
 /// An event, encoded once for all callers.
-pub(super) struct Shown {
-    pub(super) event: StreamEvent,
+pub(crate) struct Shown {
+    pub(crate) event: StreamEvent,
     key: String,
     /// As a server-sent event.
-    pub(super) text: String,
+    pub(crate) text: String,
 }
 
 impl Feeds {
@@ -73,7 +73,7 @@ impl Feeds {
         }
     }
 
-    pub(super) fn join(&self, client: &Client, name: &str) -> Result<Arc<Feed>, Error> {
+    pub(crate) fn join(&self, client: &Client, name: &str) -> Result<Arc<Feed>, Error> {
         let mut by_name = self.by_name();
         by_name.retain(|_, feed| feed.upgrade().is_some_and(|feed| feed.ring.borrow().end.is_none()));
         let known = by_name.get(name).and_then(Weak::upgrade);
@@ -133,7 +133,7 @@ async fn follow(
 
 impl Ring {
     /// The position after its events.
-    pub(super) fn last(&self) -> Option<Cursor> {
+    pub(crate) fn last(&self) -> Option<Cursor> {
         self.events.back().map(|last| last.event.cursor).or(self.before)
     }
 
@@ -149,12 +149,12 @@ impl Ring {
 }
 
 impl Shown {
-    pub(super) fn new(stream: &str, event: StreamEvent) -> Shown {
+    pub(crate) fn new(stream: &str, event: StreamEvent) -> Shown {
         let text = format!("id: {}\ndata: {}\n\n", event.cursor, event_json(stream, &event));
         Shown { key: event.key(stream), text, event }
     }
 
-    pub(super) fn message(&self) -> Event {
+    pub(crate) fn message(&self) -> Event {
         let StreamEvent { cursor, record } = &self.event;
         Event {
             number: cursor.number,
