@@ -349,7 +349,10 @@ impl Places {
 
     /// Connects to an agent that was started before. Starts it again if it has ended.
     async fn find(&self, away: &Away, administrator: &ChannelKey) -> Result<Client, ProviderError> {
-        self.link(away.agent).lock().await.check(away)?;
+        // The address of a pod is silent also while there is no pod.
+        if away.place.cluster().is_none() {
+            self.link(away.agent).lock().await.check(away)?;
+        }
         let (address, place) = (away.address(), away.place.name.clone());
         let connect = || Client::connect(&address, away.agent, administrator);
         let silence = match connect().await {
