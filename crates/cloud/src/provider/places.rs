@@ -315,8 +315,8 @@ impl Places {
     /// As [`Places::find`], but replaces an agent of another release or image, or with other limits than
     /// `place` has. Its replica has ended.
     ///
-    /// Only a cluster knows whether a node takes another pod. If none does, the previous pod returns. A command
-    /// then fails, and a supervisor continues with that pod.
+    /// Only a cluster knows whether a node takes another pod. If none does, the previous pod returns. A
+    /// command then fails, and a supervisor continues with that pod.
     async fn find_current(
         &self,
         away: &Away,

@@ -18,8 +18,11 @@ const STORAGE_BYTES: u64 = 10 << 30;
 
 /// Wrong optional values count as left out, since they were reported.
 pub(super) fn cluster(reader: &mut Reader<'_>) -> Option<Cluster> {
-    let mut text =
-        |key, read: fn(&str) -> Result<String, &'static str>| reader.typed(Section::Place, key, read);
+    let mut text = |key, read: fn(&str) -> Result<String, &'static str>| {
+        // A number is no name.
+        reader.stated(Section::Place, key).and_then(|_| reader.text(Section::Place, key))?;
+        reader.typed(Section::Place, key, read)
+    };
     let (context, namespace) = (text("kubernetes", context), text("namespace", namespace));
     let (zone_label, storage_class) = (text("zone_label", label), text("storage_class", storage_class));
     let storage = reader.stated(Section::Place, "storage");

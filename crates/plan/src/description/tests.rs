@@ -183,8 +183,12 @@ fn a_value_of_any_wrong_type_is_refused_wherever_a_description_takes_one() {
                     continue;
                 }
                 let begun = if section == Section::Root { "" } else { section.title() };
-                // `steps` is only read together with `primaries`.
-                let beside = if *key == "steps" { "primaries = 4\n" } else { "" };
+                // Some keys are only read together with another one.
+                let beside = match *key {
+                    "steps" => "primaries = 4\n",
+                    "namespace" | "zone_label" | "storage_class" | "storage" | "pod" => "kubernetes = 'c'\n",
+                    _ => "",
+                };
                 let text = complaint(&format!("{begun}\n{beside}{key} = {wrong}\n"));
                 // A key that takes a number in a text reads this one as that.
                 let is_read = wrong == "1.5" && text.contains(&format!("error: `{key}` cannot be \"1.5\""));

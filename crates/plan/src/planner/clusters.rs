@@ -69,7 +69,7 @@ mod tests {
         let text = format!("name = 'a'\napplication.builtin = 'kv'\nwish.faults = 1\n{places}");
         let protocols = smr_consensus::registry::PROTOCOLS.iter().map(|name| name.profile()).collect();
         let facts = Facts { protocols, cores: 1, ..Facts::default() };
-        plan(&Description::parse(&text, "a", &["kv"]).unwrap(), &facts).unwrap().warnings.join("\n")
+        super::warnings(&plan(&Description::parse(&text, "a", &["kv"]).unwrap(), &facts).unwrap()).join("\n")
     }
 
     #[test]

@@ -15,8 +15,8 @@ pub(super) const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The same for a pod that keeps failing. In this time, a node tries a pull three times.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// The same for a pod without a node, for a [`Waiter::Hurried`]. An autoscaler has seen the pod by then, and a
-/// later attempt finds the new node.
+/// The same for a pod without a node, for a [`Waiter::Hurried`]. An autoscaler has seen the pod by then, and
+/// a later attempt finds the new node.
 const UNPLACED_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A shorter wait is usual, and is not reported.
