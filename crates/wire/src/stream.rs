@@ -86,6 +86,7 @@ impl FromStr for Cursor {
 
 /// Where a read begins. Its text is `oldest`, `newest` or a cursor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
 pub enum Start {
     /// With the oldest event that the stream has kept.
     Oldest,

@@ -52,7 +52,7 @@ impl Reader {
             match start {
                 Start::Newest => ring.last(),
                 Start::After(cursor) => matches!(position(&ring, cursor), Position::At(_)).then_some(cursor),
-                Start::Oldest => None,
+                _ => None,
             }
         };
         let (stream, cursor, page) = (stream.to_owned(), known.unwrap_or_default(), VecDeque::new());

@@ -102,6 +102,7 @@ impl<'a> Log<'a> {
             Start::Oldest => self.head.trimmed,
             Start::Newest => self.head.last,
             Start::After(cursor) => self.check(cursor)?,
+            _ => return Err(super::unknown_verb()),
         };
         let records = within(room, self.events_after(after.number).map(|(_, record)| record));
         Ok(Page { after, records, last: self.head.last.number })
