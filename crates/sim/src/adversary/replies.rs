@@ -19,7 +19,7 @@ impl Adversary {
         outcomes.into_iter().map(lie).collect()
     }
 
-    pub fn reply(&mut self, mut reply: Reply, now: Timestamp) -> Reply {
+    fn reply(&mut self, mut reply: Reply, now: Timestamp) -> Reply {
         match self.misdeed {
             Misdeed::LieInReplies => {}
             Misdeed::Mutate | Misdeed::MutateForSome => return self.mutation.reply(reply, now),
@@ -36,16 +36,18 @@ impl Adversary {
         reply
     }
 
-    /// The pushes that it sends in place of this push, or before this other reply. `None` if it is honest.
-    pub fn pushes(&mut self, reply: &Reply) -> Option<Vec<Reply>> {
-        let is_push = reply.about.session == Push::SESSION;
-        match self.misdeed {
-            Misdeed::WithholdPushes => return Some(Vec::new()),
-            Misdeed::MeddleWithPushes if is_push => {}
-            Misdeed::MeddleWithPushes => return Some(self.pushes.clone()),
-            _ => return None,
+    /// The replies and pushes that it sends in place of this one.
+    pub fn replies(&mut self, reply: Reply, now: Timestamp) -> Vec<Reply> {
+        match (self.misdeed, reply.about.session == Push::SESSION) {
+            (Misdeed::WithholdPushes, true) => Vec::new(),
+            (Misdeed::MeddleWithPushes, true) => self.meddle(reply),
+            (Misdeed::MeddleWithPushes, false) => [&self.pushes[..], &[reply], &self.pushes].concat(),
+            _ => vec![self.reply(reply, now)],
         }
-        if !self.pushes.contains(reply) {
+    }
+
+    fn meddle(&mut self, reply: Reply) -> Vec<Reply> {
+        if !self.pushes.contains(&reply) {
             self.pushes.push(reply.clone());
         }
         let mut forged = reply.clone();
@@ -54,7 +56,7 @@ impl Adversary {
         {
             push[quote - 1] ^= 1;
         }
-        Some(self.rng.pick(&[vec![], vec![forged], vec![reply.clone(); 2]]).clone())
+        self.rng.pick(&[vec![], vec![forged], vec![reply; 2]]).clone()
     }
 
     /// Makes all later outcomes wrong.

@@ -182,29 +182,20 @@ impl World {
             }
             Effect::Reply { connection, reply } => {
                 let clock = self.clock();
-                let is_push = reply.about.session == Push::SESSION;
-                if let Some(pushes) =
-                    self.machines[machine].adversary.as_mut().and_then(|it| it.pushes(&reply))
-                {
-                    pushes
-                        .into_iter()
-                        .for_each(|push| self.send_to_client(machine, connection, &FromContact::Reply(push)));
-                    if is_push {
-                        return;
-                    }
-                }
-                let reply = match &mut self.machines[machine].adversary {
-                    Some(adversary) => adversary.reply(reply, clock),
+                let replies = match &mut self.machines[machine].adversary {
+                    Some(adversary) => adversary.replies(reply, clock),
                     None => {
                         self.fail(self.proves(machine, connection, &reply));
                         let client =
                             usize::try_from(connection.0).expect("a connection is a client's index here");
                         let answers = self.observer.answers(client, &reply);
                         self.fail(answers);
-                        reply
+                        vec![reply]
                     }
                 };
-                self.send_to_client(machine, connection, &FromContact::Reply(reply));
+                for reply in replies {
+                    self.send_to_client(machine, connection, &FromContact::Reply(reply));
+                }
             }
             Effect::Hint { connection, about, hint } => {
                 self.send_to_client(machine, connection, &FromContact::Hint { about, hint });
