@@ -1,6 +1,7 @@
 //! The built-in applications. To add one, write a module and its entry in [`registry`].
 
 pub mod bank;
+pub mod etcd;
 pub mod kv;
 
 use crate::host::{AnyHost, BadHostConfig, EventSink, Host, HostConfig};
@@ -47,6 +48,13 @@ pub fn registry() -> &'static [Builtin] {
             first_steps: &["open ann", "deposit ann 25", "help"],
             usages: bank::USAGES,
             start: |config, sink| Ok(Box::new(Host::new(bank::Bank::default(), config, sink)?)),
+        },
+        Builtin {
+            name: etcd::NAME,
+            about: "a store for the clients of etcd, which `smrcloud gateway --etcd` serves",
+            first_steps: &[],
+            usages: &[],
+            start: |config, sink| Ok(Box::new(Host::new(etcd::Etcd::default(), config, sink)?)),
         },
     ]
 }

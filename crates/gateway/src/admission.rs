@@ -56,7 +56,9 @@ impl Admission {
     pub(crate) async fn whole(State(this): State<Arc<Admission>>, request: Request, next: Next) -> Response {
         let (head, body) = request.into_parts();
         let admitted = match this.requests.try_acquire() {
-            Ok(permit) => read(body, &this.gateway.bodies).await.map(|(body, part)| (body, (permit, part))),
+            Ok(permit) => read(body, &this.gateway.bodies, BODY_BYTES_MAX)
+                .await
+                .map(|(body, part)| (body, (permit, part))),
             Err(_) => Err(full(&format!("{REQUESTS_MAX} requests in progress"))),
         };
         match admitted {
@@ -92,11 +94,11 @@ impl Admission {
     }
 }
 
-async fn read(mut body: Body, budget: &Budget) -> Result<(Bytes, Part), Error> {
-    let too_large = || Code::TooLarge.because(format!("a body has {BODY_BYTES_MAX} bytes at most"));
+pub(crate) async fn read(mut body: Body, budget: &Budget, bytes_max: usize) -> Result<(Bytes, Part), Error> {
+    let too_large = || Code::TooLarge.because(format!("a body has {bytes_max} bytes at most"));
     let announced = body.size_hint().exact().map(|length| usize::try_from(length).unwrap_or(usize::MAX));
-    let length_max = announced.unwrap_or(BODY_BYTES_MAX);
-    if length_max > BODY_BYTES_MAX {
+    let length_max = announced.unwrap_or(bytes_max);
+    if length_max > bytes_max {
         return Err(too_large());
     }
     let (mut bytes, mut part, began) = (Vec::new(), budget.part(), Instant::now());

@@ -103,6 +103,12 @@ impl Gateway {
         self.limit.load(Ordering::Relaxed)
     }
 
+    /// Whether the service takes a command of this length.
+    pub(crate) async fn takes(&self, length: usize) -> bool {
+        length <= self.limit.load(Ordering::Relaxed) as usize
+            || length <= self.command_bytes_max().await as usize
+    }
+
     pub(crate) async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
         let Descriptor { service, service_key, ref proofs, ref name, .. } = self.config.descriptor;
         if call.wants_proof && proofs.contains(&ProofKind::Channel) {
@@ -152,13 +158,10 @@ impl Gateway {
     /// A contact drops a request that is too large without an outcome, with all commands in it. A repeat is
     /// exempt, since its command may have run under an earlier limit.
     async fn check_size(&self, length: usize, key: Option<Key>) -> Result<(), Error> {
-        if length <= self.limit.load(Ordering::Relaxed) as usize {
+        if self.takes(length).await || key.is_some_and(|key| self.knows(key)) {
             return Ok(());
         }
-        let length_max = self.command_bytes_max().await as usize;
-        if length <= length_max || key.is_some_and(|key| self.knows(key)) {
-            return Ok(());
-        }
+        let length_max = self.limit.load(Ordering::Relaxed);
         let text = format!("the command has {length} bytes, and the service takes {length_max} at most");
         Err(Code::TooLarge.because(text))
     }

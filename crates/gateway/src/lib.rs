@@ -8,12 +8,13 @@
 //! ```
 //!
 //! `commands` stands beside `json`. It has the routes of declared commands, and `openapi` their document.
-//! `streams` has the routes of events and consumers, in both protocols.
+//! `streams` has the routes of events and consumers, in both protocols. [`etcd`] serves another API.
 
 mod admission;
 mod budget;
 mod commands;
 mod error;
+pub mod etcd;
 mod feed;
 mod gateway;
 mod grpc;

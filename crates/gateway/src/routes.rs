@@ -63,6 +63,10 @@ impl Routes {
             .merge(standard.route_layer(from_fn_with_state(admission, Admission::streamed)))
             .fallback(grpc::not_found)
             .with_state(());
+        Routes::of(gateway, json, grpc, listen)
+    }
+
+    pub(crate) fn of(gateway: &Gateway, json: Router, grpc: Router, listen: IpAddr) -> Routes {
         Routes {
             json: TowerToHyperService::new(json),
             grpc: TowerToHyperService::new(grpc),

@@ -10,10 +10,12 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use smr_transport::dial::prepare_for;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
 
 use crate::admission::REQUESTS_MAX;
 use crate::gateway::{DEADLINE_MAX, Gateway};
@@ -25,6 +27,9 @@ use crate::unsent::Unsent;
 const CONNECTIONS_MAX: usize = 4096;
 
 const HEAD_BYTES_MAX: u32 = 16 << 10;
+
+/// Time for the handshake of TLS.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Time without a new request after which a connection is closed, once its requests have ended.
 const IDLE: Duration = Duration::from_secs(120);
@@ -52,8 +57,24 @@ pub async fn serve(
 ) -> io::Result<()> {
     let gateway = Arc::new(gateway);
     let standard = Standard::new().await;
-    let routes = Arc::new(Routes::new(&gateway, standard.routes.clone(), listener.local_addr()?.ip()));
-    let stopping = watch::Sender::new(());
+    let routes = Routes::new(&gateway, standard.routes.clone(), listener.local_addr()?.ip());
+    let stop = async {
+        stop.await;
+        standard.stop().await;
+        gateway.feeds.stop();
+    };
+    serve_routes(&gateway, routes, listener, None, stop).await;
+    Ok(())
+}
+
+pub(crate) async fn serve_routes(
+    gateway: &Gateway,
+    routes: Routes,
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+    stop: impl Future<Output = ()>,
+) {
+    let (routes, stopping) = (Arc::new(routes), watch::Sender::new(()));
     let mut connections = JoinSet::new();
     let mut stop = pin!(stop);
     loop {
@@ -61,14 +82,12 @@ pub async fn serve(
             () = &mut stop => break,
             Some(_) = connections.join_next() => {}
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, _)) => spawn(&mut connections, stream, &routes, stopping.subscribe()),
+                Ok((stream, _)) => spawn(&mut connections, stream, tls.clone(), &routes, stopping.subscribe()),
                 Err(_) => sleep(ACCEPT_PAUSE).await,
             },
         }
     }
     drop(listener);
-    standard.stop().await;
-    gateway.feeds.stop();
     stopping.send_replace(());
     // Each connection holds a receiver until it ends.
     if timeout(GRACE, stopping.closed()).await.is_err() {
@@ -76,13 +95,26 @@ pub async fn serve(
     }
     // The service drops a session that is not given back.
     let _late = timeout(CLOSING, async { tokio::join!(stopping.closed(), gateway.close()) }).await;
-    Ok(())
 }
 
 /// Neither generic nor async, so calls run in code of this crate. The caller of [`serve`] may be unoptimised.
-fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, routes: &Arc<Routes>, stopping: watch::Receiver<()>) {
+fn spawn(
+    tasks: &mut JoinSet<()>,
+    stream: TcpStream,
+    tls: Option<TlsAcceptor>,
+    routes: &Arc<Routes>,
+    stopping: watch::Receiver<()>,
+) {
     let (routes, unsent) = (Arc::clone(routes), Unsent::default());
     tasks.spawn(async move {
+        let _ = prepare_for(&stream, STALL_MAX);
+        let stream: Box<dyn Io> = match tls {
+            None => Box::new(stream),
+            Some(tls) => match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
+                Ok(Ok(stream)) => Box::new(stream),
+                _ => return,
+            },
+        };
         tokio::select! {
             () = converse(stream, routes, &unsent, stopping) => {}
             () = unsent.stalled(STALL_MAX) => {}
@@ -90,14 +122,17 @@ fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, routes: &Arc<Routes>, stopp
     });
 }
 
+trait Io: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Io for T {}
+
 /// Serves one connection. Its errors concern only the caller, which sees them itself.
 async fn converse(
-    stream: TcpStream,
+    stream: Box<dyn Io>,
     routes: Arc<Routes>,
     unsent: &Unsent,
     mut stopping: watch::Receiver<()>,
 ) {
-    let _ = prepare_for(&stream, STALL_MAX);
     let requested = Notify::new();
     let service = service_fn(|request| {
         requested.notify_one();

@@ -8,5 +8,13 @@
 #[rustfmt::skip]
 pub mod v1;
 
+/// The messages of etcd's API, from `etcd.proto` in this package.
+#[allow(clippy::all, reason = "generated")]
+#[rustfmt::skip]
+pub mod etcd;
+
+/// `etcd.proto` as an encoded `FileDescriptorSet`, for its JSON form.
+pub const ETCD_DESCRIPTORS: &[u8] = include_bytes!("etcd.binpb");
+
 /// `gateway.proto` as an encoded `FileDescriptorSet`, for reflection.
 pub const GATEWAY_DESCRIPTORS: &[u8] = include_bytes!("gateway.binpb");

@@ -21,6 +21,13 @@ fn the_committed_code_is_generated_from_the_current_definitions() {
     let mut compiler = protox::Compiler::new([root]).unwrap();
     compiler.include_imports(true).open_file("smrcloud/v1/gateway.proto").unwrap();
     compare("src/gateway.binpb", &compiler.encode_file_descriptor_set());
+
+    let mut compiler = protox::Compiler::new([package]).unwrap();
+    compiler.open_file("etcd.proto").unwrap();
+    let generator = tonic_prost_build::configure().build_client(false).build_server(false);
+    generator.out_dir(out.path()).compile_fds(compiler.file_descriptor_set()).unwrap();
+    compare("src/etcd.rs", &fs::read(out.path().join("etcdserverpb.rs")).unwrap());
+    compare("src/etcd.binpb", &compiler.encode_file_descriptor_set());
 }
 
 fn compare(file: &str, generated: &[u8]) {

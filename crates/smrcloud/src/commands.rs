@@ -31,6 +31,7 @@ mod entry_points;
 mod fuzz;
 mod gateway;
 mod image;
+mod import;
 mod init;
 mod inspect;
 mod key;
@@ -171,7 +172,8 @@ verbs! {
         /// Let programs call a service over HTTP with JSON, and over gRPC.
         ///
         /// The gateway verifies each answer, and its callers trust it. It has no encryption and no access
-        /// control of its own, so run it on the machine of its callers.
+        /// control of its own, so run it on the machine of its callers. With --etcd, it serves the
+        /// clients of etcd instead, and can have both.
         Gateway: gateway;
         /// Print the facts that a client needs about a service, as JSON.
         ///
@@ -201,6 +203,11 @@ verbs! {
         Deliver: deliver;
         /// Show how far the consumers of a stream are behind.
         Consumers: consumers;
+        /// Copy the keys of a running etcd into a new store.
+        ///
+        /// The service has `builtin = "etcd"`, and no client has written to it. It gets the keys of one
+        /// revision with their leases, and continues above that revision. etcd is only read.
+        Import: import;
     }
     "Change a running service" {
         /// Create a service, or change it to what its description asks for.

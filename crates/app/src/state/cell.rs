@@ -43,6 +43,13 @@ impl<T: Value> Cell<T> {
     pub fn at_rest(&self) -> T {
         self.table.view_at_rest().iter().next().map_or_else(self.first, |(_, value)| value)
     }
+
+    /// Replaces the value, in a state that no host has.
+    pub(crate) fn set_at_rest(&self, value: &T) {
+        let mut trees = self.table.stripes().at_rest();
+        trees[0].set(&[], &smr_wire::encode(value));
+        self.table.stripes().replace(trees);
+    }
 }
 
 impl<T> Clone for Cell<T> {

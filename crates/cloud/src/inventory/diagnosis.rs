@@ -91,7 +91,7 @@ impl Diagnosis {
         let links = BrokenLinks::among(answering_members(record, &replicas));
         let cut_off = if is_forming { BTreeSet::new() } else { links.cut_off(blueprint.faults) };
         let (broken_links, lagging) = (links.all(), lagging - &cut_off);
-        let clocks = wrong_clocks(&replicas);
+        let clocks = wrong_clocks(&replicas, blueprint.application.skew_max_ms());
         let part = |health: &ReplicaHealth| match health.replica {
             replica if cut_off.contains(&replica) || clocks.iter().any(|(wrong, _)| *wrong == replica) => {
                 Part::None

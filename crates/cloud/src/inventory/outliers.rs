@@ -14,8 +14,7 @@ use crate::inventory::problem::Problem;
 use crate::inventory::replica_health::{Part, ReplicaHealth};
 
 /// Replicas whose clocks differ too much from the majority, and by how many ms they are ahead.
-pub(crate) fn wrong_clocks(replicas: &[ReplicaHealth]) -> Vec<(ReplicaId, i64)> {
-    let skew_max_ms = smr_replica::Config::default().consensus.skew_max_ms;
+pub(crate) fn wrong_clocks(replicas: &[ReplicaHealth], skew_max_ms: u64) -> Vec<(ReplicaId, i64)> {
     let all: Vec<(ReplicaId, i64)> =
         replicas.iter().filter_map(|health| Some((health.replica, health.clock_ahead_ms?))).collect();
     let near = |clock: i64| all.iter().filter(|(_, other)| other.abs_diff(clock) <= skew_max_ms).count();
@@ -54,7 +53,7 @@ mod tests {
     fn of(clocks: &[i64]) -> Vec<(ReplicaId, i64)> {
         let replica =
             |(index, clock): (u16, &i64)| ReplicaHealth { clock_ahead_ms: Some(*clock), ..up(index) };
-        wrong_clocks(&(0..).zip(clocks).map(replica).collect::<Vec<_>>())
+        wrong_clocks(&(0..).zip(clocks).map(replica).collect::<Vec<_>>(), 10_000)
     }
 
     #[test]

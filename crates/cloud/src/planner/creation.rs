@@ -129,6 +129,7 @@ impl Round<'_> {
 
 fn config(blueprint: &Blueprint) -> Config {
     let mut consensus = Config::default().consensus;
+    consensus.skew_max_ms = blueprint.application.skew_max_ms();
     if let Some(slots) = blueprint.window_slots {
         // No slot is proposed beyond the backlog, so a larger window alone would stay empty.
         (consensus.window_slots, consensus.backlog_slots_max) = (slots, slots);

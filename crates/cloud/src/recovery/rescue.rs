@@ -405,6 +405,8 @@ impl Examined {
         let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
         let (system, application) = state.read(&genesis).map_err(|error| unreadable(&error))?;
         service.settle_administrator(&system.configurations.current().administrator)?;
+        let application =
+            super::after_loss(&blueprint.application, &application).map_err(|error| unreadable(&error))?;
         let initial = InitialState::of_checkpoint(&application).map_err(|error| unreadable(&error))?;
         drop((state, application));
         let (administrator, _) = service.signer(&record)?;

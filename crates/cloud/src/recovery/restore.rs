@@ -175,7 +175,9 @@ fn create_replicas(
     if members.len() < needed {
         return Err(Unrestored::TooFewKeys { created: members.len(), needed, last });
     }
-    let restored = Restored::certify(&backup.genesis, system, &backup.application, &members);
+    let application = super::after_loss(&backup.record().blueprint.application, &backup.application);
+    let application = application.expect("it has succeeded when the backup was read");
+    let restored = Restored::certify(&backup.genesis, system, &application, &members);
     members.iter().try_for_each(|(&replica, identity)| {
         let created = restored.continue_replica(&service.replica(replica.index()), replica, identity);
         created.map_err(|why| Unrestored::Replica { replica, why })

@@ -2,17 +2,15 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use smr_transport::dial::prepare_for;
+use smr_transport::pem::{self, Credentials};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -56,7 +54,10 @@ pub(crate) struct Listener {
 impl Listener {
     pub(crate) async fn bind(address: SocketAddr, security: Security) -> Result<Listener, Failure> {
         let tls = match security {
-            Security::Tls { certificate, key } => Some(acceptor(&certificate, &key)?),
+            Security::Tls { certificate, key } => {
+                let config = pem::server(&Credentials { certificate, key }, None);
+                Some(TlsAcceptor::from(Arc::new(config.map_err(|error| Failure::of(error.to_string()))?)))
+            }
             Security::Loopback if !address.ip().is_loopback() => {
                 return Err(Failure::of(format!(
                     "at {address}, tokens would cross the network in plain text. Name a certificate with --tls-cert \
@@ -106,18 +107,4 @@ async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, router: &Router<i
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
     let _ = builder.serve_connection(TokioIo::new(stream), service).await;
-}
-
-fn acceptor(certificate: &Path, key: &Path) -> Result<TlsAcceptor, Failure> {
-    let unusable = |file: &Path, what, error: &dyn std::error::Error| {
-        Failure::of(format!("{} is no {what} in PEM: {error}", file.display()))
-    };
-    let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
-    let chain = chain.map_err(|error| unusable(certificate, "certificate", &error))?;
-    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(key, "private key", &error))?;
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, secret))
-        .map_err(|error| unusable(certificate, "certificate of that key", &error))?;
-    Ok(TlsAcceptor::from(Arc::new(config)))
 }

@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use clap::{Args, Command, FromArgMatches};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustls::ServerConfig;
 use serde::Serialize;
 use smr_gateway::{Config, KeyLimits};
 use smr_node::files;
 use smr_plan::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
+use smr_transport::pem::{self, Credentials};
 use smr_wire::{ClientId, ServiceId};
 use tokio::net::TcpListener;
 
@@ -28,6 +30,18 @@ pub(crate) struct Gateway {
     /// The IP address and port for callers. With port 0, the system chooses one.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     listen: SocketAddr,
+    /// Serve etcd's v3 API at this IP address and port instead, for a service with `builtin = "etcd"`.
+    #[arg(long, value_name = "ADDR", conflicts_with_all = ["listen", "keys_for", "keys_bytes"])]
+    etcd: Option<SocketAddr>,
+    /// Serve that API with TLS, with this certificate and its chain, in PEM.
+    #[arg(long, value_name = "FILE", requires_all = ["etcd", "tls_key"])]
+    tls_cert: Option<PathBuf>,
+    /// The key of that certificate, in PEM.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Accept only callers with a certificate of an authority in this file, in PEM.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_client_ca: Option<PathBuf>,
     /// Call with the client key in this file, which `smrcloud key FILE` makes. Without a key, the gateway
     /// uses gateway.key in the home of smrcloud, and makes it at its first start.
     #[arg(long, value_name = "FILE")]
@@ -68,7 +82,7 @@ struct Ready {
 
 impl Gateway {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let config = self.config(Callee::find(&self.service)?);
+        let (config, tls) = (self.config(self.callee()?), self.tls()?);
         let key = match &self.key {
             Some(file) => ClientKey::of(Some(file))?,
             None => key_in_home().or_else(|trouble| {
@@ -91,11 +105,32 @@ impl Gateway {
                 () = &mut stop => return Ok(()),
                 started = self.start(config, &key, output) => started?,
             };
-            smr_gateway::serve(gateway, listener, stop).await.map_err(Trouble::new)
+            match self.etcd {
+                Some(_) => smr_gateway::etcd::serve(gateway, listener, tls, stop).await,
+                None => smr_gateway::serve(gateway, listener, stop).await,
+            }
+            .map_err(Trouble::new)
         });
         // The name of a replica may still be looked up. That cannot be interrupted.
         runtime.shutdown_background();
         served.map(|()| ExitCode::SUCCESS)
+    }
+
+    fn callee(&self) -> Result<Callee, Trouble> {
+        let callee = Callee::find(&self.service)?;
+        if self.etcd.is_some() && callee.application.as_ref().is_some_and(|it| !it.is_etcd()) {
+            return Err(Trouble::new(format!("{} is no store for the clients of etcd", self.service))
+                .help("describe a service with `builtin = \"etcd\"`"));
+        }
+        Ok(callee)
+    }
+
+    fn tls(&self) -> Result<Option<ServerConfig>, Trouble> {
+        let own = self.tls_cert.clone().zip(self.tls_key.clone());
+        let server = |(certificate, key)| {
+            pem::server(&Credentials { certificate, key }, self.tls_client_ca.as_deref())
+        };
+        own.map(server).transpose().map_err(Trouble::new)
     }
 
     fn config(&self, callee: Callee) -> Config {
@@ -120,7 +155,11 @@ impl Gateway {
         key: &ClientKey,
         output: Output,
     ) -> Result<(smr_gateway::Gateway, TcpListener), Trouble> {
-        let listener = bind(self.listen, output).await?;
+        let address = self.etcd.unwrap_or(self.listen);
+        let listener = match &self.tls_client_ca {
+            Some(_) => listen(address).await?,
+            None => bind(address, output).await?,
+        };
         let listen = listener.local_addr().map_err(Trouble::new)?;
         let ready =
             Ready { name: config.descriptor.name.clone(), listen, client: ClientId(key.identity().public()) };
@@ -136,7 +175,9 @@ impl Gateway {
             }
         });
         output.event(&ready, |Ready { name, listen, .. }| {
-            format!("{name}: HTTP and gRPC at http://{listen}; Ctrl-C ends the gateway")
+            let api = if self.etcd.is_some() { "etcd's API" } else { "HTTP and gRPC" };
+            let scheme = if self.tls_cert.is_some() { "https" } else { "http" };
+            format!("{name}: {api} at {scheme}://{listen}; Ctrl-C ends the gateway")
         })?;
         Ok((gateway, listener))
     }
@@ -151,11 +192,15 @@ fn key_in_home() -> Result<ClientKey, Trouble> {
     Ok(ClientKey::read_or_make(&home.path().join(KEY_FILE))?.0)
 }
 
-/// Opens the port for callers.
-pub(super) async fn bind(address: SocketAddr, output: Output) -> Result<TcpListener, Trouble> {
-    let listener = TcpListener::bind(address).await.map_err(|error| {
+async fn listen(address: SocketAddr) -> Result<TcpListener, Trouble> {
+    TcpListener::bind(address).await.map_err(|error| {
         Trouble::new(format!("cannot listen on {address}: {error}")).help("--listen names another address")
-    })?;
+    })
+}
+
+/// Opens a port for all callers that reach it.
+pub(super) async fn bind(address: SocketAddr, output: Output) -> Result<TcpListener, Trouble> {
+    let listener = listen(address).await?;
     let listen = listener.local_addr().map_err(Trouble::new)?;
     if !listen.ip().to_canonical().is_loopback() {
         output.warning(&format!(
@@ -168,9 +213,19 @@ pub(super) async fn bind(address: SocketAddr, output: Output) -> Result<TcpListe
 
 /// The gateway that this command makes without flags. It needs a runtime.
 pub(super) fn usual(name: &str) -> Result<smr_gateway::Gateway, Trouble> {
-    let flags = Gateway::augment_args(Command::new("gateway")).get_matches_from(["gateway", name]);
+    with_flags(&["--", name], &key_in_home()?)
+}
+
+/// Like [`usual`], for a service with `builtin = "etcd"`. It does not listen.
+pub(super) fn of_store(name: &str, key: Option<&Path>) -> Result<smr_gateway::Gateway, Trouble> {
+    let key = if key.is_some() { ClientKey::of(key)? } else { key_in_home()? };
+    with_flags(&["--etcd", "127.0.0.1:0", "--", name], &key)
+}
+
+fn with_flags(flags: &[&str], key: &ClientKey) -> Result<smr_gateway::Gateway, Trouble> {
+    let flags = Gateway::augment_args(Command::new("gateway").no_binary_name(true)).get_matches_from(flags);
     let gateway = Gateway::from_arg_matches(&flags).map_err(Trouble::new)?;
-    gateway.connect(gateway.config(Callee::find(name)?), &key_in_home()?)
+    gateway.connect(gateway.config(gateway.callee()?), key)
 }
 
 /// The limit of `service` in its record or descriptor file as it is now.

@@ -303,6 +303,9 @@ fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, d
     };
     let mut tries: String =
         commands.iter().map(|command| format!("  {smrcloud} call {name} {command}\n")).collect();
+    if blueprint.application.is_etcd() {
+        tries += &format!("  {smrcloud} gateway {name} --etcd 127.0.0.1:2379\n");
+    }
     // Workloads consist of commands of `kv`.
     if blueprint.application == Application::Builtin("kv".to_owned()) {
         tries += &format!(

@@ -314,7 +314,8 @@ fn read(mut file: Digesting<impl Read>, form: u32, dir: Option<&Path>) -> io::Re
         return Err(wrong("the replicas of the service have not certified this state"));
     }
     let (system, application) = snapshot.read(&genesis).map_err(wrong)?;
-    let initial = InitialState::of_checkpoint(&application).map_err(wrong)?;
+    let continued = crate::recovery::after_loss(&contents.record.blueprint.application, &application);
+    let initial = InitialState::of_checkpoint(&continued.map_err(wrong)?).map_err(wrong)?;
     Ok((Backup { contents, keys, genesis, system, application, initial }, builds))
 }
 

@@ -74,6 +74,8 @@ pub(super) fn create(
 ) -> Result<(), RescueError> {
     let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
     let (system, application) = state.read(genesis).map_err(|error| unreadable(&error))?;
+    let application = crate::recovery::after_loss(&blueprint.application, &application)
+        .map_err(|error| unreadable(&error))?;
     let current = system.configurations.current();
     new.create()?;
     old.settle_administrator(&current.administrator)?;

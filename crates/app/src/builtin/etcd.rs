@@ -1,0 +1,287 @@
+//! A store with the semantics of etcd's v3 API: revisions, transactions, compaction and leases. The gateway
+//! translates that API into the [`Command`]s of this module.
+//!
+//! ```text
+//!   keys      key ---------> its latest change           ranges walk this table
+//!   changes   point -------> entry, previous change      watchers walk this one, and compaction sweeps it
+//!   parts     point, n ----> a piece of a large value
+//! ```
+//!
+//! Each command locks the head first, so writes have one order. etcd's replies can be far larger than those
+//! of a service. So a reply names the [`Point`] at which it has read, and the gateway fetches the rest from
+//! the history. A compaction therefore deletes nothing for some seconds.
+//!
+//! A [`Refusal`] is an ordinary reply and undoes nothing, so each command checks before its first write.
+
+mod command;
+mod compaction;
+mod history;
+mod import;
+mod leases;
+mod reply;
+#[cfg(test)]
+mod tests;
+mod txn;
+mod uploads;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use borsh::BorshSerialize;
+use smr_wire::{ClientId, Timestamp, encode};
+
+use crate::application::{Application, Context, RestoreError};
+use crate::host::HostState;
+use crate::state::{Cell, Chunk, Section, State, Stream, StreamOptions, Table};
+pub use command::{Command, Compare, Op, Put, Range, Span, Target, Terms};
+use history::{Change, History, Latest};
+use leases::{Clock, Lease};
+pub use reply::{Changes, Entry, Event, Executed, Leased, Listing, Page, Point, Refusal, Reply};
+
+/// The name in a description.
+pub const NAME: &str = "etcd";
+
+/// The stream with the [`Changes`] of each revision; see [`Changes::of_event`].
+pub const STREAM: &str = "revisions";
+
+/// The setting `skew_max_ms` of its services. A faulty primary can shorten a time by twice as much.
+pub const SKEW_MAX_MS: u64 = 2000;
+
+/// Longest key, in bytes.
+pub const KEY_BYTES_MAX: usize = 32 << 10;
+
+/// Bytes of each part of a large value but the last.
+pub const PART_BYTES: usize = 256 << 10;
+
+/// A longer value is stored in parts.
+const INLINE_BYTES_MAX: usize = 128 << 10;
+
+/// Room for entries in the reply to a read. It holds the largest event.
+const READ_BYTES: usize = 384 << 10;
+
+/// Room for entries in the reply to a write. The replies of a full batch fit into their slot then, so none is
+/// replaced by a fault after its commit.
+const WRITE_BYTES: usize = 8 << 10;
+
+/// Room for changes in an event of the stream. With its encoding, it fits into a push.
+const EVENT_BYTES: usize = 32 << 10;
+
+const MALFORMED: &[u8] =
+    b"error: this store takes no commands in text; `smrcloud gateway NAME --etcd ADDR` serves it";
+
+/// The built-in `etcd`.
+#[derive(Debug)]
+pub struct Etcd {
+    state: State,
+    head: Cell<Head>,
+    keys: Table<Vec<u8>, Latest>,
+    changes: Table<Point, Change>,
+    parts: Table<(Point, u8), Vec<u8>>,
+    leases: Table<i64, Lease>,
+    /// The keys of each lease.
+    attached: Table<(i64, Vec<u8>), ()>,
+    uploads: Table<(u128, u16), Vec<u8>>,
+    revisions: Stream<str>,
+}
+
+impl Default for Etcd {
+    fn default() -> Etcd {
+        let mut state = State::new();
+        Etcd {
+            head: state.cell("head", Head::first),
+            keys: state.table_in_stripes("keys", 1),
+            changes: state.table_in_stripes("changes", 1),
+            parts: state.table_in_stripes("parts", 1),
+            leases: state.table_in_stripes("leases", 1),
+            attached: state.table_in_stripes("attached", 1),
+            uploads: state.table_in_stripes("uploads", 1),
+            revisions: state.stream(STREAM, StreamOptions::new().readable().bytes_max(4 << 20)),
+            state,
+        }
+    }
+}
+
+impl Application for Etcd {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        let Some(command) = Command::decode(command) else { return MALFORMED.to_vec() };
+        let head = self.head.get().await;
+        let mut step = Step { etcd: self, ctx, head, changed: 0 };
+        let result = step.apply(command).await;
+        step.end_revision().await;
+        if step.head != head {
+            self.head.set(step.head).await;
+        }
+        step.head.reply(result)
+    }
+
+    fn atomic(&self) -> bool {
+        true
+    }
+
+    fn only_reads(&self, command: &[u8]) -> bool {
+        Command::decode(command).is_none_or(|command| command.only_reads())
+    }
+
+    fn frees_space(&self, command: &[u8]) -> bool {
+        Command::decode(command).is_some_and(|command| command.frees_space())
+    }
+
+    fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
+        let command = Command::decode(command).filter(Command::reads_history)?;
+        Some(move |_| {
+            let head = self.head.at_rest();
+            let history = History { keys: self.keys.view_at_rest(), changes: self.changes.view_at_rest() };
+            head.reply(head.is_open().and_then(|()| history.answer(&head, &command)))
+        })
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.state)
+    }
+}
+
+/// The checkpoint `chunks` of a store that may have lost later writes, with a revision above all that it can
+/// have given out until `clock`. That revision is compacted, so watchers start again.
+///
+/// # Errors
+/// The chunks are no state of such a store.
+pub fn after_loss(chunks: &[Chunk], clock: Timestamp) -> Result<Vec<Chunk>, RestoreError> {
+    let (etcd, (_, own)) = (Etcd::default(), HostState::read(chunks)?);
+    etcd.state.restore(own)?;
+    let mut head = etcd.head.at_rest();
+    // No store makes a revision in each microsecond. The sum covers a clock that is behind.
+    let by_clock = i64::try_from(clock.0.saturating_mul(1000)).unwrap_or_default();
+    head.skip_to(by_clock.max(head.revision + 1_000_000_000));
+    etcd.head.set_at_rest(&head);
+    let sections = etcd.state.cut().sections().map_err(|error| RestoreError::new(error.to_string()))?;
+    Ok([&chunks[..chunks.len() - own.len()], &Section::flat(&sections)].concat())
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, borsh::BorshSerialize, borsh::BorshDeserialize)]
+struct Head {
+    revision: i64,
+    /// Clients may not ask for lower revisions.
+    compacted: i64,
+    /// The history is whole from the beginning of this revision on.
+    kept: i64,
+    /// The next change that a sweep looks at.
+    swept: Point,
+    /// The revision before which the sweep of the pending timer ends.
+    sweeps_to: Option<i64>,
+    clock: Clock,
+    /// The number of keys so far, while an import runs.
+    imported: Option<u32>,
+}
+
+impl Head {
+    fn first() -> Head {
+        let (swept, clock) = (Point::before(0), Clock::default());
+        Head { revision: 1, compacted: -1, kept: 0, swept, sweeps_to: None, clock, imported: None }
+    }
+
+    /// Continues at `revision`, and forgets the history before it.
+    fn skip_to(&mut self, revision: i64) {
+        (self.revision, self.compacted, self.kept) = (revision, revision, revision);
+    }
+
+    fn is_open(&self) -> Result<(), Refusal> {
+        if self.imported.is_none() { Ok(()) } else { Err(Refusal::Importing) }
+    }
+
+    /// Whether a reader may continue at `point`.
+    fn keeps(&self, point: Point) -> Result<(), Refusal> {
+        if point.revision >= self.kept { Ok(()) } else { Err(Refusal::Compacted) }
+    }
+
+    fn reply(&self, result: Encoded) -> Vec<u8> {
+        encode(&Reply { revision: self.revision, compacted: self.compacted, result })
+    }
+}
+
+/// The result of a command, whose type [`Command`] names.
+type Encoded = Result<Vec<u8>, Refusal>;
+
+fn encoded(result: Result<impl BorshSerialize, Refusal>) -> Encoded {
+    result.map(|value| encode(&value))
+}
+
+/// A command in progress. All its changes belong to one revision.
+struct Step<'a> {
+    etcd: &'a Etcd,
+    ctx: &'a Context,
+    head: Head,
+    /// The number of its changes.
+    changed: u32,
+}
+
+impl Step<'_> {
+    async fn apply(&mut self, command: Command) -> Encoded {
+        let command = match command {
+            Command::Join { id } => self.join(id).await?,
+            whole => whole,
+        };
+        match command {
+            Command::Upload { id, index, bytes } => encoded(self.upload(id, index, bytes).await),
+            Command::Abandon { id } => {
+                self.take_upload(id).await;
+                Ok(Vec::new())
+            }
+            Command::Join { .. } => Err(Refusal::Malformed),
+            Command::Import(entries) => encoded(self.import(entries).await),
+            Command::EndImport { revision, leases } => encoded(self.end_import(revision, leases).await),
+            _ if self.head.is_open().is_err() => Err(Refusal::Importing),
+            Command::BeginImport => encoded(self.begin_import().await),
+            Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_) => {
+                self.history().await.answer(&self.head, &command)
+            }
+            Command::Part(point, index) => {
+                encoded(self.etcd.parts.get(&(point, index)).await.ok_or(Refusal::Compacted))
+            }
+            Command::Size => encoded(Ok(self.size().await)),
+            Command::Txn(ops) => encoded(self.txn(ops).await),
+            Command::Compact(revision) => encoded(self.compact(revision).await),
+            Command::Sweep => {
+                self.sweep().await;
+                Ok(Vec::new())
+            }
+            Command::Grant(terms) => encoded(self.grant(terms).await),
+            Command::Renew { id, margin_ms } => encoded(self.renew(id, margin_ms).await),
+            Command::Revoke(id) => encoded(self.revoke(id).await),
+            Command::Expire(id) => encoded(self.expire(id).await),
+            Command::Tick => {
+                self.tick().await;
+                Ok(Vec::new())
+            }
+            Command::Lease { id, keys_from } => encoded(self.lease(id, keys_from).await),
+            Command::Leases { from } => encoded(Ok(self.leases(from).await)),
+        }
+    }
+
+    /// After its changes so far.
+    fn point(&self) -> Point {
+        Point { revision: self.head.revision + 1, index: self.changed }
+    }
+
+    /// The first call locks both tables. A write copies the changes that a view still shares.
+    async fn history(&self) -> History {
+        History { keys: self.etcd.keys.view().await, changes: self.etcd.changes.view().await }
+    }
+
+    async fn size(&self) -> u64 {
+        let History { keys, changes } = self.history().await;
+        keys.load().bytes + changes.load().bytes + self.etcd.parts.view().await.load().bytes
+    }
+
+    async fn after(&self, name: &str, delay_ms: u64, command: &Command) {
+        let timer = self.ctx.set_timer(name, delay_ms, command.encode()).await;
+        timer.expect("names and commands are short, and no earlier release had this application");
+    }
+
+    async fn end_revision(&mut self) {
+        if std::mem::take(&mut self.changed) > 0 {
+            self.head.revision += 1;
+            let from = Point::before(self.head.revision);
+            let changes = self.history().await.changes(from, self.head.revision, EVENT_BYTES);
+            let text = BASE64_STANDARD.encode(encode(&changes));
+            self.etcd.revisions.append_json(["\"", &text, "\""].concat().into_bytes());
+        }
+    }
+}

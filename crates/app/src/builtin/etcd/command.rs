@@ -1,0 +1,258 @@
+//! The commands. None contains another, so decoding needs no recursion.
+
+use std::cmp::Ordering;
+use std::ops::{Bound, RangeBounds};
+
+use borsh::{BorshDeserialize, BorshSerialize};
+
+use super::reply::{Entry, Point};
+
+/// The first word of each command.
+const VERB: &[u8] = b"etcd ";
+
+/// Its [`Reply`](super::Reply) has the result that is named here, or else `()`.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum Command {
+    /// Does nothing. Each reply has the revision.
+    Revision,
+    /// Gives a [`Listing`](super::Listing).
+    Range(Range),
+    /// Continues a listing that was cut, and gives one without a count.
+    Rest {
+        /// The keys that are left. Its revision has no meaning.
+        range: Range,
+        /// That of the first listing.
+        at: Point,
+    },
+    /// Gives the [`Changes`](super::Changes) from this point on.
+    Changes(Point),
+    /// Gives a part of the large value of this change, as `Vec<u8>`.
+    Part(Point, u8),
+    /// Gives the bytes of all keys with their history, as `u64`.
+    Size,
+    /// Gives [`Executed`](super::Executed).
+    Txn(Vec<Op>),
+    /// Forgets the history before this revision.
+    Compact(i64),
+    /// Gives the terms that hold.
+    Grant(Terms),
+    /// Gives the terms of the lease.
+    Renew {
+        /// Of the lease.
+        id: i64,
+        /// As in [`Terms`].
+        margin_ms: u32,
+    },
+    /// Deletes a lease and its keys.
+    Revoke(i64),
+    /// Gives [`Leased`](super::Leased).
+    Lease {
+        /// Of the lease.
+        id: i64,
+        /// The first key to list, if any.
+        keys_from: Option<Vec<u8>>,
+    },
+    /// Gives a [`Page`](super::Page) of ids.
+    Leases {
+        /// The first id to list.
+        from: i64,
+    },
+    /// Stores a piece of a command that is too large.
+    Upload {
+        /// A random number.
+        id: u128,
+        /// From 0.
+        index: u16,
+        /// The piece.
+        bytes: Vec<u8>,
+    },
+    /// Executes the command of an upload, and gives its result.
+    Join {
+        /// Of the upload.
+        id: u128,
+    },
+    /// Closes an unused store for all but the import.
+    BeginImport,
+    /// Stores keys with their revisions.
+    Import(Vec<Entry>),
+    /// Opens the store above the revision of its source.
+    EndImport {
+        /// At which the source was read.
+        revision: i64,
+        /// They begin now.
+        leases: Vec<Terms>,
+    },
+    /// A timer: deletes an upload that was not joined.
+    Abandon {
+        /// Of the upload.
+        id: u128,
+    },
+    /// A timer: deletes compacted changes.
+    Sweep,
+    /// A timer: revokes this lease if its time is over.
+    Expire(i64),
+    /// A timer: advances the clock of the leases.
+    Tick,
+}
+
+impl Command {
+    /// The bytes for the service.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = VERB.to_vec();
+        smr_wire::encode_onto(&mut bytes, self);
+        bytes
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Command> {
+        borsh::from_slice(bytes.strip_prefix(VERB)?).ok()
+    }
+
+    /// Whether it changes nothing, so that it may be repeated.
+    #[must_use]
+    pub fn only_reads(&self) -> bool {
+        match self {
+            Command::Txn(ops) => !ops.iter().any(Op::writes),
+            Command::Part(..) | Command::Size | Command::Lease { .. } | Command::Leases { .. } => true,
+            _ => self.reads_history(),
+        }
+    }
+
+    /// Whether it reads only keys and changes, and needs no clock.
+    pub(super) fn reads_history(&self) -> bool {
+        matches!(self, Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_))
+    }
+
+    pub(super) fn frees_space(&self) -> bool {
+        match self {
+            Command::Txn(ops) => !ops.iter().any(|op| matches!(op, Op::Put(_))),
+            Command::Compact(_) | Command::Renew { .. } | Command::Revoke(_) => true,
+            Command::Abandon { .. } | Command::Sweep | Command::Expire(_) | Command::Tick => true,
+            _ => false,
+        }
+    }
+}
+
+/// A step of a transaction. Branches are jumps, and all conditions see the state before the transaction.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum Op {
+    /// Skips so many steps unless all comparisons hold.
+    If(Vec<Compare>, u32),
+    /// Skips so many steps.
+    Skip(u32),
+    /// Lists entries.
+    Range(Range),
+    /// Writes a key.
+    Put(Put),
+    /// Deletes keys, and lists them as they were.
+    Delete(Range),
+}
+
+impl Op {
+    pub(super) fn writes(&self) -> bool {
+        matches!(self, Op::Put(_) | Op::Delete(_))
+    }
+}
+
+/// A set of keys, as etcd names it.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Span {
+    /// The first key.
+    pub key: Vec<u8>,
+    /// Empty for that key alone, a zero byte for all keys from it on, or else the first key beyond.
+    pub end: Vec<u8>,
+}
+
+impl Span {
+    /// Whether it has this key.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        RangeBounds::<[u8]>::contains(&self.bounds(), key)
+    }
+
+    pub(super) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
+        let end = match self.end[..] {
+            [] => Bound::Included(&self.key[..]),
+            [0] => Bound::Unbounded,
+            _ => Bound::Excluded(&self.end[..]),
+        };
+        (Bound::Included(&self.key[..]), end)
+    }
+}
+
+/// Entries to list, in the order of their keys. All keys of the span are counted.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Range {
+    /// Their keys.
+    pub span: Span,
+    /// The current one, unless it is above 0.
+    pub revision: i64,
+    /// Most entries.
+    pub limit: u64,
+    /// Whether the entries have their values.
+    pub has_values: bool,
+}
+
+/// A write of one key.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Put {
+    /// The key.
+    pub key: Vec<u8>,
+    /// `None` keeps the value.
+    pub value: Option<Vec<u8>>,
+    /// `None` keeps the lease, and 0 is none.
+    pub lease: Option<i64>,
+    /// Whether to list the previous entry.
+    pub lists_previous: bool,
+}
+
+/// A condition on all keys of a span.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Compare {
+    /// The keys.
+    pub span: Span,
+    /// The field of their entries, and its operand.
+    pub target: Target,
+    /// Whether it holds for a field that is less than the operand, equal, and greater.
+    pub holds_for: [bool; 3],
+}
+
+impl Compare {
+    pub(super) fn holds(&self, order: Ordering) -> bool {
+        let [less, equal, greater] = self.holds_for;
+        match order {
+            Ordering::Less => less,
+            Ordering::Equal => equal,
+            Ordering::Greater => greater,
+        }
+    }
+}
+
+/// A field of an [`Entry`], with the operand of a comparison.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum Target {
+    /// [`Entry::version`].
+    Version(i64),
+    /// [`Entry::created`].
+    Created(i64),
+    /// The revision of [`Entry::modified`].
+    Modified(i64),
+    /// [`Entry::lease`].
+    Lease(i64),
+    /// [`Entry::value`]. No comparison of it holds for a span without keys.
+    Value(Vec<u8>),
+}
+
+/// The terms of a lease.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Terms {
+    /// With 0, the store chooses one.
+    pub id: i64,
+    /// Its time to live, in seconds.
+    pub ttl_s: i64,
+    /// Time that it lasts longer, against a primary that plays with the agreed time.
+    pub margin_ms: u32,
+}

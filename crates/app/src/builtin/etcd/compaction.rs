@@ -1,0 +1,68 @@
+//! A compaction sets its mark at once. A sweep deletes the history below it later, in steps.
+
+use super::Step;
+use super::command::Command;
+use super::history::Change;
+use super::reply::{Point, Refusal};
+
+const TIMER: &str = "sweep";
+
+/// Time for readers to fetch the rest of their replies, in ms.
+const GRACE_MS: u64 = 10_000;
+
+/// Most changes in one step of a sweep. It exceeds the writes of a batch, so a sweep catches up.
+const STEP_CHANGES: usize = 4096;
+
+impl Step<'_> {
+    pub(super) async fn compact(&mut self, revision: i64) -> Result<(), Refusal> {
+        if revision <= self.head.compacted {
+            return Err(Refusal::Compacted);
+        }
+        self.head.after(revision)?;
+        self.head.compacted = revision;
+        if self.head.sweeps_to.is_none() {
+            self.plan_sweep().await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn sweep(&mut self) {
+        let Some(end) = self.head.sweeps_to else { return };
+        self.head.kept = self.head.kept.max(end);
+        let history = self.history().await;
+        let changes = history.changes.range(self.head.swept..Point::before(end)).take(STEP_CHANGES);
+        // Only the key of a deletion is needed.
+        let step = Vec::from_iter(changes.map(|(point, Change { entry, previous })| {
+            (point, previous, (entry.version == 0).then_some(entry.key))
+        }));
+        drop(history);
+        for (point, previous, deleted) in &step {
+            self.head.swept = Point { index: point.index + 1, ..*point };
+            self.forget(*previous).await;
+            if let Some(key) = deleted {
+                self.forget(Some(*point)).await;
+                self.etcd.keys.lock(key).await.take_if(|latest| latest.point == *point);
+            }
+        }
+        if step.len() == STEP_CHANGES {
+            self.after(TIMER, 0, &Command::Sweep).await;
+        } else if end < self.head.compacted {
+            self.plan_sweep().await;
+        } else {
+            self.head.sweeps_to = None;
+        }
+    }
+
+    async fn plan_sweep(&mut self) {
+        self.head.sweeps_to = Some(self.head.compacted);
+        self.after(TIMER, GRACE_MS, &Command::Sweep).await;
+    }
+
+    async fn forget(&self, point: Option<Point>) {
+        let Some(point) = point else { return };
+        let change = self.etcd.changes.lock(&point).await.take();
+        for index in 0..change.map_or(0, |change| change.entry.parts) {
+            self.etcd.parts.remove(&(point, index)).await;
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Leases, and their clock.
+//!
+//! The agreed time jumps over an outage, which would end all leases at once. So a timer ticks while leases
+//! exist, and their clock skips the time without ticks. A new leader of etcd also renews all leases, and so
+//! does an outage here. It does so once between two renewals by the holder, so that a primary that keeps
+//! stalling cannot keep a lease for ever.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_wire::Timestamp;
+
+use super::command::{Command, Terms};
+use super::reply::{Leased, Page, Refusal};
+use super::{READ_BYTES, Step};
+
+const TICK_MS: u64 = 500;
+
+/// A longer time without a tick is an outage.
+const GAP_MS_MAX: u64 = 1000;
+
+/// Shorter times to live are raised to this one, as in etcd with its default timeouts.
+const TTL_S_MIN: i64 = 2;
+
+/// As in etcd.
+const TTL_S_MAX: i64 = 9_000_000_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub(super) struct Clock {
+    now_ms: u64,
+    /// The agreed time of `now_ms`.
+    seen: Timestamp,
+    /// The value of `now_ms` after the last outage.
+    resumed_ms: u64,
+}
+
+impl Clock {
+    fn at(self, agreed: Timestamp) -> Clock {
+        let gap_ms = agreed.since(self.seen);
+        let now_ms = self.now_ms + gap_ms.min(GAP_MS_MAX);
+        let resumed_ms = if gap_ms > GAP_MS_MAX { now_ms } else { self.resumed_ms };
+        Clock { now_ms, seen: self.seen.max(agreed), resumed_ms }
+    }
+}
+
+#[derive(Clone, Copy, Debug, BorshSerialize, BorshDeserialize)]
+pub(super) struct Lease {
+    terms: Terms,
+    /// On the [`Clock`].
+    renewed_ms: u64,
+    /// Whether the last renewal was that of an outage.
+    is_spared: bool,
+}
+
+impl Lease {
+    fn new(terms: Terms, clock: Clock) -> Lease {
+        Lease { terms, renewed_ms: clock.now_ms, is_spared: false }
+    }
+
+    fn after_outages(self, clock: Clock) -> Lease {
+        let is_due = !self.is_spared && clock.resumed_ms > self.renewed_ms;
+        if is_due { Lease { renewed_ms: clock.resumed_ms, is_spared: true, ..self } } else { self }
+    }
+
+    /// Without the margin.
+    fn ends_ms(self) -> u64 {
+        self.renewed_ms + self.terms.ttl_s.unsigned_abs() * 1000
+    }
+
+    fn left_ms(self, clock: Clock) -> u64 {
+        (self.ends_ms() + u64::from(self.terms.margin_ms)).saturating_sub(clock.now_ms)
+    }
+}
+
+impl Step<'_> {
+    pub(super) async fn grant(&mut self, mut terms: Terms) -> Result<Terms, Refusal> {
+        if terms.ttl_s > TTL_S_MAX {
+            return Err(Refusal::TtlTooLarge);
+        }
+        if terms.id == 0 {
+            terms.id = 1 + self.ctx.rng().below(i64::MAX.cast_unsigned()).cast_signed();
+        }
+        if self.etcd.leases.contains(&terms.id).await {
+            return Err(Refusal::LeaseExists);
+        }
+        let is_first = !self.has_leases().await;
+        let terms = self.begin_lease(terms).await;
+        if is_first {
+            self.tick().await;
+        }
+        Ok(terms)
+    }
+
+    pub(super) async fn begin_lease(&mut self, terms: Terms) -> Terms {
+        let terms = Terms { ttl_s: terms.ttl_s.clamp(TTL_S_MIN, TTL_S_MAX), ..terms };
+        let lease = Lease::new(terms, self.clock());
+        self.keep(lease).await;
+        terms
+    }
+
+    /// The timer stays. When it is due, it finds the later end.
+    pub(super) async fn renew(&mut self, id: i64, margin_ms: u32) -> Result<Terms, Refusal> {
+        let terms = Terms { margin_ms, ..self.find(id).await?.terms };
+        let lease = Lease::new(terms, self.clock());
+        self.etcd.leases.insert(&id, &lease).await;
+        Ok(terms)
+    }
+
+    pub(super) async fn revoke(&mut self, id: i64) -> Result<(), Refusal> {
+        self.find(id).await?;
+        self.etcd.leases.remove(&id).await;
+        self.ctx.cancel_timer(&timer_of(id)).await.expect("the same name was set");
+        let keys = Vec::from_iter(self.etcd.attached.prefix(&(id,)).await.iter());
+        for ((_, key), ()) in keys {
+            self.delete(key, id).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn expire(&mut self, id: i64) -> Result<(), Refusal> {
+        let (lease, clock) = (self.find(id).await?, self.clock());
+        let lease = if lease.left_ms(clock) == 0 { lease.after_outages(clock) } else { lease };
+        if lease.left_ms(clock) == 0 {
+            return self.revoke(id).await;
+        }
+        self.keep(lease).await;
+        Ok(())
+    }
+
+    pub(super) async fn tick(&mut self) {
+        self.clock();
+        if self.has_leases().await {
+            self.after("tick", TICK_MS, &Command::Tick).await;
+        }
+    }
+
+    pub(super) async fn lease(&self, id: i64, keys_from: Option<Vec<u8>>) -> Result<Leased, Refusal> {
+        let clock = self.head.clock.at(self.ctx.now());
+        let lease = self.find(id).await?.after_outages(clock);
+        let mut keys = Page::default();
+        if let Some(from) = keys_from {
+            let attached = self.etcd.attached.range((id, from)..).await;
+            let own = attached.iter().map_while(|((lease, key), ())| (lease == id).then_some(key));
+            keys = Page::of(own, &mut { READ_BYTES });
+        }
+        let left_s = (lease.ends_ms().saturating_sub(clock.now_ms) / 1000).cast_signed();
+        Ok(Leased { ttl_s: lease.terms.ttl_s, left_s, keys })
+    }
+
+    pub(super) async fn leases(&self, from: i64) -> Page<i64> {
+        Page::of(self.etcd.leases.range(from..).await.iter().map(|(id, _)| id), &mut { READ_BYTES })
+    }
+
+    pub(super) async fn has_leases(&self) -> bool {
+        self.etcd.leases.view().await.load().entries > 0
+    }
+
+    async fn find(&self, id: i64) -> Result<Lease, Refusal> {
+        self.etcd.leases.get(&id).await.ok_or(Refusal::LeaseNotFound)
+    }
+
+    /// Stores a lease, and sets its timer.
+    async fn keep(&self, lease: Lease) {
+        let id = lease.terms.id;
+        self.etcd.leases.insert(&id, &lease).await;
+        self.after(&timer_of(id), lease.left_ms(self.head.clock), &Command::Expire(id)).await;
+    }
+
+    fn clock(&mut self) -> Clock {
+        self.head.clock = self.head.clock.at(self.ctx.now());
+        self.head.clock
+    }
+}
+
+fn timer_of(id: i64) -> String {
+    format!("lease/{id:x}")
+}

@@ -1,0 +1,156 @@
+//! Transactions: choose the branches, check their steps, and then execute them.
+
+use super::command::{Compare, Op, Put, Range, Target};
+use super::history::{Change, Latest};
+use super::reply::{Entry, Executed, Listing, Page, Point, Refusal};
+use super::{INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, Step, WRITE_BYTES};
+
+impl Step<'_> {
+    pub(super) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {
+        let mut room = if ops.iter().any(Op::writes) { WRITE_BYTES } else { READ_BYTES };
+        let (mut ops, mut chosen, mut branches) = (ops.into_iter(), Vec::new(), Vec::new());
+        while let Some(op) = ops.next() {
+            let skipped = match op {
+                Op::If(compares, skipped) => {
+                    let holds = self.all_hold(&compares).await;
+                    branches.push(holds);
+                    if holds { 0 } else { skipped }
+                }
+                Op::Skip(skipped) => skipped,
+                op => {
+                    self.check(&op).await?;
+                    chosen.push(op);
+                    0
+                }
+            };
+            ops.by_ref().take(skipped as usize).for_each(drop);
+        }
+        let mut listings = Vec::with_capacity(chosen.len());
+        for op in chosen {
+            let listing = match op {
+                Op::Range(range) if range.revision > 0 => {
+                    self.history().await.list(&range, Point::before(range.revision + 1), &mut room)
+                }
+                Op::Range(range) => self.history().await.list(&range, self.point(), &mut room),
+                Op::Put(put) => self.put(put, &mut room).await,
+                Op::Delete(range) => self.delete_range(&range, &mut room).await,
+                Op::If(..) | Op::Skip(_) => unreachable!("jumps are not chosen"),
+            };
+            listings.push(Listing { revision: self.head.revision + i64::from(self.changed > 0), ..listing });
+        }
+        Ok(Executed { branches, listings })
+    }
+
+    /// Deletes a key that exists.
+    pub(super) async fn delete(&mut self, key: Vec<u8>, lease: i64) {
+        self.change(Entry { key, ..Entry::default() }, lease).await;
+    }
+
+    /// Stores `entry` as the last change of its key.
+    pub(super) async fn store(&self, mut entry: Entry) {
+        if entry.value.len() > INLINE_BYTES_MAX {
+            for part in std::mem::take(&mut entry.value).chunks(PART_BYTES) {
+                self.etcd.parts.insert(&(entry.modified, entry.parts), &part.to_vec()).await;
+                entry.parts += 1;
+            }
+        }
+        if entry.lease != 0 {
+            self.etcd.attached.insert(&(entry.lease, &entry.key), &()).await;
+        }
+        let (point, is_live) = (entry.modified, entry.version > 0);
+        let previous = self.etcd.keys.lock(&entry.key).await.replace(Latest { point, is_live });
+        self.etcd.changes.insert(&point, &Change { entry, previous: previous.map(|it| it.point) }).await;
+    }
+
+    async fn all_hold(&self, compares: &[Compare]) -> bool {
+        for compare in compares {
+            if !self.holds(compare).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn holds(&self, compare: &Compare) -> bool {
+        let history = self.history().await;
+        let mut entries = history.entries(&compare.span, self.point());
+        let absent = || (!matches!(compare.target, Target::Value(_))).then(Entry::default);
+        let Some(first) = entries.next().or_else(absent) else { return false };
+        for entry in std::iter::once(first).chain(entries) {
+            let order = match &compare.target {
+                Target::Version(version) => entry.version.cmp(version),
+                Target::Created(revision) => entry.created.cmp(revision),
+                Target::Modified(revision) => entry.modified.revision.cmp(revision),
+                Target::Lease(id) => entry.lease.cmp(id),
+                Target::Value(value) => self.whole_value(&entry).await.cmp(value),
+            };
+            if !compare.holds(order) {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn check(&self, op: &Op) -> Result<(), Refusal> {
+        match op {
+            Op::Range(range) if range.revision != 0 => self.head.after(range.revision).map(drop),
+            Op::Put(Put { key, value, lease, .. }) => {
+                if key.len() > KEY_BYTES_MAX {
+                    return Err(Refusal::TooLarge);
+                }
+                if let Some(id) = lease.filter(|id| *id != 0) {
+                    self.etcd.leases.get(&id).await.ok_or(Refusal::LeaseNotFound)?;
+                }
+                let keeps = value.is_none() || lease.is_none();
+                if keeps && self.current(key).await.is_none() { Err(Refusal::KeyNotFound) } else { Ok(()) }
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn put(&mut self, Put { key, value, lease, lists_previous }: Put, room: &mut usize) -> Listing {
+        let (at, previous) = (self.point(), self.current(&key).await);
+        let absent = Entry { created: at.revision, ..Entry::default() };
+        let old = previous.as_ref().unwrap_or(&absent);
+        let value = match value {
+            Some(value) => value,
+            None => self.whole_value(old).await,
+        };
+        let (created, version, lease) = (old.created, old.version + 1, lease.unwrap_or(old.lease));
+        self.change(Entry { key, created, version, lease, value, ..Entry::default() }, old.lease).await;
+        Listing { at, entries: Page::of(previous.filter(|_| lists_previous), room), ..Listing::default() }
+    }
+
+    async fn delete_range(&mut self, range: &Range, room: &mut usize) -> Listing {
+        let (at, history) = (self.point(), self.history().await);
+        let listing = history.list(range, at, room);
+        let doomed = Vec::from_iter(history.entries(&range.span, at).map(|entry| (entry.key, entry.lease)));
+        drop(history);
+        for (key, lease) in doomed {
+            self.delete(key, lease).await;
+        }
+        listing
+    }
+
+    async fn change(&mut self, entry: Entry, old_lease: i64) {
+        if old_lease != 0 {
+            self.etcd.attached.remove(&(old_lease, &entry.key)).await;
+        }
+        self.store(Entry { modified: self.point(), ..entry }).await;
+        self.changed += 1;
+    }
+
+    async fn current(&self, key: &[u8]) -> Option<Entry> {
+        let history = self.history().await;
+        let latest = history.keys.get(key).filter(|latest| latest.is_live)?;
+        history.changes.get(&latest.point).map(|change| change.entry)
+    }
+
+    async fn whole_value(&self, entry: &Entry) -> Vec<u8> {
+        let mut value = entry.value.clone();
+        for index in 0..entry.parts {
+            value.extend(self.etcd.parts.get(&(entry.modified, index)).await.expect("its change is kept"));
+        }
+        value
+    }
+}

@@ -1,0 +1,63 @@
+//! etcd's v3 API, in front of a service of [`smr_app::builtin::etcd`].
+//!
+//! ```text
+//!   api -> grpc | json -> methods -> kv, leases ----------------> store -> gateway
+//!                            `-----> watch -> watchers (pure)       ^
+//!                                       `---> feed: one for all ----'
+//! ```
+//!
+//! `check` refuses requests as etcd does, and `failure` has its error texts. `import` copies a running etcd.
+
+mod api;
+mod check;
+mod failure;
+mod feed;
+mod grpc;
+mod import;
+mod json;
+mod kv;
+mod leases;
+mod methods;
+mod source;
+mod store;
+mod watch;
+mod watchers;
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
+
+use crate::Gateway;
+use crate::routes::Routes;
+use crate::server::serve_routes;
+pub use import::{ImportError, Imported, import};
+pub use source::Source;
+
+/// Like [`serve`](crate::serve), for callers of etcd.
+///
+/// # Errors
+/// The address of the listener cannot be read.
+pub async fn serve(
+    gateway: Gateway,
+    listener: TcpListener,
+    tls: Option<ServerConfig>,
+    stop: impl Future<Output = ()>,
+) -> io::Result<()> {
+    let (gateway, listen) = (Arc::new(gateway), listener.local_addr()?);
+    let api =
+        Arc::new(api::Api::new(Arc::clone(&gateway), listen, if tls.is_some() { "https" } else { "http" }));
+    let tls = tls.map(|mut config| {
+        config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+        TlsAcceptor::from(Arc::new(config))
+    });
+    let routes = Routes::of(&gateway, api.json(), api.grpc(), listen.ip());
+    let stop = async {
+        stop.await;
+        api.stop();
+    };
+    serve_routes(&gateway, routes, listener, tls, stop).await;
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! The routes of both protocols, and the limits of requests in progress.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State};
+use axum::http::header::HOST;
+use axum::http::request::Parts;
+use axum::routing::{get, post};
+use futures_util::{StreamExt, stream};
+use tokio::sync::{Semaphore, watch};
+use tonic::Status;
+
+use super::feed::Feeds;
+use super::methods::{self, METHODS, Messages, Method};
+use super::store::Store;
+use super::{failure, grpc, json};
+use crate::admission;
+use crate::budget::Part;
+use crate::error::Code;
+use crate::gateway::Gateway;
+
+/// Most requests in progress, and most streams.
+const REQUESTS_MAX: usize = 8192;
+
+/// Room for the largest request in Base64.
+const BODY_BYTES_MAX: usize = 4 << 20;
+
+pub(super) struct Api {
+    pub(super) store: Arc<Store>,
+    feeds: Feeds,
+    listen: SocketAddr,
+    scheme: &'static str,
+    requests: Semaphore,
+    streams: Arc<Semaphore>,
+    is_stopped: watch::Sender<bool>,
+}
+
+impl Api {
+    pub(super) fn new(gateway: Arc<Gateway>, listen: SocketAddr, scheme: &'static str) -> Api {
+        Api {
+            store: Arc::new(Store::new(gateway)),
+            feeds: Feeds::default(),
+            listen,
+            scheme,
+            requests: Semaphore::new(REQUESTS_MAX),
+            streams: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            is_stopped: watch::Sender::new(false),
+        }
+    }
+
+    pub(super) fn grpc(self: &Arc<Api>) -> Router {
+        let mut router = Router::new();
+        for &(method, service, _) in METHODS {
+            let respond = move |State(api), request: Request| grpc::respond(api, method, request);
+            router = router.route(&format!("/etcdserverpb.{service}/{method:?}"), post(respond));
+        }
+        router.fallback(grpc::not_found).with_state(Arc::clone(self))
+    }
+
+    pub(super) fn json(self: &Arc<Api>) -> Router {
+        let mut router = Router::new().route("/version", get(json::version));
+        for &(method, service, paths) in METHODS {
+            let types = json::types(service, method);
+            let respond = move |State(api), request: Request| json::respond(api, method, types, request);
+            for path in paths {
+                router = router.route(&format!("/v3/{path}"), post(respond.clone()));
+            }
+        }
+        let router = router.route("/health", get(json::health)).route("/readyz", get(json::health));
+        router.route("/livez", get("ok\n")).fallback(json::not_found).with_state(Arc::clone(self))
+    }
+
+    /// Ends all streams.
+    pub(super) fn stop(&self) {
+        self.is_stopped.send_replace(true);
+    }
+
+    /// A whole body, which counts against the budget until its part is dropped.
+    pub(super) async fn read(&self, body: Body) -> Result<(Bytes, Part), Status> {
+        let read = admission::read(body, &self.store.gateway.bodies, BODY_BYTES_MAX).await;
+        read.map_err(|error| match error.code {
+            Code::Busy => failure::too_many_requests(),
+            Code::TooLarge => Status::resource_exhausted(error.text),
+            _ => failure::of_call(&error),
+        })
+    }
+
+    pub(super) async fn call(&self, method: Method, head: &Parts, request: Bytes) -> Result<Vec<u8>, Status> {
+        /// As in etcd.
+        const BYTES_MAX: usize = 2 << 20;
+        if request.len() > BYTES_MAX {
+            let text = format!("grpc: received message larger than max ({} vs. {BYTES_MAX})", request.len());
+            return Err(Status::resource_exhausted(text));
+        }
+        let _permit = self.requests.try_acquire().map_err(|_| failure::too_many_requests())?;
+        method.call(&self.store, request, || self.url(head)).await
+    }
+
+    /// The responses end with the first failure.
+    pub(super) fn open(
+        &self,
+        method: Method,
+        head: &Parts,
+        requests: Messages<Bytes>,
+    ) -> Result<Messages<Vec<u8>>, Status> {
+        let permit =
+            Arc::clone(&self.streams).try_acquire_owned().map_err(|_| failure::too_many_requests())?;
+        let store = Arc::clone(&self.store);
+        let responses = if method == Method::Watch {
+            let is_true = |name| head.headers.get(name).is_some_and(|value| value == "true");
+            let needs_leader = is_true("hasleader") || is_true("grpc-metadata-hasleader");
+            super::watch::responses(self.feeds.join(&store), store, requests, needs_leader)
+        } else {
+            methods::keep_alive(store, requests)
+        };
+        let state = Some((responses, self.is_stopped.subscribe(), permit));
+        let next = stream::unfold(state, |state| async move {
+            let (mut responses, mut is_stopped, permit) = state?;
+            let response = tokio::select! {
+                response = responses.next() => response?,
+                _ = is_stopped.wait_for(|is| *is) => Err(failure::stopped()),
+            };
+            let rest = response.is_ok().then_some((responses, is_stopped, permit));
+            Some((response, rest))
+        });
+        Ok(next.boxed())
+    }
+
+    fn url(&self, head: &Parts) -> String {
+        let host = || head.headers.get(HOST)?.to_str().ok();
+        let authority = head.uri.authority().map(|it| it.as_str()).or_else(host);
+        format!("{}://{}", self.scheme, authority.map_or_else(|| self.listen.to_string(), str::to_owned))
+    }
+}

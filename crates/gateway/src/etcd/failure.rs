@@ -1,0 +1,78 @@
+//! Failures with the codes and texts of etcd. Its clients compare the texts.
+
+use smr_app::builtin::etcd::Refusal;
+use smr_wire::client::STATE_FULL;
+use tonic::Status;
+
+use crate::error::{Code, Error};
+
+pub(super) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+
+pub(super) fn invalid(text: &str) -> Status {
+    Status::invalid_argument(format!("etcdserver: {text}"))
+}
+
+pub(super) fn too_large() -> Status {
+    invalid("request is too large")
+}
+
+pub(super) fn too_many_requests() -> Status {
+    Status::resource_exhausted("etcdserver: too many requests")
+}
+
+/// The request may have had its effect.
+pub(super) fn timed_out() -> Status {
+    Status::unavailable("etcdserver: request timed out")
+}
+
+pub(super) fn no_leader() -> Status {
+    Status::unavailable("etcdserver: no leader")
+}
+
+pub(super) fn stopped() -> Status {
+    Status::unavailable("etcdserver: server stopped")
+}
+
+pub(super) fn unimplemented(what: &str) -> Status {
+    Status::unimplemented(format!("smrcloud does not implement {what}; docs/etcd.md names what replaces it"))
+}
+
+pub(super) fn other_application() -> Status {
+    Status::failed_precondition("the service does not answer as one with `builtin = \"etcd\"`")
+}
+
+/// The host refuses in text, such as a transaction whose results do not fit into a reply.
+pub(super) fn of_text(reply: &[u8]) -> Status {
+    Status::failed_precondition(format!("the service answers: {}", String::from_utf8_lossy(reply)))
+}
+
+pub(super) fn refused(refusal: Refusal) -> Status {
+    match refusal {
+        Refusal::Compacted => Status::out_of_range(COMPACTED),
+        Refusal::FutureRevision => {
+            Status::out_of_range("etcdserver: mvcc: required revision is a future revision")
+        }
+        Refusal::KeyNotFound => invalid("key not found"),
+        Refusal::LeaseNotFound => Status::not_found("etcdserver: requested lease not found"),
+        Refusal::LeaseExists => Status::failed_precondition("etcdserver: lease already exists"),
+        Refusal::TtlTooLarge => Status::out_of_range("etcdserver: too large lease TTL"),
+        Refusal::TooLarge => too_large(),
+        Refusal::Importing => Status::failed_precondition("an import into the store runs, or has broken off"),
+        Refusal::Used => Status::failed_precondition("the store has been used already"),
+        _ => Status::aborted("the store has received only a part of the request; it has had no effect"),
+    }
+}
+
+pub(super) fn of_call(error: &Error) -> Status {
+    match error.code {
+        Code::Forbidden if error.text.contains(STATE_FULL) => {
+            Status::resource_exhausted("etcdserver: mvcc: database space exceeded")
+        }
+        Code::Forbidden => Status::permission_denied("etcdserver: permission denied"),
+        Code::TooLarge => too_large(),
+        Code::Invalid => Status::invalid_argument(&error.text),
+        Code::Busy => no_leader(),
+        Code::Fault => Status::internal(&error.text),
+        _ => timed_out(),
+    }
+}

@@ -1,0 +1,119 @@
+//! The JSON form: the mapping of Protocol Buffers, with the names of the definitions. A stream has one line
+//! for each response.
+
+use std::convert::Infallible;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt, stream};
+use prost::Message;
+use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
+use serde_json::{Value, json};
+use smr_app::builtin::etcd::Command;
+use tokio::time::timeout;
+use tonic::{Code, Status};
+
+use super::api::Api;
+use super::failure;
+use super::methods::{Method, VERSION};
+
+/// Time in which a healthy service answers.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) fn types(service: &str, method: Method) -> MethodDescriptor {
+    static POOL: LazyLock<DescriptorPool> =
+        LazyLock::new(|| DescriptorPool::decode(smr_proto::ETCD_DESCRIPTORS).expect("they are generated"));
+    let service = POOL.get_service_by_name(&format!("etcdserverpb.{service}"));
+    let found = service.and_then(|service| service.methods().find(|it| it.name() == format!("{method:?}")));
+    found.expect("the definitions have each method")
+}
+
+pub(super) async fn respond(
+    api: Arc<Api>,
+    method: Method,
+    types: MethodDescriptor,
+    request: Request,
+) -> Response {
+    let responded = async {
+        let (head, body) = request.into_parts();
+        let (body, _part) = api.read(body).await?;
+        let mut requests = requests(&types, &body)?;
+        if !method.is_streamed() {
+            let response = api.call(method, &head, requests.drain(..).next().unwrap_or_default()).await?;
+            return Ok(document(StatusCode::OK, text(&types, &response)));
+        }
+        let lines = api.open(method, &head, stream::iter(requests).map(Ok).boxed())?.map(move |response| {
+            Ok::<_, Infallible>(match response {
+                Ok(response) => format!("{{\"result\":{}}}\n", text(&types, &response)),
+                Err(status) => format!("{}\n", json!({ "error": error(&status) })),
+            })
+        });
+        Ok(document(StatusCode::OK, Body::from_stream(lines)))
+    };
+    responded.await.unwrap_or_else(|status| refuse(&status))
+}
+
+pub(super) async fn version() -> Response {
+    let versions = json!({ "etcdserver": VERSION, "etcdcluster": VERSION, "storage": VERSION });
+    document(StatusCode::OK, versions.to_string())
+}
+
+pub(super) async fn health(State(api): State<Arc<Api>>) -> Response {
+    let answer = timeout(HEALTH_TIMEOUT, api.store.call::<()>(Command::Revision)).await;
+    let (code, reason) = match answer.unwrap_or_else(|_| Err(failure::no_leader())) {
+        Ok(_) => (StatusCode::OK, String::new()),
+        Err(status) => (StatusCode::SERVICE_UNAVAILABLE, status.message().to_owned()),
+    };
+    document(code, json!({ "health": code.is_success().to_string(), "reason": reason }).to_string())
+}
+
+/// Clients try other versions of the API, and need "not found" for them.
+pub(super) async fn not_found(uri: Uri) -> Response {
+    let is_of_api = uri.path().starts_with("/v3/");
+    refuse(&if is_of_api { failure::unimplemented(uri.path()) } else { Status::not_found("Not Found") })
+}
+
+/// The encoded messages of the objects in a body.
+fn requests(types: &MethodDescriptor, body: &[u8]) -> Result<Vec<Bytes>, Status> {
+    let options = DeserializeOptions::new().deny_unknown_fields(false);
+    let encode = |value: Result<Value, _>| {
+        Ok(DynamicMessage::deserialize_with_options(types.input(), value?, &options)?.encode_to_vec().into())
+    };
+    let all: serde_json::Result<_> =
+        serde_json::Deserializer::from_slice(body).into_iter().map(encode).collect();
+    all.map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+fn text(types: &MethodDescriptor, response: &[u8]) -> String {
+    let message = DynamicMessage::decode(types.output(), response).expect("it has the type of its method");
+    let (mut text, options) = (Vec::new(), SerializeOptions::new().use_proto_field_name(true));
+    message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options).expect("memory");
+    String::from_utf8(text).expect("JSON is text")
+}
+
+fn error(status: &Status) -> Value {
+    json!({ "code": i32::from(status.code()), "message": status.message() })
+}
+
+fn refuse(status: &Status) -> Response {
+    let code = match status.code() {
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::Aborted => StatusCode::CONFLICT,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    document(code, error(status).to_string())
+}
+
+fn document(code: StatusCode, body: impl Into<Body>) -> Response {
+    (code, [(CONTENT_TYPE, "application/json")], body.into()).into_response()
+}

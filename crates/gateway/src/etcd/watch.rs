@@ -1,0 +1,126 @@
+//! One stream of watchers: the loop around [`Watchers`]. It runs only while its caller reads, so a slow caller
+//! costs no memory. That caller later reads from the history what the feed has dropped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use futures_util::stream::{self, Fuse};
+use futures_util::{StreamExt, TryStreamExt};
+use prost::Message;
+use smr_app::builtin::etcd::Command;
+use smr_proto::etcd::event::Kind;
+use smr_proto::etcd::watch_request::Request;
+use smr_proto::etcd::{Event, WatchRequest, WatchResponse};
+use tokio::sync::watch;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tonic::Status;
+
+use super::failure;
+use super::feed::{Feed, Ring, revision};
+use super::methods::{Messages, decode};
+use super::store::{Answer, Store};
+use super::watchers::{Outgoing, Watchers};
+
+/// Time between the reports of progress to a quiet watcher that wants them.
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
+pub(super) fn responses(
+    feed: Arc<Feed>,
+    store: Arc<Store>,
+    requests: Messages<Bytes>,
+    needs_leader: bool,
+) -> Messages<Vec<u8>> {
+    let mut ticks = interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (ring, requests, watchers) = (feed.ring.subscribe(), requests.fuse(), Watchers::default());
+    let watch = Watch { store, _feed: feed, ring, requests, needs_leader, watchers, ticks };
+    let next = |mut watch: Watch| async move { Ok(Some((watch.next().await?, watch))) };
+    stream::try_unfold(watch, next).map_ok(|response| response.encode_to_vec()).boxed()
+}
+
+struct Watch {
+    store: Arc<Store>,
+    _feed: Arc<Feed>,
+    ring: watch::Receiver<Ring>,
+    requests: Fuse<Messages<Bytes>>,
+    /// Whether the stream ends while the service does not answer.
+    needs_leader: bool,
+    watchers: Watchers,
+    ticks: Interval,
+}
+
+impl Watch {
+    async fn next(&mut self) -> Result<WatchResponse, Status> {
+        loop {
+            if let Some(outgoing) = self.watchers.pop() {
+                return response(&self.store, outgoing).await;
+            }
+            let (next, needs_leader, ring) = (self.watchers.next(), self.needs_leader, &mut self.ring);
+            let has_news =
+                |ring: &Ring| needs_leader && ring.is_silent || next.is_some_and(|it| it < ring.next);
+            tokio::select! {
+                Some(request) = self.requests.next() => self.on_request(decode(request?)?).await?,
+                _ = self.ticks.tick() => self.watchers.tick(),
+                () = async { drop(ring.wait_for(has_news).await) } => self.on_news().await?,
+            }
+        }
+    }
+
+    async fn on_request(&mut self, WatchRequest { request }: WatchRequest) -> Result<(), Status> {
+        match request {
+            Some(Request::CreateRequest(create)) => {
+                let Answer { revision, compacted, result } = self.store.ask::<()>(Command::Revision).await?;
+                result.map_err(failure::refused)?;
+                self.watchers.create(create, revision, compacted);
+            }
+            Some(Request::CancelRequest(cancel)) => {
+                self.watchers.cancel(cancel.watch_id, self.store.revision());
+            }
+            Some(Request::ProgressRequest(_)) => self.watchers.request_progress(self.store.revision()),
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn on_news(&mut self) -> Result<(), Status> {
+        if self.needs_leader && self.ring.borrow().is_silent {
+            return Err(failure::no_leader());
+        }
+        let Some(first) = self.watchers.next().filter(|it| *it < self.ring.borrow().next) else {
+            return Ok(());
+        };
+        let recent = self.ring.borrow().revisions(first);
+        match recent {
+            Some((events, next)) => self.watchers.deliver(&events, next),
+            None => match self.store.revisions(first).await? {
+                Ok((events, next)) => {
+                    self.watchers.deliver(&Vec::from_iter(events.into_iter().map(Arc::new)), next);
+                }
+                Err(compacted) => self.watchers.lose(compacted),
+            },
+        }
+        Ok(())
+    }
+}
+
+async fn response(store: &Store, outgoing: Outgoing) -> Result<WatchResponse, Status> {
+    let Outgoing { response, revision: own, events, previous_from } = outgoing;
+    let previous = Vec::from_iter(
+        events.iter().map(|event| event.previous.as_ref().filter(|_| revision(event) >= previous_from)),
+    );
+    let mut entries = Vec::from_iter(events.iter().map(|event| event.entry.clone()));
+    entries.extend(previous.iter().flatten().copied().cloned());
+    let mut kvs = store.key_values(entries).await?;
+    let mut prev_kvs = kvs.split_off(events.len()).into_iter();
+    let event = |(kv, previous): (smr_proto::etcd::KeyValue, Option<_>)| Event {
+        r#type: if kv.version > 0 { Kind::Put } else { Kind::Delete }.into(),
+        kv: Some(kv),
+        prev_kv: previous.and_then(|_| prev_kvs.next()),
+    };
+    Ok(WatchResponse {
+        header: store.header(own),
+        events: kvs.into_iter().zip(previous).map(event).collect(),
+        ..response
+    })
+}

@@ -1,0 +1,322 @@
+//! The watchers of one stream, as a pure value: requests and revisions come in, and responses go out.
+//!
+//! They share one position in the history. A watcher that begins before it moves it back, and the others then
+//! skip what they have seen. Progress is reported only at the furthest position so far, and in the same queue
+//! as events, so it never overtakes one.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use smr_app::builtin::etcd::{Event, Span};
+use smr_proto::etcd::watch_create_request::Filter;
+use smr_proto::etcd::{WatchCreateRequest, WatchResponse};
+
+use super::failure::COMPACTED;
+use super::feed::{revision, whole_bytes};
+
+/// The id in responses that belong to no watcher.
+const NO_ID: i64 = -1;
+
+/// Most watchers of a stream.
+const WATCHERS_MAX: usize = 100_000;
+
+/// A response is split beyond so many bytes: between revisions, or anywhere if its watcher takes fragments.
+const RESPONSE_BYTES: usize = 1 << 20;
+
+#[derive(Default)]
+pub(super) struct Watchers {
+    by_id: BTreeMap<i64, Watcher>,
+    of_keys: BTreeMap<Vec<u8>, BTreeSet<i64>>,
+    of_ranges: BTreeSet<i64>,
+    free_id: i64,
+    /// The revision that is delivered next.
+    next: i64,
+    /// The highest revision that was delivered, or that the caller may know.
+    furthest: i64,
+    wants_progress: bool,
+    outgoing: VecDeque<Outgoing>,
+}
+
+/// A response without its header and its events.
+#[derive(Debug, Default)]
+pub(super) struct Outgoing {
+    pub(super) response: WatchResponse,
+    pub(super) revision: i64,
+    pub(super) events: Vec<Arc<Event>>,
+    /// Events from this revision on have their previous entries.
+    pub(super) previous_from: i64,
+}
+
+struct Watcher {
+    span: Span,
+    /// Its other fields are the options.
+    request: WatchCreateRequest,
+    /// It has seen or skips all earlier revisions.
+    from: i64,
+    previous_from: i64,
+    /// Whether it has had no event since the last tick.
+    is_quiet: bool,
+}
+
+impl Watchers {
+    /// The revision that it needs, if it has watchers.
+    pub(super) fn next(&self) -> Option<i64> {
+        (!self.by_id.is_empty()).then_some(self.next)
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Outgoing> {
+        self.outgoing.pop_front()
+    }
+
+    /// The store has the revision `current` now.
+    pub(super) fn create(&mut self, mut request: WatchCreateRequest, current: i64, compacted: i64) {
+        let key = Some(std::mem::take(&mut request.key)).filter(|key| !key.is_empty()).unwrap_or(vec![0]);
+        let span = Span { key, end: std::mem::take(&mut request.range_end) };
+        let created = |watch_id| WatchResponse { watch_id, created: true, ..WatchResponse::default() };
+        let id = match self.admit(&request, &span) {
+            Ok(id) => id,
+            Err(why) => {
+                return self.send(
+                    WatchResponse { canceled: true, cancel_reason: why.into(), ..created(NO_ID) },
+                    current,
+                );
+            }
+        };
+        self.send(created(id), current);
+        let from = if request.start_revision == 0 { current + 1 } else { request.start_revision };
+        if from < compacted {
+            return self.send(gone(id, compacted), 0);
+        }
+        self.furthest = self.furthest.max(current);
+        self.begin_at(from.min(current + 1));
+        if span.end.is_empty() {
+            self.of_keys.entry(span.key.clone()).or_default().insert(id);
+        } else {
+            self.of_ranges.insert(id);
+        }
+        let previous_from = if request.prev_kv { compacted + 1 } else { i64::MAX };
+        self.by_id.insert(id, Watcher { span, request, from, previous_from, is_quiet: true });
+    }
+
+    pub(super) fn cancel(&mut self, watch_id: i64, current: i64) {
+        if self.remove(watch_id) {
+            self.send(WatchResponse { watch_id, canceled: true, ..WatchResponse::default() }, current);
+        }
+    }
+
+    /// Reports progress as soon as all watchers have reached the revision `known`.
+    pub(super) fn request_progress(&mut self, known: i64) {
+        (self.wants_progress, self.furthest) = (!self.by_id.is_empty(), self.furthest.max(known));
+        self.report_progress();
+    }
+
+    /// Reports progress to the quiet watchers that have asked for it at their creation.
+    pub(super) fn tick(&mut self) {
+        let (last, is_current) = (self.next - 1, self.next > self.furthest);
+        for (&watch_id, watcher) in self.by_id.iter_mut().filter(|(_, it)| it.request.progress_notify) {
+            if std::mem::replace(&mut watcher.is_quiet, true) && is_current && watcher.has_begun(last) {
+                let response = WatchResponse { watch_id, ..WatchResponse::default() };
+                self.outgoing.push_back(Outgoing { response, revision: last, ..Outgoing::default() });
+            }
+        }
+    }
+
+    /// Takes all events from its position to before the revision `next`.
+    pub(super) fn deliver(&mut self, events: &[Arc<Event>], next: i64) {
+        (self.next, self.furthest) = (next, self.furthest.max(next - 1));
+        let mut matched: BTreeMap<i64, Vec<Arc<Event>>> = BTreeMap::new();
+        for event in events {
+            for id in self.of_keys.get(&event.entry.key).into_iter().flatten().chain(&self.of_ranges) {
+                if self.by_id[id].takes(event) {
+                    matched.entry(*id).or_default().push(Arc::clone(event));
+                }
+            }
+        }
+        for (watch_id, events) in matched {
+            let watcher = self.by_id.get_mut(&watch_id).expect("it has matched");
+            watcher.is_quiet = false;
+            self.outgoing.extend(watcher.split(events).into_iter().map(|(events, fragment)| Outgoing {
+                response: WatchResponse { watch_id, fragment, ..WatchResponse::default() },
+                revision: self.furthest,
+                events,
+                previous_from: watcher.previous_from,
+            }));
+        }
+        self.report_progress();
+    }
+
+    /// The history at its position is gone. Ends the watchers that need a revision below `compacted`.
+    pub(super) fn lose(&mut self, compacted: i64) {
+        let lost = Vec::from_iter(self.by_id.iter().filter(|(_, it)| it.from < compacted).map(|(id, _)| *id));
+        for id in lost {
+            self.remove(id);
+            self.send(gone(id, compacted), 0);
+        }
+        self.next = compacted;
+    }
+
+    fn admit(&mut self, request: &WatchCreateRequest, span: &Span) -> Result<i64, &'static str> {
+        if request.start_revision < 0 {
+            Err(COMPACTED)
+        } else if !span.contains(&span.key) {
+            Err("mvcc: watcher range is empty")
+        } else if self.by_id.len() >= WATCHERS_MAX {
+            Err("etcdserver: too many requests")
+        } else if request.watch_id == 0 {
+            let id = (self.free_id..).find(|id| !self.by_id.contains_key(id)).expect("few are taken");
+            self.free_id = id + 1;
+            Ok(id)
+        } else if self.by_id.contains_key(&request.watch_id) {
+            Err("mvcc: duplicate watch ID provided on the WatchStream")
+        } else {
+            Ok(request.watch_id)
+        }
+    }
+
+    fn begin_at(&mut self, revision: i64) {
+        if revision < self.next || self.by_id.is_empty() {
+            self.by_id.values_mut().for_each(|watcher| watcher.from = watcher.from.max(self.next));
+            self.next = revision;
+        }
+    }
+
+    fn remove(&mut self, id: i64) -> bool {
+        let Some(Watcher { span, .. }) = self.by_id.remove(&id) else { return false };
+        self.of_ranges.remove(&id);
+        if self.of_keys.get_mut(&span.key).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
+            self.of_keys.remove(&span.key);
+        }
+        true
+    }
+
+    fn report_progress(&mut self) {
+        let last = self.next - 1;
+        if self.wants_progress && last >= self.furthest && self.by_id.values().all(|it| it.has_begun(last)) {
+            self.wants_progress = false;
+            self.send(WatchResponse { watch_id: NO_ID, ..WatchResponse::default() }, last);
+        }
+    }
+
+    fn send(&mut self, response: WatchResponse, revision: i64) {
+        self.outgoing.push_back(Outgoing { response, revision, ..Outgoing::default() });
+    }
+}
+
+impl Watcher {
+    /// A caller resumes after the revision of a report, so it must not lie before the start.
+    fn has_begun(&self, last: i64) -> bool {
+        self.request.start_revision <= last
+    }
+
+    fn takes(&self, event: &Event) -> bool {
+        let filter = if event.entry.version > 0 { Filter::Noput } else { Filter::Nodelete };
+        revision(event) >= self.from
+            && self.span.contains(&event.entry.key)
+            && !self.request.filters.contains(&filter.into())
+    }
+
+    /// The events of each response, and whether the next one continues its last revision.
+    fn split(&self, events: Vec<Arc<Event>>) -> Vec<(Vec<Arc<Event>>, bool)> {
+        let (mut responses, mut open, mut bytes) = (Vec::new(), Vec::<Arc<Event>>::new(), 0);
+        for event in events {
+            bytes += whole_bytes(&event);
+            if let Some(continues) = open.last().map(|last| revision(last) == revision(&event))
+                && bytes > RESPONSE_BYTES
+                && (self.request.fragment || !continues)
+            {
+                responses.push((std::mem::take(&mut open), continues));
+                bytes = whole_bytes(&event);
+            }
+            open.push(event);
+        }
+        responses.push((open, false));
+        responses
+    }
+}
+
+fn gone(watch_id: i64, compact_revision: i64) -> WatchResponse {
+    WatchResponse { watch_id, canceled: true, compact_revision, ..WatchResponse::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_app::builtin::etcd::{Entry, Point};
+
+    use super::*;
+
+    fn watch(watchers: &mut Watchers, start_revision: i64, current: i64) {
+        let request = WatchCreateRequest { key: "k".into(), start_revision, ..Default::default() };
+        watchers.create(WatchCreateRequest { fragment: start_revision == 2, ..request }, current, -1);
+        assert!(watchers.pop().unwrap().response.created);
+    }
+
+    fn put(revision: i64, parts: u8) -> Arc<Event> {
+        let entry = Entry {
+            key: "k".into(),
+            modified: Point::before(revision),
+            version: 1,
+            parts,
+            ..Entry::default()
+        };
+        Arc::new(Event { entry, previous: None })
+    }
+
+    /// The id of each response, with the revisions of its events or else its own.
+    fn sent(watchers: &mut Watchers) -> Vec<String> {
+        let show = |Outgoing { response, revision: own, events, .. }| {
+            let events = Vec::from_iter(events.iter().map(|event| revision(event)));
+            let rest = match (response.compact_revision, response.fragment) {
+                (0, fragment) if !events.is_empty() => {
+                    format!("{events:?}{}", if fragment { "+" } else { "" })
+                }
+                (0, _) => format!("at {own}"),
+                (compacted, _) => format!("lost {compacted}"),
+            };
+            format!("{} {rest}", response.watch_id)
+        };
+        std::iter::from_fn(|| watchers.pop()).map(show).collect()
+    }
+
+    #[test]
+    fn an_old_watcher_repeats_no_event_for_others_and_holds_progress_back() {
+        let mut watchers = Watchers::default();
+        watch(&mut watchers, 0, 4);
+        watchers.deliver(&[put(5, 0)], 6);
+        assert_eq!(sent(&mut watchers), ["0 [5]"]);
+        watch(&mut watchers, 3, 5);
+        watchers.request_progress(6);
+        watchers.deliver(&[put(3, 0), put(5, 0)], 6);
+        assert_eq!(sent(&mut watchers), ["1 [3, 5]"]);
+        watchers.deliver(&[put(6, 0)], 7);
+        assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]", "-1 at 6"]);
+    }
+
+    #[test]
+    fn a_watcher_of_a_future_revision_gets_nothing_before_it() {
+        let mut watchers = Watchers::default();
+        watch(&mut watchers, 9, 4);
+        watchers.request_progress(4);
+        watchers.deliver(&[put(5, 0)], 6);
+        watchers.deliver(&[put(9, 0)], 10);
+        assert_eq!(sent(&mut watchers), ["0 [9]", "-1 at 9"]);
+    }
+
+    #[test]
+    fn a_compaction_ends_only_the_watchers_that_need_its_history() {
+        let mut watchers = Watchers::default();
+        watch(&mut watchers, 0, 7);
+        watch(&mut watchers, 3, 7);
+        watchers.lose(6);
+        watchers.deliver(&[put(7, 0), put(8, 0)], 9);
+        assert_eq!(sent(&mut watchers), ["1 lost 6", "0 [8]"]);
+    }
+
+    #[test]
+    fn a_revision_is_split_only_into_fragments() {
+        let mut watchers = Watchers::default();
+        watch(&mut watchers, 1, 3);
+        watch(&mut watchers, 2, 3);
+        watchers.deliver(&[put(2, 3), put(2, 3), put(3, 3)], 4);
+        assert_eq!(sent(&mut watchers), ["0 [2, 2]", "0 [3]", "1 [2]+", "1 [2]", "1 [3]"]);
+    }
+}
