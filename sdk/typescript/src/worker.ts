@@ -44,7 +44,9 @@ export class Worker<Value> {
     this.#onError =
       options.onError ??
       ((error, event) =>
-        console.error(`consumer ${consumer}${event ? `, event ${event.number}` : ""}:`, error));
+        event
+          ? console.error(`consumer ${consumer}, event ${event.number}:`, error)
+          : console.error(`consumer ${consumer}: ${String(error)}`));
   }
 
   async run(): Promise<void> {

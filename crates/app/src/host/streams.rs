@@ -25,6 +25,8 @@ const REPLY_BYTES: usize = 512;
 pub(super) enum NoRoom {
     #[error("the stream `{0}` is full: its consumers have to catch up, or it needs more bytes")]
     Full(Arc<str>),
+    #[error("the events of this command have more bytes than `bytes_max` of the stream `{0}`")]
+    TooMany(Arc<str>),
     #[error("an event of the stream `{0}` does not fit into a reply of `reply_bytes_max`")]
     TooLong(Arc<str>),
 }
@@ -39,6 +41,9 @@ impl Admitted {
             let name = || Arc::clone(events.stream.name());
             if events.values.iter().any(|value| value.len() + REPLY_BYTES > reply_bytes_max as usize) {
                 return Err(NoRoom::TooLong(name()));
+            }
+            if !events.stream.holds(&events.values) {
+                return Err(NoRoom::TooMany(name()));
             }
             let room =
                 events.stream.with(|log| log.room_for(&events.values)).ok_or_else(|| NoRoom::Full(name()))?;

@@ -146,14 +146,14 @@ impl State {
         Stream { shared, events: PhantomData }
     }
 
-    /// All consumers of all streams. It takes no turn, so it depends on timing while commands run.
+    /// All consumers of readable streams. It takes no turn, so it depends on timing while commands run.
     #[must_use]
     pub fn consumers(&self) -> Vec<ConsumerStatus> {
         let of = |stream: &Arc<Shared>| {
             let _outside = stream.table.at(0).outside();
             stream.with(|log| log.statuses(stream.name()))
         };
-        self.streams.values().flat_map(of).collect()
+        self.streams.values().filter(|stream| stream.is_readable()).flat_map(of).collect()
     }
 
     pub(crate) fn has_streams(&self) -> bool {
@@ -175,6 +175,11 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn name(&self) -> &Arc<str> {
         &self.table.name
+    }
+
+    /// Whether the events would fit into the empty stream.
+    pub(crate) fn holds(&self, values: &[Vec<u8>]) -> bool {
+        log::bytes_of(values) <= self.options.bytes_max
     }
 
     pub(crate) fn is_readable(&self) -> bool {

@@ -52,7 +52,7 @@ impl Consumers {
     async fn change_and_list(&self, client: &Client, output: Output) -> Result<(), Trouble> {
         let clear = self.clear.clone().zip(self.through.map(|through| ConsumerVerb::Clear { through }));
         if let Some((consumer, verb)) = clear.or(self.forget.clone().zip(Some(ConsumerVerb::Forget))) {
-            self.ask(client, Verb::Consumer(consumer, verb)).await?;
+            self.ask(client, self.verb(&consumer, verb)).await?;
         }
         let Answer::Consumers(consumers) = self.ask(client, Verb::Consumers).await? else { return Ok(()) };
         Ok(output.result(&Listed { consumers }, |listed| match &listed.consumers[..] {
@@ -64,7 +64,7 @@ impl Consumers {
     async fn print_aside(&self, client: &Client, consumer: &str, output: Output) -> Result<(), Trouble> {
         let mut after = 0;
         while let Answer::Aside(page) =
-            self.ask(client, Verb::Consumer(consumer.to_owned(), ConsumerVerb::Aside { after })).await?
+            self.ask(client, self.verb(consumer, ConsumerVerb::Aside { after })).await?
             && !page.is_empty()
         {
             for SetAside { cursor, record, reason } in page {
@@ -83,6 +83,12 @@ impl Consumers {
         Ok(())
     }
 
+    /// The table shows the stream before each name.
+    fn verb(&self, consumer: &str, verb: ConsumerVerb) -> Verb {
+        let name = consumer.strip_prefix(&format!("{}/", self.of.stream)).unwrap_or(consumer);
+        Verb::Consumer(name.to_owned(), verb)
+    }
+
     async fn ask(&self, client: &Client, verb: Verb) -> Result<Answer, Trouble> {
         client.stream(&self.of.stream, verb).await.map_err(|failure| self.of.trouble(&failure))
     }
@@ -90,7 +96,8 @@ impl Consumers {
 
 pub(super) fn render(consumers: &[ConsumerStatus]) -> String {
     let row = |it: &ConsumerStatus| {
-        let since = it.waiting_since_ms.map(|ms| utc(Timestamp(ms))).unwrap_or_default();
+        let lost = if it.behind > 0 { "events were trimmed" } else { "" };
+        let since = it.waiting_since_ms.map_or_else(|| lost.to_owned(), |ms| utc(Timestamp(ms)));
         let name = format!("{}/{}", it.stream, it.consumer);
         [name, it.acknowledged.to_string(), it.behind.to_string(), it.aside.to_string(), since]
     };

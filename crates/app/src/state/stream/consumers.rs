@@ -17,7 +17,7 @@ pub(super) struct Consumer {
     /// A number alone, because a correction changes digests.
     pub(super) acknowledged: u64,
     epoch: u64,
-    worker: u64,
+    worker: Option<u64>,
     until: Timestamp,
     aside: u32,
 }
@@ -36,12 +36,12 @@ impl Log<'_> {
         let (consumer, answer) = match verb {
             ConsumerVerb::Claim { worker, lease_ms } => {
                 let consumer =
-                    claimed(found.map_or_else(|| self.new_consumer(), Ok)?, worker, lease_ms, now)?;
+                    claimed(found.map_or_else(|| self.new_consumer(now), Ok)?, worker, lease_ms, now)?;
                 let cursor = self.position(consumer.acknowledged)?;
                 (consumer, Answer::Lease(Lease { epoch: consumer.epoch, cursor }))
             }
             ConsumerVerb::Acknowledge { worker, epoch, cursor, aside } => {
-                let held = found.filter(|it| (it.worker, it.epoch) == (worker, epoch));
+                let held = found.filter(|it| (it.worker, it.epoch) == (Some(worker), epoch));
                 (self.acknowledge(name, held.ok_or(StreamError::LeaseLost)?, cursor, aside)?, Answer::Done)
             }
             ConsumerVerb::Aside { after } => {
@@ -97,12 +97,13 @@ impl Log<'_> {
         self.entries(&key(CONSUMER, &[]), 2).map(|(key, value)| (&key[2..], decode(value)))
     }
 
-    /// It begins with the oldest event.
-    fn new_consumer(&self) -> Result<Consumer, StreamError> {
+    /// It begins with the oldest event. Its epochs count from the time, so that a worker of a deleted consumer
+    /// with this name notices the change.
+    fn new_consumer(&self, now: Timestamp) -> Result<Consumer, StreamError> {
         if self.consumers().count() >= CONSUMERS_MAX {
             return Err(invalid(format!("a stream has at most {CONSUMERS_MAX} consumers")));
         }
-        Ok(Consumer { acknowledged: self.head.trimmed.number, ..Consumer::default() })
+        Ok(Consumer { acknowledged: self.head.trimmed.number, epoch: now.0, ..Consumer::default() })
     }
 
     /// A repeat has no effect.
@@ -148,7 +149,7 @@ impl Log<'_> {
 }
 
 fn claimed(consumer: Consumer, worker: u64, lease_ms: u64, now: Timestamp) -> Result<Consumer, StreamError> {
-    let is_own = consumer.epoch > 0 && consumer.worker == worker;
+    let is_own = consumer.worker == Some(worker);
     if lease_ms > LEASE_MS_MAX {
         return Err(invalid(format!("a lease lasts at most {LEASE_MS_MAX} ms")));
     }
@@ -157,7 +158,7 @@ fn claimed(consumer: Consumer, worker: u64, lease_ms: u64, now: Timestamp) -> Re
     }
     Ok(Consumer {
         epoch: consumer.epoch + u64::from(!is_own),
-        worker,
+        worker: Some(worker),
         until: now.plus_ms(lease_ms),
         ..consumer
     })

@@ -60,8 +60,7 @@ impl<'a> Log<'a> {
     /// `None` if the stream cannot take these events. It changes nothing.
     pub(crate) fn room_for(&self, values: &[Vec<u8>]) -> Option<Room> {
         let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
-        let mut bytes =
-            self.head.bytes + values.iter().map(|value| EVENT_BYTES + value.len() as u64).sum::<u64>();
+        let mut bytes = self.head.bytes + bytes_of(values);
         let mut trimmed = self.head.trimmed.number;
         if bytes > bytes_max {
             let free = if awaits_consumers { self.acknowledged_by_all() } else { u64::MAX };
@@ -203,6 +202,10 @@ pub fn is_event_key(key: &[u8]) -> bool {
 
 fn number_in(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.strip_prefix(&[PREFIX, EVENT])?.try_into().ok()?))
+}
+
+pub(super) fn bytes_of(values: &[Vec<u8>]) -> u64 {
+    values.iter().map(|value| EVENT_BYTES + value.len() as u64).sum()
 }
 
 fn size(record: &Record) -> u64 {

@@ -93,6 +93,8 @@ fn only_the_worker_of_the_last_epoch_moves_the_cursor() {
         (201, acknowledge(9, 2, 1, None), Ok(Answer::Done)),
         (202, ConsumerVerb::Claim { worker: 9, lease_ms: 0 }, lease(2, 2)),
         (202, claim(0), lease(3, 2)),
+        (203, ConsumerVerb::Forget, Ok(Answer::Done)),
+        (204, claim(0), lease(205, 0)),
     ] {
         assert_eq!(consume(&stream, "c", now, verb.clone()), expected, "{verb:?} at {now}");
     }

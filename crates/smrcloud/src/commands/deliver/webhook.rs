@@ -92,7 +92,8 @@ pub(super) fn body(stream: &str, StreamEvent { cursor, record }: &StreamEvent) -
     Some(format!(r#"{{"type":{kind},"timestamp":"{time}.{ms:03}Z","number":{number},"data":{data}}}"#))
 }
 
+/// `openssl` wraps a long secret, and a shell joins the lines with spaces.
 fn secret(line: &str) -> Option<hmac::Key> {
-    let bytes = BASE64_STANDARD.decode(line.strip_prefix("whsec_")?).ok()?;
+    let bytes = BASE64_STANDARD.decode(line.strip_prefix("whsec_")?.replace(' ', "")).ok()?;
     (24..=64).contains(&bytes.len()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
 }
