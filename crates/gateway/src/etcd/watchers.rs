@@ -28,6 +28,8 @@ pub(super) struct Watchers {
     by_id: BTreeMap<i64, Watcher>,
     of_keys: BTreeMap<Vec<u8>, BTreeSet<i64>>,
     of_ranges: BTreeSet<i64>,
+    /// Watchers that a compaction has ended. Their ids are taken until the caller cancels them.
+    ended: BTreeSet<i64>,
     free_id: i64,
     /// The revision that is delivered next.
     next: i64,
@@ -85,7 +87,7 @@ impl Watchers {
         self.send(created(id), current);
         let from = if request.start_revision == 0 { current + 1 } else { request.start_revision };
         if from < compacted {
-            return self.send(gone(id, compacted), 0);
+            return self.end(id, compacted);
         }
         self.furthest = self.furthest.max(current);
         self.begin_at(from.min(current + 1));
@@ -99,7 +101,7 @@ impl Watchers {
     }
 
     pub(super) fn cancel(&mut self, watch_id: i64, current: i64) {
-        if self.remove(watch_id) {
+        if self.remove(watch_id) || self.ended.remove(&watch_id) {
             self.send(WatchResponse { watch_id, canceled: true, ..WatchResponse::default() }, current);
         }
     }
@@ -150,7 +152,7 @@ impl Watchers {
         let lost = Vec::from_iter(self.by_id.iter().filter(|(_, it)| it.from < compacted).map(|(id, _)| *id));
         for id in lost {
             self.remove(id);
-            self.send(gone(id, compacted), 0);
+            self.end(id, compacted);
         }
         self.next = compacted;
     }
@@ -160,17 +162,29 @@ impl Watchers {
             Err(COMPACTED)
         } else if !span.contains(&span.key) {
             Err("mvcc: watcher range is empty")
-        } else if self.by_id.len() >= WATCHERS_MAX {
+        } else if self.by_id.len() + self.ended.len() >= WATCHERS_MAX {
             Err("etcdserver: too many requests")
         } else if request.watch_id == 0 {
-            let id = (self.free_id..).find(|id| !self.by_id.contains_key(id)).expect("few are taken");
+            let id = (self.free_id..).find(|id| !self.is_taken(*id)).expect("few are taken");
             self.free_id = id + 1;
             Ok(id)
-        } else if self.by_id.contains_key(&request.watch_id) {
+        } else if self.is_taken(request.watch_id) {
             Err("mvcc: duplicate watch ID provided on the WatchStream")
         } else {
             Ok(request.watch_id)
         }
+    }
+
+    fn is_taken(&self, id: i64) -> bool {
+        self.by_id.contains_key(&id) || self.ended.contains(&id)
+    }
+
+    fn end(&mut self, watch_id: i64, compact_revision: i64) {
+        self.ended.insert(watch_id);
+        self.send(
+            WatchResponse { watch_id, canceled: true, compact_revision, ..WatchResponse::default() },
+            0,
+        );
     }
 
     fn begin_at(&mut self, revision: i64) {
@@ -232,10 +246,6 @@ impl Watcher {
         responses.push((open, false));
         responses
     }
-}
-
-fn gone(watch_id: i64, compact_revision: i64) -> WatchResponse {
-    WatchResponse { watch_id, canceled: true, compact_revision, ..WatchResponse::default() }
 }
 
 #[cfg(test)]

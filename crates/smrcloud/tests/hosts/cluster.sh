@@ -14,6 +14,7 @@
 #   KUBE_VERSION  the minor version (default 1.34)
 #   KUBE_TOOLS    where `install` puts the programs (default ~/.cache/smrcloud-kube/KUBE_VERSION)
 #   KUBE_NET      N of the cluster's addresses 10.N.0.0/16 (default 77); linked clusters need different ones
+#   KUBE_ETCD     a command line that serves etcd's API at 127.0.0.1:2379 of the hub (default: etcd)
 #   KUBE_CONFIGS  what `exec` sets KUBECONFIG to (default DIR/kubeconfig), such as those of linked clusters
 #
 #   hub    namespaces net, mount, pid    10.N.0.1     etcd, API server, controllers, scheduler, DNS, `exec`
@@ -40,7 +41,7 @@ await() {
     done
 }
 
-# Reads what `up` has chosen: TOOLS, NET and NODES.
+# Reads what `up` has chosen: TOOLS, NET, NODES and ETCD.
 load() {
     DIR=$(realpath "$1")
     [[ -f $DIR/settings ]] || die "$DIR holds no cluster"
@@ -205,7 +206,8 @@ up() {
     case $(realpath "$1")/:$(realpath "$TOOLS")/ in
     /run/* | /var/lib/* | /var/log/* | *:/run/* | *:/var/lib/* | *:/var/log/*) die "nodes hide /run, /var/lib and /var/log" ;;
     esac
-    printf 'TOOLS=%q\nNET=10.%s\nNODES=%s\n' "$(realpath "$TOOLS")" "$net" "$count" >"$1/settings"
+    printf 'TOOLS=%q\nNET=10.%s\nNODES=%s\nETCD=%q\n' "$(realpath "$TOOLS")" "$net" "$count" "${KUBE_ETCD:-}" \
+        >"$1/settings"
     load "$1"
     mkdir "$DIR"/{pki,log,pid,off}
     certificates
@@ -293,8 +295,12 @@ hub() {
     ip route add "$NET.128.0/20" via "$NET.0.11"
     for k in $(seq "$NODES"); do ip route add "$NET.$k.0/24" via "$NET.0.1$k"; done
 
-    keep etcd etcd --data-dir "$DIR/etcd" --logger zap --log-level warn \
-        --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379
+    if [[ -n $ETCD ]]; then
+        keep etcd bash -c "$ETCD"
+    else
+        keep etcd etcd --data-dir "$DIR/etcd" --logger zap --log-level warn \
+            --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379
+    fi
     keep kube-apiserver kube-apiserver --etcd-servers http://127.0.0.1:2379 \
         --bind-address "$HUB" --advertise-address "$HUB" --service-cluster-ip-range "$NET.128.0/20" \
         --tls-cert-file "$pki/api.crt" --tls-private-key-file "$pki/api.key" --client-ca-file "$pki/ca.crt" \

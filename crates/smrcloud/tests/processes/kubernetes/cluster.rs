@@ -27,9 +27,7 @@ pub(super) struct Cluster {
 impl Cluster {
     /// `net` is N of its addresses 10.N.0.0/16.
     pub(super) fn up(nodes: usize, net: u8) -> Cluster {
-        let (inside, outside, began) = (Arc::new(Project::new()), Project::new(), Instant::now());
-        let mut cluster = Cluster { inside, outside, net, began, image: String::new() };
-        cluster.inside = Arc::new(cluster.project());
+        let mut cluster = Cluster::new(net);
         cluster.outside.run(&format!("KUBE_NET={net} {} {nodes}", cluster.script("up")));
         cluster.run(&format!(
             "kubectl create namespace shop; kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted
@@ -39,6 +37,27 @@ impl Cluster {
         made["name"].as_str().expect("a name").clone_into(&mut cluster.image);
         cluster.control("import", "image.tar");
         cluster.step("the cluster is up");
+        cluster
+    }
+
+    /// One node, whose API server has the service `store` of this description in place of etcd.
+    pub(super) fn on_store(description: &str) -> Cluster {
+        let cluster = Cluster::new(77);
+        cluster.write("store.toml", description);
+        let (home, file) = (cluster.file("../home"), cluster.file("store.toml"));
+        let (home, file, program) = (home.display(), file.display(), env!("CARGO_BIN_EXE_smrcloud"));
+        let serve =
+            format!("{program} up {file} --detach && exec {program} gateway store --etcd 127.0.0.1:2379");
+        let variable = format!("KUBE_ETCD='export SMRCLOUD_HOME={home}; {serve}'");
+        cluster.outside.run(&format!("{variable} {}", cluster.script("up")));
+        cluster.step("the cluster is up");
+        cluster
+    }
+
+    fn new(net: u8) -> Cluster {
+        let (inside, outside, began) = (Arc::new(Project::new()), Project::new(), Instant::now());
+        let mut cluster = Cluster { inside, outside, net, began, image: String::new() };
+        cluster.inside = Arc::new(cluster.project());
         cluster
     }
 
