@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use serde_json::json;
 use smr_client::{Client, StreamEvent};
 use smr_proto::v1::Event;
 use smr_wire::stream::{Cursor, Start};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use crate::error::{Code, Error};
 
@@ -28,13 +27,17 @@ const RING_BYTES_MAX: usize = 4 << 20;
 /// Most callers whose pages are being read from the service, because the ring lacks their events.
 const PAGES_MAX: usize = 4;
 
-/// Each caller adds this to the pause after new events. A write to a caller costs about the same for one
-/// event as for many, so the pause leaves processor time to commands.
-const PAUSE_PER_CALLER: Duration = Duration::from_micros(20);
+/// Time between two writes to callers, over all streams. A write costs about the same for one event as for
+/// many. So 1,000 callers get their events in batches, and leave processor time to commands.
+const TURN: Duration = Duration::from_micros(34);
+
+/// Timers are no more exact.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 pub(crate) struct Feeds {
     by_name: Mutex<BTreeMap<String, Weak<Feed>>>,
     pub(crate) pages: Semaphore,
+    next_turn: Mutex<Instant>,
 }
 
 /// Its task ends with its last caller.
@@ -63,7 +66,24 @@ pub(crate) struct Shown {
 
 impl Feeds {
     pub(crate) fn new() -> Feeds {
-        Feeds { by_name: Mutex::default(), pages: Semaphore::new(PAGES_MAX) }
+        Feeds {
+            by_name: Mutex::default(),
+            pages: Semaphore::new(PAGES_MAX),
+            next_turn: Mutex::new(Instant::now()),
+        }
+    }
+
+    /// Waits until a caller may be written to again.
+    pub(crate) async fn turn(&self) {
+        let now = Instant::now();
+        let turn = {
+            let mut next = self.next_turn.lock().unwrap_or_else(PoisonError::into_inner);
+            *next = now.max(*next) + TURN;
+            *next
+        };
+        if turn > now + PAUSE_MIN {
+            sleep_until(turn - PAUSE_MIN).await;
+        }
     }
 
     /// Ends all subscriptions.
@@ -108,26 +128,9 @@ async fn follow(
 ) -> Result<std::convert::Infallible, Error> {
     let mut events = client.subscribe(name, Start::Newest).await?;
     ring.send_modify(|ring| ring.before = Some(events.cursor()));
-    let mut pause = Box::pin(sleep(Duration::ZERO)).fuse();
-    let (mut may_wake, mut has_news) = (true, false);
     loop {
-        tokio::select! {
-            biased;
-            () = &mut pause => may_wake = true,
-            event = events.next() => {
-                let shown = Arc::new(Shown::new(name, event?));
-                ring.send_if_modified(|ring| {
-                    ring.add(shown);
-                    false
-                });
-                has_news = true;
-            }
-        }
-        if may_wake && has_news {
-            ring.send_modify(|_| ());
-            let callers = u32::try_from(ring.receiver_count()).unwrap_or(u32::MAX);
-            (may_wake, has_news, pause) = (false, false, Box::pin(sleep(PAUSE_PER_CALLER * callers)).fuse());
-        }
+        let shown = Arc::new(Shown::new(name, events.next().await?));
+        ring.send_modify(|ring| ring.add(shown));
     }
 }
 

@@ -26,6 +26,12 @@ const SAMPLE: usize = 250;
 
 static SEATS: AtomicU64 = AtomicU64::new(0);
 
+/// The gateway's address, and the runtime of its subscribers.
+struct Callers {
+    address: String,
+    runtime: tokio::runtime::Handle,
+}
+
 struct Round {
     per_second: f64,
     slots_per_command: f64,
@@ -51,10 +57,15 @@ fn main() -> ExitCode {
     BufReader::new(gateway.stdout.as_mut().expect("a pipe")).read_line(&mut line).expect("a line");
     let ready: Value = line.parse().expect("JSON");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
+    // Subscribers are other programs, so the tasks of the writers do not queue behind theirs.
+    let readers = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let readers = readers.expect("a thread");
+    let address = ready["listen"].as_str().expect("an address").to_owned();
+    let callers = Callers { address, runtime: readers.handle().clone() };
     runtime.block_on(async {
         let client = smr::client::connect(home.join("seats.json")).expect("a descriptor");
-        for (writers, subscribers) in [(1, 1), (1, 1000), (64, 1000)] {
-            compare(&client, ready["listen"].as_str().expect("an address"), writers, subscribers).await;
+        for (writers, subscribers) in [(1, 1), (1, 1000), (4, 1000), (64, 1000)] {
+            compare(&client, &callers, writers, subscribers).await;
         }
     });
     gateway.kill().and_then(|()| gateway.wait()).expect("it ends");
@@ -68,7 +79,7 @@ fn smrcloud(home: &Path, words: &str) -> Command {
     command
 }
 
-async fn compare(client: &Client, gateway: &str, writers: usize, subscribers: usize) {
+async fn compare(client: &Client, gateway: &Callers, writers: usize, subscribers: usize) {
     let mut pairs = Vec::new();
     for _ in 0..PAIRS {
         let without = round(client, gateway, writers, 0).await;
@@ -88,10 +99,11 @@ async fn compare(client: &Client, gateway: &str, writers: usize, subscribers: us
     );
 }
 
-async fn round(client: &Client, gateway: &str, writers: usize, subscribers: usize) -> Round {
+async fn round(client: &Client, gateway: &Callers, writers: usize, subscribers: usize) -> Round {
     let (mut readers, (sender, mut arrivals)) = (JoinSet::new(), mpsc::unbounded_channel());
     for index in 0..subscribers {
-        readers.spawn(read(subscribe(gateway).await, (index % SAMPLE == 0).then(|| sender.clone())));
+        let events = gateway.runtime.spawn(subscribe(gateway.address.clone())).await.expect("no panic");
+        readers.spawn_on(read(events, (index % SAMPLE == 0).then(|| sender.clone())), &gateway.runtime);
     }
     let began = Instant::now();
     let writing: JoinSet<_> = (0..writers).map(|_| write(client.clone(), began + ROUND)).collect();
@@ -135,7 +147,7 @@ async fn write(client: Client, end: Instant) -> Vec<Written> {
 
 type Events = tokio::io::BufReader<TcpStream>;
 
-async fn subscribe(gateway: &str) -> Events {
+async fn subscribe(gateway: String) -> Events {
     let mut events = Events::with_capacity(64 << 10, TcpStream::connect(gateway).await.expect("it listens"));
     events.write_all(b"GET /v1/streams/booked HTTP/1.0\r\n\r\n").await.expect("it reads");
     let head = events.fill_buf().await.expect("a response");

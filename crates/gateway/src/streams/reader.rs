@@ -30,6 +30,8 @@ pub(super) struct Reader {
     page: VecDeque<Record>,
     ends: Instant,
     is_live: bool,
+    /// Whether its last batch has had room for all events.
+    is_current: bool,
 }
 
 /// Where a cursor lies in a ring.
@@ -65,6 +67,7 @@ impl Reader {
             page,
             ends: Instant::now() + LIFE_MAX,
             is_live: false,
+            is_current: false,
         };
         if known.is_none() {
             reader.read(start).await?;
@@ -86,6 +89,9 @@ impl Reader {
     }
 
     async fn wait(&mut self) -> Result<Vec<Arc<Shown>>, Error> {
+        if self.is_current {
+            self.gateway.feeds.turn().await;
+        }
         loop {
             let mut events = batch(self.page.iter().scan(self.cursor, |cursor, record| {
                 *cursor = cursor.then(record);
@@ -121,6 +127,7 @@ impl Reader {
             match events.last() {
                 Some(last) => {
                     self.cursor = last.event.cursor;
+                    self.is_current = events.iter().map(|it| it.text.len()).sum::<usize>() < BATCH_BYTES;
                     return Ok(events);
                 }
                 None if is_behind => self.read(Start::After(self.cursor)).await?,
