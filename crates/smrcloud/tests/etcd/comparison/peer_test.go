@@ -1,0 +1,134 @@
+package comparison
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"etcdsuites/store"
+)
+
+// object is a JSON object. Replies of both forms are compared as such.
+type object = map[string]any
+
+// peer sends requests to one store, without the checks and retries of etcd's client.
+type peer struct {
+	t    *testing.T
+	url  string
+	conn *grpc.ClientConn
+}
+
+func connect(t *testing.T, s store.Store) *peer {
+	url := s.Endpoints()[0]
+	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+	store.Check(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return &peer{t, url, conn}
+}
+
+func (p *peer) viaGRPC(request proto.Message) object {
+	reply, err := p.invoke(request)
+	if err != nil {
+		return object{"code": status.Code(err).String(), "message": status.Convert(err).Message()}
+	}
+	return toObject(reply)
+}
+
+// viaJSON adds the HTTP status to the reply. Of a watch, it also reads the second message.
+func (p *peer) viaJSON(request proto.Message) object {
+	ctx, cancel := context.WithTimeout(p.t.Context(), store.Timeout)
+	defer cancel()
+	_, path, _ := route(request)
+	post, err := http.NewRequestWithContext(ctx, "POST", p.url+"/v3/"+path, bytes.NewReader(toJSON(request)))
+	store.Check(p.t, err)
+	response, err := http.DefaultClient.Do(post)
+	if err != nil {
+		return object{"message": err.Error()}
+	}
+	defer response.Body.Close()
+	decoder := json.NewDecoder(response.Body)
+	next := func() (message object) {
+		if err := decoder.Decode(&message); message == nil {
+			return object{"message": fmt.Sprint("no JSON object: ", err)}
+		}
+		return message
+	}
+	reply := next()
+	reply["HTTP status"] = response.StatusCode
+	if path == "watch" {
+		reply["second message"] = next()
+	}
+	return reply
+}
+
+// lookUp returns the current entry of a key, or nil.
+func (p *peer) lookUp(key []byte) *mvccpb.KeyValue {
+	reply, _ := p.invoke(&pb.RangeRequest{Key: key})
+	if kvs := reply.(*pb.RangeResponse).Kvs; len(kvs) > 0 {
+		return kvs[0]
+	}
+	return nil
+}
+
+func (p *peer) invoke(request proto.Message) (proto.Message, error) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), store.Timeout)
+	defer cancel()
+	method, _, reply := route(request)
+	return reply, p.conn.Invoke(ctx, "/etcdserverpb."+method, request, reply)
+}
+
+func route(request proto.Message) (method, path string, reply proto.Message) {
+	switch request.(type) {
+	case *pb.RangeRequest:
+		return "KV/Range", "kv/range", &pb.RangeResponse{}
+	case *pb.PutRequest:
+		return "KV/Put", "kv/put", &pb.PutResponse{}
+	case *pb.DeleteRangeRequest:
+		return "KV/DeleteRange", "kv/deleterange", &pb.DeleteRangeResponse{}
+	case *pb.TxnRequest:
+		return "KV/Txn", "kv/txn", &pb.TxnResponse{}
+	case *pb.CompactionRequest:
+		return "KV/Compact", "kv/compaction", &pb.CompactionResponse{}
+	case *pb.LeaseGrantRequest:
+		return "Lease/LeaseGrant", "lease/grant", &pb.LeaseGrantResponse{}
+	case *pb.LeaseRevokeRequest:
+		return "Lease/LeaseRevoke", "lease/revoke", &pb.LeaseRevokeResponse{}
+	case *pb.LeaseKeepAliveRequest:
+		return "Lease/LeaseKeepAlive", "lease/keepalive", &pb.LeaseKeepAliveResponse{}
+	case *pb.LeaseTimeToLiveRequest:
+		return "Lease/LeaseTimeToLive", "lease/timetolive", &pb.LeaseTimeToLiveResponse{}
+	case *pb.LeaseLeasesRequest:
+		return "Lease/LeaseLeases", "lease/leases", &pb.LeaseLeasesResponse{}
+	case *pb.WatchRequest:
+		return "Watch/Watch", "watch", &pb.WatchResponse{}
+	}
+	panic(fmt.Sprintf("no route for %T", request))
+}
+
+func toJSON(message proto.Message) []byte {
+	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(message)
+	if err != nil {
+		panic(err)
+	}
+	return text
+}
+
+func toObject(message proto.Message) (fields object) {
+	json.Unmarshal(toJSON(message), &fields)
+	return fields
+}
