@@ -25,6 +25,7 @@ mod watchers;
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::ServerConfig;
 use tokio::net::TcpListener;
@@ -53,7 +54,8 @@ pub async fn serve(
         config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
         TlsAcceptor::from(Arc::new(config))
     });
-    let routes = Routes::of(&gateway, api.json(), api.grpc(), listen.ip());
+    // A quiet watcher would resume at its old revision, and find that compacted.
+    let routes = Routes::of(&gateway, api.json(), api.grpc(), listen.ip(), Duration::MAX);
     let stop = async {
         stop.await;
         api.stop();

@@ -29,7 +29,7 @@ const PAGES_MAX: usize = 4;
 
 /// Time between two writes to callers, over all streams. A write costs about the same for one event as for
 /// many. So 1,000 callers get their events in batches, and leave processor time to commands.
-const TURN: Duration = Duration::from_micros(34);
+const TURN: Duration = Duration::from_micros(30);
 
 /// Timers are no more exact.
 const PAUSE_MIN: Duration = Duration::from_millis(1);

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -24,6 +25,9 @@ use crate::unread::ReadToEnd;
 use crate::unsent::Unsent;
 use crate::{commands, grpc, headers, json, streams};
 
+/// Time for which a connection may be silent.
+pub(crate) const IDLE: Duration = Duration::from_secs(120);
+
 const CONSUMER: &str = "/v1/streams/{stream}/consumers/{consumer}";
 
 pub(crate) struct Routes {
@@ -32,6 +36,8 @@ pub(crate) struct Routes {
     bodies: Budget,
     listen: IpAddr,
     is_given_up: watch::Sender<bool>,
+    /// Time without a new request after which a connection is closed, once its requests have ended.
+    pub(crate) idle: Duration,
 }
 
 impl Routes {
@@ -63,15 +69,22 @@ impl Routes {
             .merge(standard.route_layer(from_fn_with_state(admission, Admission::streamed)))
             .fallback(grpc::not_found)
             .with_state(());
-        Routes::of(gateway, json, grpc, listen)
+        Routes::of(gateway, json, grpc, listen, IDLE)
     }
 
-    pub(crate) fn of(gateway: &Gateway, json: Router, grpc: Router, listen: IpAddr) -> Routes {
+    pub(crate) fn of(
+        gateway: &Gateway,
+        json: Router,
+        grpc: Router,
+        listen: IpAddr,
+        idle: Duration,
+    ) -> Routes {
         Routes {
             json: TowerToHyperService::new(json),
             grpc: TowerToHyperService::new(grpc),
             bodies: gateway.bodies.clone(),
             listen,
+            idle,
             is_given_up: watch::Sender::new(false),
         }
     }

@@ -19,7 +19,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::admission::REQUESTS_MAX;
 use crate::gateway::{DEADLINE_MAX, Gateway};
-use crate::routes::Routes;
+use crate::routes::{IDLE, Routes};
 use crate::standard::Standard;
 use crate::unsent::Unsent;
 
@@ -30,9 +30,6 @@ const HEAD_BYTES_MAX: u32 = 16 << 10;
 
 /// Time for the handshake of TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-
-/// Time without a new request after which a connection is closed, once its requests have ended.
-const IDLE: Duration = Duration::from_secs(120);
 
 /// Time for which a caller may take none of its responses. Then its connection ends, and frees the budget.
 const STALL_MAX: Duration = Duration::from_secs(60);
@@ -141,7 +138,7 @@ async fn converse(
     });
     let protocols = protocols();
     let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));
-    let idle = async { while timeout(IDLE, requested.notified()).await.is_ok() {} };
+    let idle = async { while timeout(routes.idle, requested.notified()).await.is_ok() {} };
     tokio::select! {
         _ = &mut connection => return,
         _ = stopping.changed() => {}

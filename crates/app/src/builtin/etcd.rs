@@ -48,6 +48,9 @@ pub const SKEW_MAX_MS: u64 = 2000;
 /// Longest key, in bytes.
 pub const KEY_BYTES_MAX: usize = 32 << 10;
 
+/// Most steps and comparisons of a transaction, over all its branches.
+pub const STEPS_MAX: usize = 2048;
+
 /// Bytes of each part of a large value but the last.
 pub const PART_BYTES: usize = 256 << 10;
 
@@ -93,7 +96,7 @@ impl Default for Etcd {
             leases: state.table_in_stripes("leases", 1),
             attached: state.table_in_stripes("attached", 1),
             uploads: state.table_in_stripes("uploads", 1),
-            revisions: state.stream(STREAM, StreamOptions::new().readable().bytes_max(4 << 20)),
+            revisions: state.stream(STREAM, StreamOptions::new().readable().bytes_max(1 << 20)),
             state,
         }
     }
@@ -125,7 +128,7 @@ impl Application for Etcd {
     }
 
     fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
-        let command = Command::decode(command).filter(Command::reads_history)?;
+        let command = Command::decode(command).filter(Command::is_quick)?;
         Some(move |_| {
             let head = self.head.at_rest();
             let history = History { keys: self.keys.view_at_rest(), changes: self.changes.view_at_rest() };
@@ -147,8 +150,10 @@ pub fn after_loss(chunks: &[Chunk], clock: Timestamp) -> Result<Vec<Chunk>, Rest
     let (etcd, (_, own)) = (Etcd::default(), HostState::read(chunks)?);
     etcd.state.restore(own)?;
     let mut head = etcd.head.at_rest();
-    // No store makes a revision in each microsecond. The sum covers a clock that is behind.
-    let by_clock = i64::try_from(clock.0.saturating_mul(1000)).unwrap_or_default();
+    // No store sustains 100 revisions in a millisecond. Counted from 2026, they keep to the 14 digits that Lua
+    // prints. The sum covers a clock that is behind.
+    let by_clock = clock.since(Timestamp(1_767_225_600_000)).saturating_mul(100);
+    let by_clock = i64::try_from(by_clock).unwrap_or_default();
     head.skip_to(by_clock.max(head.revision + 1_000_000_000));
     etcd.head.set_at_rest(&head);
     let sections = etcd.state.cut().sections().map_err(|error| RestoreError::new(error.to_string()))?;
@@ -160,11 +165,11 @@ struct Head {
     revision: i64,
     /// Clients may not ask for lower revisions.
     compacted: i64,
-    /// The history is whole from the beginning of this revision on.
+    /// The changes of this revision and all later ones are kept, and so is the state after each.
     kept: i64,
     /// The next change that a sweep looks at.
     swept: Point,
-    /// The revision before which the sweep of the pending timer ends.
+    /// The revision with which the sweep of the pending timer ends.
     sweeps_to: Option<i64>,
     clock: Clock,
     /// The number of keys so far, while an import runs.
@@ -186,9 +191,8 @@ impl Head {
         if self.imported.is_none() { Ok(()) } else { Err(Refusal::Importing) }
     }
 
-    /// Whether a reader may continue at `point`.
-    fn keeps(&self, point: Point) -> Result<(), Refusal> {
-        if point.revision >= self.kept { Ok(()) } else { Err(Refusal::Compacted) }
+    fn keeps(&self, revision: i64) -> Result<(), Refusal> {
+        if revision >= self.kept { Ok(()) } else { Err(Refusal::Compacted) }
     }
 
     fn reply(&self, result: Encoded) -> Vec<u8> {
@@ -227,6 +231,10 @@ impl Step<'_> {
             Command::Join { .. } => Err(Refusal::Malformed),
             Command::Import(entries) => encoded(self.import(entries).await),
             Command::EndImport { revision, leases } => encoded(self.end_import(revision, leases).await),
+            Command::Sweep => {
+                self.sweep().await;
+                Ok(Vec::new())
+            }
             _ if self.head.is_open().is_err() => Err(Refusal::Importing),
             Command::BeginImport => encoded(self.begin_import().await),
             Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_) => {
@@ -238,10 +246,6 @@ impl Step<'_> {
             Command::Size => encoded(Ok(self.size().await)),
             Command::Txn(ops) => encoded(self.txn(ops).await),
             Command::Compact(revision) => encoded(self.compact(revision).await),
-            Command::Sweep => {
-                self.sweep().await;
-                Ok(Vec::new())
-            }
             Command::Grant(terms) => encoded(self.grant(terms).await),
             Command::Renew { id, margin_ms } => encoded(self.renew(id, margin_ms).await),
             Command::Revoke(id) => encoded(self.revoke(id).await),

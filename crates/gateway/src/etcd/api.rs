@@ -28,6 +28,9 @@ const REQUESTS_MAX: usize = 8192;
 /// Room for the largest request in Base64.
 const BODY_BYTES_MAX: usize = 4 << 20;
 
+/// Largest request within a stream, and largest body of a stream in JSON. The budget does not count these.
+pub(super) const STREAMED_BYTES_MAX: usize = 128 << 10;
+
 pub(super) struct Api {
     pub(super) store: Arc<Store>,
     feeds: Feeds,
@@ -79,8 +82,9 @@ impl Api {
     }
 
     /// A whole body, which counts against the budget until its part is dropped.
-    pub(super) async fn read(&self, body: Body) -> Result<(Bytes, Part), Status> {
-        let read = admission::read(body, &self.store.gateway.bodies, BODY_BYTES_MAX).await;
+    pub(super) async fn read(&self, method: Method, body: Body) -> Result<(Bytes, Part), Status> {
+        let bytes_max = if method.is_streamed() { STREAMED_BYTES_MAX } else { BODY_BYTES_MAX };
+        let read = admission::read(body, &self.store.gateway.bodies, bytes_max).await;
         read.map_err(|error| match error.code {
             Code::Busy => failure::too_many_requests(),
             Code::TooLarge => Status::resource_exhausted(error.text),

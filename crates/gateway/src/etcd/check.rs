@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message;
+use smr_app::builtin::etcd::STEPS_MAX;
 use smr_proto::etcd::range_request::{SortOrder, SortTarget};
 use smr_proto::etcd::request_op::Request;
 use smr_proto::etcd::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
@@ -16,6 +17,8 @@ const WRITE_BYTES_MAX: usize = 3 << 19;
 /// Most comparisons of a transaction, and most operations of each branch. Nested ones get what is left.
 const OPS_MAX: usize = 128;
 
+const TOO_MANY: &str = "too many operations in txn request";
+
 pub(super) fn request(request: &Request) -> Result<(), Status> {
     operation(request, OPS_MAX)?;
     let (writes, bytes) = match request {
@@ -23,6 +26,7 @@ pub(super) fn request(request: &Request) -> Result<(), Status> {
         Request::RequestPut(put) => (true, put.encoded_len()),
         Request::RequestDeleteRange(delete) => (true, delete.encoded_len()),
         Request::RequestTxn(txn) => {
+            refuse_if(steps(request) > STEPS_MAX, TOO_MANY)?;
             written(&txn.success).and_then(|_| written(&txn.failure))?;
             let reads = |request| matches!(request, &Request::RequestRange(_));
             (!requests(&txn.success).chain(requests(&txn.failure)).all(reads), txn.encoded_len())
@@ -52,7 +56,7 @@ fn operation(request: &Request, ops_max: usize) -> Result<(), Status> {
         Request::RequestDeleteRange(delete) => has_key(&delete.key),
         Request::RequestTxn(TxnRequest { compare, success, failure }) => {
             let left = ops_max.checked_sub(compare.len().max(success.len()).max(failure.len()));
-            let left = left.ok_or_else(|| invalid("too many operations in txn request"))?;
+            let left = left.ok_or_else(|| invalid(TOO_MANY))?;
             compare.iter().try_for_each(|compare| has_key(&compare.key))?;
             let present = |op: &RequestOp| {
                 op.request.as_ref().map_or_else(|| Err(invalid("key not found")), |it| operation(it, left))
@@ -60,6 +64,12 @@ fn operation(request: &Request, ops_max: usize) -> Result<(), Status> {
             success.iter().chain(failure).try_for_each(present)
         }
     }
+}
+
+/// As the service counts them: a transaction has two jumps.
+fn steps(request: &Request) -> usize {
+    let Request::RequestTxn(txn) = request else { return 1 };
+    2 + txn.compare.len() + requests(&txn.success).chain(requests(&txn.failure)).map(steps).sum::<usize>()
 }
 
 /// What a branch may write.

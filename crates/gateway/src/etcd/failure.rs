@@ -41,7 +41,7 @@ pub(super) fn other_application() -> Status {
     Status::failed_precondition("the service does not answer as one with `builtin = \"etcd\"`")
 }
 
-/// The host refuses in text, such as a transaction whose results do not fit into a reply.
+/// Another application refuses in text.
 pub(super) fn of_text(reply: &[u8]) -> Status {
     Status::failed_precondition(format!("the service answers: {}", String::from_utf8_lossy(reply)))
 }
@@ -72,7 +72,6 @@ pub(super) fn of_call(error: &Error) -> Status {
         Code::TooLarge => too_large(),
         Code::Invalid => Status::invalid_argument(&error.text),
         Code::Busy => no_leader(),
-        Code::Fault => Status::internal(&error.text),
         _ => timed_out(),
     }
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use smr_app::builtin::etcd::{Changes, Command, Event, PART_BYTES, Point, STREAM};
 use smr_wire::stream::Start;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::store::Store;
 
@@ -32,6 +32,8 @@ pub(super) struct Feeds(Mutex<Weak<Feed>>);
 /// Its task ends with its last stream of watchers.
 pub(super) struct Feed {
     pub(super) ring: watch::Sender<Ring>,
+    /// Makes it read up to the revision that replies have named, in case a contact withholds pushes.
+    pub(super) hurry: Arc<Notify>,
     _task: JoinSet<()>,
 }
 
@@ -51,8 +53,9 @@ impl Feeds {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.upgrade().unwrap_or_else(|| {
             let (ring, mut task) = (watch::Sender::new(Ring::default()), JoinSet::new());
-            task.spawn(run(Arc::clone(store), ring.clone()));
-            let feed = Arc::new(Feed { ring, _task: task });
+            let hurry = Arc::new(Notify::new());
+            task.spawn(run(Arc::clone(store), ring.clone(), Arc::clone(&hurry)));
+            let feed = Arc::new(Feed { ring, hurry, _task: task });
             *known = Arc::downgrade(&feed);
             feed
         })
@@ -99,19 +102,29 @@ fn stored_bytes(event: &Event) -> usize {
     size_of::<Event>() + smr_wire::encoded_len(event)
 }
 
-async fn run(store: Arc<Store>, ring: watch::Sender<Ring>) {
+async fn run(store: Arc<Store>, ring: watch::Sender<Ring>, hurry: Arc<Notify>) {
     loop {
-        follow(&store, &ring).await;
+        follow(&store, &ring, &hurry).await;
         sleep(PAUSE).await;
     }
 }
 
-async fn follow(store: &Store, ring: &watch::Sender<Ring>) -> Option<Infallible> {
+async fn follow(store: &Store, ring: &watch::Sender<Ring>, hurry: &Notify) -> Option<Infallible> {
     let mut events = heard(ring, store.gateway.streams().subscribe(STREAM, Start::Newest)).await.ok()?;
     loop {
         let ((), last) = heard(ring, store.call(Command::Revision)).await.ok()?;
         catch_up(store, ring, last).await?;
-        while let Ok(event) = timeout(QUIET, events.next()).await {
+        let mut due = Instant::now() + QUIET;
+        loop {
+            let event = tokio::select! {
+                event = timeout_at(due, events.next()) => event,
+                () = hurry.notified() => {
+                    catch_up(store, ring, store.revision()).await?;
+                    continue;
+                }
+            };
+            let Ok(event) = event else { break };
+            due = Instant::now() + QUIET;
             let Changes { from, next, events } = Changes::of_event(&event.ok()?.record.value?)?;
             if from.revision == ring.borrow().next && next == Point::before(from.revision + 1) {
                 ring.send_modify(|ring| ring.add(events, next.revision));

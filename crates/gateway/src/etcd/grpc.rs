@@ -13,12 +13,9 @@ use tonic::server::Grpc;
 use tonic::{Status, Streaming};
 use tower::service_fn;
 
-use super::api::Api;
+use super::api::{Api, STREAMED_BYTES_MAX};
 use super::failure;
 use super::methods::Method;
-
-/// Largest request within a stream. The budget does not count these.
-const STREAMED_BYTES_MAX: usize = 128 << 10;
 
 pub(super) async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
     let (head, body) = request.into_parts();
@@ -32,7 +29,7 @@ pub(super) async fn respond(api: Arc<Api>, method: Method, request: Request) -> 
         let mut grpc = Grpc::new(Encoded).max_decoding_message_size(STREAMED_BYTES_MAX);
         return grpc.streaming(open, Request::new(body)).await.map(Body::new);
     }
-    let (bytes, _part) = match api.read(body).await {
+    let (bytes, _part) = match api.read(method, body).await {
         Ok(read) => read,
         Err(status) => return status.into_http(),
     };

@@ -11,7 +11,7 @@ use smr_proto::etcd::{
     KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Nothing, RangeRequest,
     RangeResponse,
 };
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::source::Source;
 use super::store::Store;
@@ -46,7 +46,7 @@ pub struct Imported {
 pub struct ImportError {
     /// In words.
     pub why: String,
-    /// Whether the store has a part of the keys, and serves no client.
+    /// Whether the store may have a part of the keys. It serves no client then.
     pub has_begun: bool,
 }
 
@@ -60,17 +60,13 @@ pub async fn import(
     on_progress: impl FnMut(Imported),
 ) -> Result<Imported, ImportError> {
     let store = Store::new(Arc::new(gateway));
-    let begin = async {
-        let first = page(source, vec![0], 0, 1).await?;
-        store.call::<()>(Command::BeginImport).await.map_err(of_store)?;
-        Ok(first)
+    let imported = async {
+        let first = page(source, vec![0], 0, 1).await.map_err(|why| ImportError { why, has_begun: false })?;
+        let begun = store.call::<()>(Command::BeginImport).await;
+        begun.map_err(|it| ImportError { has_begun: it.code() == Code::Unavailable, why: of_store(it) })?;
+        copy(&store, source, first, on_progress).await.map_err(|why| ImportError { why, has_begun: true })
     };
-    let imported = match begin.await {
-        Ok(first) => {
-            copy(&store, source, first, on_progress).await.map_err(|why| ImportError { why, has_begun: true })
-        }
-        Err(why) => Err(ImportError { why, has_begun: false }),
-    };
+    let imported = imported.await;
     store.gateway.close().await;
     imported
 }

@@ -41,7 +41,7 @@ pub(super) async fn respond(
 ) -> Response {
     let responded = async {
         let (head, body) = request.into_parts();
-        let (body, _part) = api.read(body).await?;
+        let (body, _part) = api.read(method, body).await?;
         let mut requests = requests(&types, &body)?;
         if !method.is_streamed() {
             let response = api.call(method, &head, requests.drain(..).next().unwrap_or_default()).await?;

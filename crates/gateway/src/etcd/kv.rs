@@ -5,6 +5,7 @@ use std::mem::take;
 use std::vec;
 
 use futures_util::future::BoxFuture;
+use prost::Message;
 use smr_app::builtin::etcd::{Command, Compare, Executed, Listing, Op, Put, Range, Span, Target};
 use smr_proto::etcd::compare::{Field, Operand, Relation};
 use smr_proto::etcd::range_request::{SortOrder, SortTarget};
@@ -19,6 +20,9 @@ use tonic::Status;
 use super::store::Store;
 use super::{check, failure};
 
+/// A transaction can list the whole store many times. Its response ends beyond so many bytes.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
+
 pub(super) async fn range(store: &Store, request: RangeRequest) -> Result<RangeResponse, Status> {
     check::range(&request)?;
     let (listing, revision) = store.call(Command::Range(wanted(&request))).await?;
@@ -27,12 +31,12 @@ pub(super) async fn range(store: &Store, request: RangeRequest) -> Result<RangeR
 
 /// Executes an operation as a transaction, and returns the encoded response.
 pub(super) async fn write(store: &Store, mut request: Request) -> Result<Vec<u8>, Status> {
-    use prost::Message;
     check::request(&request)?;
     let mut ops = Vec::new();
     flatten(&mut request, &mut ops);
     let (Executed { branches, listings }, revision) = store.call(Command::Txn(ops)).await?;
-    let mut results = Results { store, branches: branches.into_iter(), listings: listings.into_iter() };
+    let mut results =
+        Results { store, branches: branches.into_iter(), listings: listings.into_iter(), bytes: 0 };
     let header = store.header(revision);
     Ok(match results.respond(&request).await? {
         Response::ResponseRange(it) => RangeResponse { header, ..it }.encode_to_vec(),
@@ -170,6 +174,8 @@ struct Results<'a> {
     store: &'a Store,
     branches: vec::IntoIter<bool>,
     listings: vec::IntoIter<Listing>,
+    /// Of the responses so far.
+    bytes: usize,
 }
 
 impl Results<'_> {
@@ -201,7 +207,15 @@ impl Results<'_> {
                     let succeeded = self.branches.next().ok_or_else(failure::other_application)?;
                     let mut responses = Vec::new();
                     for request in check::requests(if succeeded { &txn.success } else { &txn.failure }) {
-                        responses.push(ResponseOp { response: Some(self.respond(request).await?) });
+                        let before = self.bytes;
+                        let response = self.respond(request).await?;
+                        self.bytes = before + response.encoded_len();
+                        if self.bytes > RESPONSE_BYTES_MAX {
+                            return Err(Status::data_loss(
+                                "the transaction has run, but its response exceeds 1 GiB",
+                            ));
+                        }
+                        responses.push(ResponseOp { response: Some(response) });
                     }
                     Response::ResponseTxn(TxnResponse {
                         header: Some(Header::default()),

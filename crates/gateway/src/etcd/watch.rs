@@ -12,7 +12,6 @@ use smr_app::builtin::etcd::Command;
 use smr_proto::etcd::event::Kind;
 use smr_proto::etcd::watch_request::Request;
 use smr_proto::etcd::{Event, WatchRequest, WatchResponse};
-use tokio::sync::watch;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::Status;
 
@@ -20,11 +19,14 @@ use super::failure;
 use super::feed::{Feed, Ring, revision};
 use super::methods::{Messages, decode};
 use super::store::{Answer, Store};
-use super::watchers::{Outgoing, Watchers};
+use super::watchers::{Group, Outgoing, Watchers};
 
 /// Time between the reports of progress to a quiet watcher that wants them.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
+const GROUPS: [Group; 2] = [Group::Current, Group::Lagging];
+
+/// If the caller `needs_leader`, the stream ends while the service does not answer.
 pub(super) fn responses(
     feed: Arc<Feed>,
     store: Arc<Store>,
@@ -33,19 +35,23 @@ pub(super) fn responses(
 ) -> Messages<Vec<u8>> {
     let mut ticks = interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (ring, requests, watchers) = (feed.ring.subscribe(), requests.fuse(), Watchers::default());
-    let watch = Watch { store, _feed: feed, ring, requests, needs_leader, watchers, ticks };
-    let next = |mut watch: Watch| async move { Ok(Some((watch.next().await?, watch))) };
+    let watch = Watch { store, feed, requests: requests.fuse(), watchers: Watchers::default(), ticks };
+    let next = move |mut watch: Watch| async move {
+        let mut ring = watch.feed.ring.subscribe();
+        let response = tokio::select! {
+            biased;
+            response = watch.next() => response?,
+            _ = ring.wait_for(|ring| ring.is_silent), if needs_leader => return Err(failure::no_leader()),
+        };
+        Ok(Some((response, watch)))
+    };
     stream::try_unfold(watch, next).map_ok(|response| response.encode_to_vec()).boxed()
 }
 
 struct Watch {
     store: Arc<Store>,
-    _feed: Arc<Feed>,
-    ring: watch::Receiver<Ring>,
+    feed: Arc<Feed>,
     requests: Fuse<Messages<Bytes>>,
-    /// Whether the stream ends while the service does not answer.
-    needs_leader: bool,
     watchers: Watchers,
     ticks: Interval,
 }
@@ -56,9 +62,9 @@ impl Watch {
             if let Some(outgoing) = self.watchers.pop() {
                 return response(&self.store, outgoing).await;
             }
-            let (next, needs_leader, ring) = (self.watchers.next(), self.needs_leader, &mut self.ring);
-            let has_news =
-                |ring: &Ring| needs_leader && ring.is_silent || next.is_some_and(|it| it < ring.next);
+            let (needed, mut ring) =
+                (GROUPS.map(|group| self.watchers.needs(group)), self.feed.ring.subscribe());
+            let has_news = |ring: &Ring| needed.iter().flatten().any(|it| *it < ring.next);
             tokio::select! {
                 Some(request) = self.requests.next() => self.on_request(decode(request?)?).await?,
                 _ = self.ticks.tick() => self.watchers.tick(),
@@ -77,28 +83,34 @@ impl Watch {
             Some(Request::CancelRequest(cancel)) => {
                 self.watchers.cancel(cancel.watch_id, self.store.revision());
             }
-            Some(Request::ProgressRequest(_)) => self.watchers.request_progress(self.store.revision()),
+            Some(Request::ProgressRequest(_)) => {
+                self.watchers.request_progress(self.store.revision());
+                self.feed.hurry.notify_one();
+            }
             None => {}
         }
         Ok(())
     }
 
     async fn on_news(&mut self) -> Result<(), Status> {
-        if self.needs_leader && self.ring.borrow().is_silent {
-            return Err(failure::no_leader());
-        }
-        let Some(first) = self.watchers.next().filter(|it| *it < self.ring.borrow().next) else {
-            return Ok(());
-        };
-        let recent = self.ring.borrow().revisions(first);
-        match recent {
-            Some((events, next)) => self.watchers.deliver(&events, next),
-            None => match self.store.revisions(first).await? {
-                Ok((events, next)) => {
-                    self.watchers.deliver(&Vec::from_iter(events.into_iter().map(Arc::new)), next);
-                }
-                Err(compacted) => self.watchers.lose(compacted),
-            },
+        for group in GROUPS {
+            let ring = &self.feed.ring;
+            let Some(first) = self.watchers.needs(group).filter(|it| *it < ring.borrow().next) else {
+                continue;
+            };
+            let recent = ring.borrow().revisions(first);
+            let found = match recent {
+                Some(recent) => Ok(recent),
+                None => self
+                    .store
+                    .revisions(first)
+                    .await?
+                    .map(|(events, next)| (events.into_iter().map(Arc::new).collect(), next)),
+            };
+            match found {
+                Ok((events, next)) => self.watchers.deliver(group, &events, next),
+                Err(compacted) => self.watchers.lose(group, compacted),
+            }
         }
         Ok(())
     }

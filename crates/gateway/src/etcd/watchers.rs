@@ -1,8 +1,8 @@
 //! The watchers of one stream, as a pure value: requests and revisions come in, and responses go out.
 //!
-//! They share one position in the history. A watcher that begins before it moves it back, and the others then
-//! skip what they have seen. Progress is reported only at the furthest position so far, and in the same queue
-//! as events, so it never overtakes one.
+//! Current watchers share one position in the history. A watcher that begins before it lags, and joins them
+//! when it has caught up. Progress is reported only for current watchers, and in the same queue as events, so
+//! it never overtakes one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,6 +20,9 @@ const NO_ID: i64 = -1;
 /// Most watchers of a stream.
 const WATCHERS_MAX: usize = 100_000;
 
+/// Most bytes of their keys.
+const KEYS_BYTES_MAX: usize = 16 << 20;
+
 /// A response is split beyond so many bytes: between revisions, or anywhere if its watcher takes fragments.
 const RESPONSE_BYTES: usize = 1 << 20;
 
@@ -28,15 +31,23 @@ pub(super) struct Watchers {
     by_id: BTreeMap<i64, Watcher>,
     of_keys: BTreeMap<Vec<u8>, BTreeSet<i64>>,
     of_ranges: BTreeSet<i64>,
+    lagging: BTreeSet<i64>,
+    keys_bytes: usize,
     /// Watchers that a compaction has ended. Their ids are taken until the caller cancels them.
     ended: BTreeSet<i64>,
     free_id: i64,
-    /// The revision that is delivered next.
+    /// The revision that current watchers get next.
     next: i64,
     /// The highest revision that was delivered, or that the caller may know.
     furthest: i64,
     wants_progress: bool,
     outgoing: VecDeque<Outgoing>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    Current,
+    Lagging,
 }
 
 /// A response without its header and its events.
@@ -61,9 +72,12 @@ struct Watcher {
 }
 
 impl Watchers {
-    /// The revision that it needs, if it has watchers.
-    pub(super) fn next(&self) -> Option<i64> {
-        (!self.by_id.is_empty()).then_some(self.next)
+    /// The revision that a group needs next, if it has watchers.
+    pub(super) fn needs(&self, group: Group) -> Option<i64> {
+        match group {
+            Group::Current => (!self.by_id.is_empty()).then_some(self.next),
+            Group::Lagging => self.lagging.iter().map(|id| self.by_id[id].from).min(),
+        }
     }
 
     pub(super) fn pop(&mut self) -> Option<Outgoing> {
@@ -90,7 +104,14 @@ impl Watchers {
             return self.end(id, compacted);
         }
         self.furthest = self.furthest.max(current);
-        self.begin_at(from.min(current + 1));
+        if self.by_id.is_empty() {
+            self.next = current + 1;
+        }
+        if from < self.next {
+            self.lagging.insert(id);
+        }
+        self.keys_bytes += span.key.len() + span.end.len();
+        request.filters = Vec::from_iter([0, 1].into_iter().filter(|known| request.filters.contains(known)));
         if span.end.is_empty() {
             self.of_keys.entry(span.key.clone()).or_default().insert(id);
         } else {
@@ -114,8 +135,9 @@ impl Watchers {
 
     /// Reports progress to the quiet watchers that have asked for it at their creation.
     pub(super) fn tick(&mut self) {
-        let (last, is_current) = (self.next - 1, self.next > self.furthest);
+        let last = self.next - 1;
         for (&watch_id, watcher) in self.by_id.iter_mut().filter(|(_, it)| it.request.progress_notify) {
+            let is_current = last >= self.furthest && !self.lagging.contains(&watch_id);
             if std::mem::replace(&mut watcher.is_quiet, true) && is_current && watcher.has_begun(last) {
                 let response = WatchResponse { watch_id, ..WatchResponse::default() };
                 self.outgoing.push_back(Outgoing { response, revision: last, ..Outgoing::default() });
@@ -123,16 +145,25 @@ impl Watchers {
         }
     }
 
-    /// Takes all events from its position to before the revision `next`.
-    pub(super) fn deliver(&mut self, events: &[Arc<Event>], next: i64) {
-        (self.next, self.furthest) = (next, self.furthest.max(next - 1));
-        let mut matched: BTreeMap<i64, Vec<Arc<Event>>> = BTreeMap::new();
-        for event in events {
+    /// Takes all events from the revision that `group` needs to before `next`.
+    pub(super) fn deliver(&mut self, group: Group, events: &[Arc<Event>], next: i64) {
+        if group == Group::Current {
+            (self.next, self.furthest) = (next, self.furthest.max(next - 1));
+        }
+        let (next, mut matched) = (next.min(self.next), BTreeMap::<i64, Vec<Arc<Event>>>::new());
+        for event in events.iter().filter(|event| revision(event) < next) {
             for id in self.of_keys.get(&event.entry.key).into_iter().flatten().chain(&self.of_ranges) {
-                if self.by_id[id].takes(event) {
+                if self.lagging.contains(id) == (group == Group::Lagging) && self.by_id[id].takes(event) {
                     matched.entry(*id).or_default().push(Arc::clone(event));
                 }
             }
+        }
+        if group == Group::Lagging {
+            self.lagging.retain(|id| {
+                let from = &mut self.by_id.get_mut(id).expect("it lags").from;
+                *from = next.max(*from);
+                *from < self.next
+            });
         }
         for (watch_id, events) in matched {
             let watcher = self.by_id.get_mut(&watch_id).expect("it has matched");
@@ -147,14 +178,19 @@ impl Watchers {
         self.report_progress();
     }
 
-    /// The history at its position is gone. Ends the watchers that need a revision below `compacted`.
-    pub(super) fn lose(&mut self, compacted: i64) {
-        let lost = Vec::from_iter(self.by_id.iter().filter(|(_, it)| it.from < compacted).map(|(id, _)| *id));
-        for id in lost {
+    /// The revision that `group` needs is gone. Ends the watchers that need one below `compacted`.
+    pub(super) fn lose(&mut self, group: Group, compacted: i64) {
+        let is_lost = |id: &i64| {
+            self.by_id[id].from < compacted && (group == Group::Current || self.lagging.contains(id))
+        };
+        for id in Vec::from_iter(self.by_id.keys().copied().filter(is_lost)) {
             self.remove(id);
             self.end(id, compacted);
         }
-        self.next = compacted;
+        if group == Group::Current {
+            self.next = compacted;
+        }
+        self.report_progress();
     }
 
     fn admit(&mut self, request: &WatchCreateRequest, span: &Span) -> Result<i64, &'static str> {
@@ -162,7 +198,7 @@ impl Watchers {
             Err(COMPACTED)
         } else if !span.contains(&span.key) {
             Err("mvcc: watcher range is empty")
-        } else if self.by_id.len() + self.ended.len() >= WATCHERS_MAX {
+        } else if self.by_id.len() + self.ended.len() >= WATCHERS_MAX || self.keys_bytes > KEYS_BYTES_MAX {
             Err("etcdserver: too many requests")
         } else if request.watch_id == 0 {
             let id = (self.free_id..).find(|id| !self.is_taken(*id)).expect("few are taken");
@@ -187,16 +223,11 @@ impl Watchers {
         );
     }
 
-    fn begin_at(&mut self, revision: i64) {
-        if revision < self.next || self.by_id.is_empty() {
-            self.by_id.values_mut().for_each(|watcher| watcher.from = watcher.from.max(self.next));
-            self.next = revision;
-        }
-    }
-
     fn remove(&mut self, id: i64) -> bool {
         let Some(Watcher { span, .. }) = self.by_id.remove(&id) else { return false };
         self.of_ranges.remove(&id);
+        self.lagging.remove(&id);
+        self.keys_bytes -= span.key.len() + span.end.len();
         if self.of_keys.get_mut(&span.key).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
             self.of_keys.remove(&span.key);
         }
@@ -205,7 +236,8 @@ impl Watchers {
 
     fn report_progress(&mut self) {
         let last = self.next - 1;
-        if self.wants_progress && last >= self.furthest && self.by_id.values().all(|it| it.has_begun(last)) {
+        let are_current = self.lagging.is_empty() && last >= self.furthest;
+        if self.wants_progress && are_current && self.by_id.values().all(|it| it.has_begun(last)) {
             self.wants_progress = false;
             self.send(WatchResponse { watch_id: NO_ID, ..WatchResponse::default() }, last);
         }
@@ -288,17 +320,17 @@ mod tests {
     }
 
     #[test]
-    fn an_old_watcher_repeats_no_event_for_others_and_holds_progress_back() {
+    fn an_old_watcher_holds_back_progress_but_no_event_of_others() {
         let mut watchers = Watchers::default();
         watch(&mut watchers, 0, 4);
-        watchers.deliver(&[put(5, 0)], 6);
+        watch(&mut watchers, 3, 4);
+        watchers.request_progress(5);
+        watchers.deliver(Group::Current, &[put(5, 0)], 6);
         assert_eq!(sent(&mut watchers), ["0 [5]"]);
-        watch(&mut watchers, 3, 5);
-        watchers.request_progress(6);
-        watchers.deliver(&[put(3, 0), put(5, 0)], 6);
-        assert_eq!(sent(&mut watchers), ["1 [3, 5]"]);
-        watchers.deliver(&[put(6, 0)], 7);
-        assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]", "-1 at 6"]);
+        watchers.deliver(Group::Lagging, &[put(3, 0), put(5, 0), put(6, 0)], 7);
+        assert_eq!(sent(&mut watchers), ["1 [3, 5]", "-1 at 5"]);
+        watchers.deliver(Group::Current, &[put(6, 0)], 7);
+        assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]"]);
     }
 
     #[test]
@@ -306,8 +338,8 @@ mod tests {
         let mut watchers = Watchers::default();
         watch(&mut watchers, 9, 4);
         watchers.request_progress(4);
-        watchers.deliver(&[put(5, 0)], 6);
-        watchers.deliver(&[put(9, 0)], 10);
+        watchers.deliver(Group::Current, &[put(5, 0)], 6);
+        watchers.deliver(Group::Current, &[put(9, 0)], 10);
         assert_eq!(sent(&mut watchers), ["0 [9]", "-1 at 9"]);
     }
 
@@ -316,8 +348,8 @@ mod tests {
         let mut watchers = Watchers::default();
         watch(&mut watchers, 0, 7);
         watch(&mut watchers, 3, 7);
-        watchers.lose(6);
-        watchers.deliver(&[put(7, 0), put(8, 0)], 9);
+        watchers.lose(Group::Lagging, 6);
+        watchers.deliver(Group::Current, &[put(8, 0)], 9);
         assert_eq!(sent(&mut watchers), ["1 lost 6", "0 [8]"]);
     }
 
@@ -326,7 +358,7 @@ mod tests {
         let mut watchers = Watchers::default();
         watch(&mut watchers, 1, 3);
         watch(&mut watchers, 2, 3);
-        watchers.deliver(&[put(2, 3), put(2, 3), put(3, 3)], 4);
+        watchers.deliver(Group::Lagging, &[put(2, 3), put(2, 3), put(3, 3)], 4);
         assert_eq!(sent(&mut watchers), ["0 [2, 2]", "0 [3]", "1 [2]+", "1 [2]", "1 [3]"]);
     }
 }

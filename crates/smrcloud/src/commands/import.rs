@@ -74,7 +74,7 @@ impl Import {
         let again = format!("`smrcloud down {name} --erase` and `smrcloud up` make a new one");
         Trouble::new(why).help(match has_begun {
             true => {
-                format!("etcd is unchanged. The store has a part of the keys and serves no client; {again}")
+                format!("etcd is unchanged. The store may have only a part of the keys; {again}")
             }
             false => "nothing has changed. An import needs a store that no client has written to".to_owned(),
         })

@@ -114,14 +114,18 @@ impl Command {
     pub fn only_reads(&self) -> bool {
         match self {
             Command::Txn(ops) => !ops.iter().any(Op::writes),
+            Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_) => true,
             Command::Part(..) | Command::Size | Command::Lease { .. } | Command::Leases { .. } => true,
-            _ => self.reads_history(),
+            _ => false,
         }
     }
 
-    /// Whether it reads only keys and changes, and needs no clock.
-    pub(super) fn reads_history(&self) -> bool {
-        matches!(self, Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_))
+    /// Whether it only reads the history, in a time that does not grow with the store.
+    pub(super) fn is_quick(&self) -> bool {
+        match self {
+            Command::Range(range) => range.span.end.is_empty() && range.revision <= 0,
+            _ => matches!(self, Command::Revision | Command::Changes(_)),
+        }
     }
 
     pub(super) fn frees_space(&self) -> bool {

@@ -30,10 +30,10 @@ impl Step<'_> {
         let Some(end) = self.head.sweeps_to else { return };
         self.head.kept = self.head.kept.max(end);
         let history = self.history().await;
-        let changes = history.changes.range(self.head.swept..Point::before(end)).take(STEP_CHANGES);
-        // Only the key of a deletion is needed.
+        let changes = history.changes.range(self.head.swept..Point::before(end + 1)).take(STEP_CHANGES);
+        // A watcher may still begin at the revision `end`, so its deletions stay until the next sweep.
         let step = Vec::from_iter(changes.map(|(point, Change { entry, previous })| {
-            (point, previous, (entry.version == 0).then_some(entry.key))
+            (point, previous, (entry.version == 0 && point.revision < end).then_some(entry.key))
         }));
         drop(history);
         for (point, previous, deleted) in &step {
@@ -45,11 +45,11 @@ impl Step<'_> {
             }
         }
         if step.len() == STEP_CHANGES {
-            self.after(TIMER, 0, &Command::Sweep).await;
-        } else if end < self.head.compacted {
+            return self.after(TIMER, 0, &Command::Sweep).await;
+        }
+        (self.head.swept, self.head.sweeps_to) = (Point::before(end), None);
+        if end < self.head.compacted {
             self.plan_sweep().await;
-        } else {
-            self.head.sweeps_to = None;
         }
     }
 

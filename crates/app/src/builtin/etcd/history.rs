@@ -28,7 +28,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Answers a command that [reads the history](Command::reads_history).
+    /// Answers a range, its rest, or a request for changes or for the revision.
     pub(super) fn answer(&self, head: &Head, command: &Command) -> Encoded {
         let mut room = READ_BYTES;
         match command {
@@ -38,13 +38,11 @@ impl History {
                 let at = if range.revision > 0 { head.after(range.revision)? } else { now };
                 encoded(Ok(Listing { revision: head.revision, ..self.list(range, at, &mut room) }))
             }
-            Command::Rest { range, at } => encoded(head.keeps(*at).map(|()| Listing {
-                at: *at,
-                entries: self.page(range, *at, &mut room),
-                ..Listing::default()
+            Command::Rest { range, at } => encoded(head.keeps(at.revision.saturating_sub(1)).map(|()| {
+                Listing { at: *at, entries: self.page(range, *at, &mut room), ..Listing::default() }
             })),
             Command::Changes(from) => {
-                encoded(head.keeps(*from).map(|()| self.changes(*from, head.revision, room)))
+                encoded(head.keeps(from.revision).map(|()| self.changes(*from, head.revision, room)))
             }
             _ => Ok(Vec::new()),
         }

@@ -34,9 +34,9 @@ pub enum Refusal {
     LeaseExists,
     /// The time to live is too long.
     TtlTooLarge,
-    /// A key or an upload is too large.
+    /// A key, a transaction or an upload is too large.
     TooLarge,
-    /// An upload is incomplete, or an import has not begun or has impossible revisions.
+    /// An upload is incomplete, a key is put twice, or an import has not begun or has impossible revisions.
     Malformed,
     /// An import runs, or has broken off.
     Importing,

@@ -9,6 +9,8 @@ use smr_uds::{Seeded, preset};
 use smr_wire::Slot;
 
 use super::*;
+use crate::application::JsonNumbers;
+use crate::host::SlotRules;
 use crate::host::{AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotWork, Strategy};
 
 struct Store {
@@ -36,7 +38,10 @@ impl Store {
         let commands = vec![HostCommand { caller: ClientId(PublicKey([7; 32])), command }];
         let (slot, time, seed, rulings) = (self.slot, self.time, Digest::default(), Default::default());
         self.host
-            .execute(SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings })
+            .execute_under(
+                SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings },
+                SlotRules::new(JsonNumbers::Exact),
+            )
             .unwrap();
         let HostEvent::Executed { mut outcomes, .. } = self.run() else { panic!("not executed") };
         let Some(Some(CommandOutcome::Answer(reply))) = outcomes.pop() else { panic!("a fault") };
@@ -127,22 +132,36 @@ fn a_primary_that_hurries_the_time_by_twice_the_skew_ends_no_lease_early() {
 #[test]
 fn a_compaction_lets_a_reader_finish_and_then_frees_all_that_it_hides() {
     let (mut store, mut fresh) = (Store::new(), Store::new());
-    store.call::<Executed>(Command::Txn((0..5000).map(|n| put(&format!("x{n}"), 1, 0)).collect())).unwrap();
+    for part in ["x1", "x2", "x3"] {
+        let puts = (0..2000).map(|n| put(&format!("{part}{n}"), 1, 0));
+        store.call::<Executed>(Command::Txn(puts.collect())).unwrap();
+    }
     store.write(put("k", 3 * PART_BYTES, 0));
     store.write(Op::Delete(range("x", "y")));
     for store in [&mut store, &mut fresh] {
         store.write(put("k", 1, 0));
         store.write(put("l", 1, 0));
     }
-    store.call::<()>(Command::Compact(6)).unwrap();
-    let rest = Command::Rest { range: range("k", ""), at: Point::before(4) };
-    assert_eq!(store.keys(5), Err(Refusal::Compacted));
+    store.call::<()>(Command::Compact(8)).unwrap();
+    let rest = Command::Rest { range: range("k", ""), at: Point::before(6) };
+    assert_eq!(store.keys(7), Err(Refusal::Compacted));
     assert_eq!(store.call::<Listing>(rest.clone()).unwrap().entries.items[0].parts, 3);
     store.pass(12_000);
     assert_eq!(store.call::<Listing>(rest), Err(Refusal::Compacted));
-    assert_eq!(store.keys(6).unwrap(), ["k", "l"]);
+    assert_eq!(store.keys(8).unwrap(), ["k", "l"]);
     // The entry of `k` still names its previous change.
     assert_eq!(store.call::<u64>(Command::Size), fresh.call(Command::Size).map(|bytes: u64| bytes + 12));
+}
+
+#[test]
+fn a_deletion_at_the_compacted_revision_frees_its_value_and_stays_for_watchers() {
+    let mut store = Store::new();
+    store.write(put("k", 3 * PART_BYTES, 0));
+    store.write(Op::Delete(range("k", "")));
+    store.call::<()>(Command::Compact(3)).unwrap();
+    store.pass(11_000);
+    assert!(store.call::<u64>(Command::Size).unwrap() < 100);
+    assert_eq!(store.call::<Changes>(Command::Changes(Point::before(3))).unwrap().events[0].entry.key, b"k");
 }
 
 #[test]
@@ -150,6 +169,9 @@ fn a_refused_transaction_writes_nothing_and_an_abandoned_upload_goes() {
     let mut store = Store::new();
     let txn = Command::Txn(vec![put("a", 1, 0), put("b", 1, 9)]);
     assert_eq!(store.call::<Executed>(txn), Err(Refusal::LeaseNotFound));
+    for (count, refusal) in [(2, Refusal::Malformed), (STEPS_MAX + 1, Refusal::TooLarge)] {
+        assert_eq!(store.call::<Executed>(Command::Txn(vec![put("a", 1, 0); count])), Err(refusal));
+    }
     for id in [1, 2] {
         for (index, piece) in (0..).zip(Command::Txn(vec![put("c", 100, 0)]).encode().chunks(50)) {
             store.call::<()>(Command::Upload { id, index, bytes: piece.to_vec() }).unwrap();
@@ -168,7 +190,8 @@ fn after_a_loss_the_keys_and_leases_stay_and_all_earlier_revisions_are_compacted
     let mut store = Store::leased(0);
     store.host.checkpoint(store.slot, Strategy::Quiescent).unwrap();
     let HostEvent::Checkpointed { state, .. } = store.run() else { panic!("no checkpoint") };
-    let chunks = after_loss(&Section::flat(&state.sections().unwrap()), Timestamp(5_000_000)).unwrap();
+    let chunks =
+        after_loss(&Section::flat(&state.sections().unwrap()), Timestamp(1_767_275_600_000)).unwrap();
     store.host.restore(store.slot, chunks);
     assert!(matches!(store.run(), HostEvent::Restored { result: Ok(()), .. }));
     assert_eq!(store.keys(5_000_000_000).unwrap(), ["k"]);

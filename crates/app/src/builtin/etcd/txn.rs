@@ -1,12 +1,18 @@
 //! Transactions: choose the branches, check their steps, and then execute them.
 
+use std::collections::BTreeSet;
+
 use super::command::{Compare, Op, Put, Range, Target};
 use super::history::{Change, Latest};
 use super::reply::{Entry, Executed, Listing, Page, Point, Refusal};
-use super::{INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, Step, WRITE_BYTES};
+use super::{INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, STEPS_MAX, Step, WRITE_BYTES};
 
 impl Step<'_> {
     pub(super) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {
+        let steps = |op: &Op| if let Op::If(compares, _) = op { 1 + compares.len() } else { 1 };
+        if ops.iter().map(steps).sum::<usize>() > STEPS_MAX {
+            return Err(Refusal::TooLarge);
+        }
         let mut room = if ops.iter().any(Op::writes) { WRITE_BYTES } else { READ_BYTES };
         let (mut ops, mut chosen, mut branches) = (ops.into_iter(), Vec::new(), Vec::new());
         while let Some(op) = ops.next() {
@@ -24,6 +30,11 @@ impl Step<'_> {
                 }
             };
             ops.by_ref().take(skipped as usize).for_each(drop);
+        }
+        // A put that keeps a value copies it, so repeats could take any memory.
+        let mut keys = BTreeSet::new();
+        if chosen.iter().any(|op| matches!(op, Op::Put(put) if !keys.insert(&put.key))) {
+            return Err(Refusal::Malformed);
         }
         let mut listings = Vec::with_capacity(chosen.len());
         for op in chosen {
