@@ -106,7 +106,7 @@ impl Application for Etcd {
     async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
         let Some(command) = Command::decode(command) else { return MALFORMED.to_vec() };
         let head = self.head.get().await;
-        let mut step = Step { etcd: self, ctx, head, changed: 0 };
+        let mut step = Step { etcd: self, ctx, head, changed: 0, events: Vec::new(), events_bytes: 0 };
         let result = step.apply(command).await;
         step.end_revision().await;
         if step.head != head {
@@ -214,6 +214,10 @@ struct Step<'a> {
     head: Head,
     /// The number of its changes.
     changed: u32,
+    /// The first of them, for the stream.
+    events: Vec<Event>,
+    /// Of all of them.
+    events_bytes: usize,
 }
 
 impl Step<'_> {
@@ -280,10 +284,14 @@ impl Step<'_> {
     }
 
     async fn end_revision(&mut self) {
-        if std::mem::take(&mut self.changed) > 0 {
+        if self.changed > 0 {
             self.head.revision += 1;
             let from = Point::before(self.head.revision);
-            let changes = self.history().await.changes(from, self.head.revision, EVENT_BYTES);
+            let events = std::mem::take(&mut self.events);
+            let index = u32::try_from(events.len()).expect("they are among the changes");
+            let next =
+                if index < self.changed { Point { index, ..from } } else { Point::before(from.revision + 1) };
+            let changes = Changes { from, next, events };
             let text = BASE64_STANDARD.encode(encode(&changes));
             self.etcd.revisions.append_json(["\"", &text, "\""].concat().into_bytes());
         }

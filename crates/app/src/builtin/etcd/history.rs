@@ -55,6 +55,13 @@ impl History {
         Listing { revision: 0, at, count: count as u64, entries }
     }
 
+    /// The last change of a key, and its entry if it exists.
+    pub(super) fn last(&self, key: &[u8]) -> (Option<Point>, Option<Entry>) {
+        let latest = self.keys.get(key);
+        let change = latest.filter(|it| it.is_live).and_then(|it| self.changes.get(&it.point));
+        (latest.map(|it| it.point), change.map(|it| it.entry))
+    }
+
     pub(super) fn entries(&self, span: &Span, at: Point) -> impl Iterator<Item = Entry> {
         self.keys
             .range::<[u8]>(span.bounds())
@@ -62,7 +69,7 @@ impl History {
     }
 
     /// The changes from a point on that fit into `room`. `revision` is the last one of the store.
-    pub(super) fn changes(&self, from: Point, revision: i64, mut room: usize) -> Changes {
+    fn changes(&self, from: Point, revision: i64, mut room: usize) -> Changes {
         let mut last = from;
         let events = self.changes.range(from..).map(|(point, Change { entry, previous })| {
             last = point;

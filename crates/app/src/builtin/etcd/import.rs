@@ -32,7 +32,7 @@ impl Step<'_> {
         }
         for entry in entries {
             self.head.revision = self.head.revision.max(entry.modified.revision);
-            self.store(Entry { modified: Point { index, ..entry.modified }, parts: 0, ..entry }).await;
+            self.store(Entry { modified: Point { index, ..entry.modified }, parts: 0, ..entry }, None).await;
             index += 1;
         }
         self.head.imported = Some(index);

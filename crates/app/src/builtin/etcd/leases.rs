@@ -110,7 +110,7 @@ impl Step<'_> {
         self.ctx.cancel_timer(&timer_of(id)).await.expect("the same name was set");
         let keys = Vec::from_iter(self.etcd.attached.prefix(&(id,)).await.iter());
         for ((_, key), ()) in keys {
-            self.delete(key, id).await;
+            self.delete(key).await;
         }
         Ok(())
     }

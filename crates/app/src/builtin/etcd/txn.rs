@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use super::command::{Compare, Op, Put, Range, Target};
 use super::history::{Change, Latest};
-use super::reply::{Entry, Executed, Listing, Page, Point, Refusal};
-use super::{INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, STEPS_MAX, Step, WRITE_BYTES};
+use super::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
+use super::{
+    EVENT_BYTES, INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, STEPS_MAX, Step, WRITE_BYTES,
+};
 
 impl Step<'_> {
     pub(super) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {
@@ -53,12 +55,13 @@ impl Step<'_> {
     }
 
     /// Deletes a key that exists.
-    pub(super) async fn delete(&mut self, key: Vec<u8>, lease: i64) {
-        self.change(Entry { key, ..Entry::default() }, lease).await;
+    pub(super) async fn delete(&mut self, key: Vec<u8>) {
+        let (last, old) = self.history().await.last(&key);
+        self.change(Entry { key, ..Entry::default() }, last, old).await;
     }
 
-    /// Stores `entry` as the last change of its key.
-    pub(super) async fn store(&self, mut entry: Entry) {
+    /// Stores `entry` as the change of its key after `previous`, and returns it without a large value.
+    pub(super) async fn store(&self, mut entry: Entry, previous: Option<Point>) -> Entry {
         if entry.value.len() > INLINE_BYTES_MAX {
             for part in std::mem::take(&mut entry.value).chunks(PART_BYTES) {
                 self.etcd.parts.insert(&(entry.modified, entry.parts), &part.to_vec()).await;
@@ -69,8 +72,10 @@ impl Step<'_> {
             self.etcd.attached.insert(&(entry.lease, &entry.key), &()).await;
         }
         let (point, is_live) = (entry.modified, entry.version > 0);
-        let previous = self.etcd.keys.lock(&entry.key).await.replace(Latest { point, is_live });
-        self.etcd.changes.insert(&point, &Change { entry, previous: previous.map(|it| it.point) }).await;
+        self.etcd.keys.insert(&entry.key, &Latest { point, is_live }).await;
+        let change = Change { entry, previous };
+        self.etcd.changes.insert(&point, &change).await;
+        change.entry
     }
 
     async fn all_hold(&self, compares: &[Compare]) -> bool {
@@ -113,14 +118,18 @@ impl Step<'_> {
                     self.etcd.leases.get(&id).await.ok_or(Refusal::LeaseNotFound)?;
                 }
                 let keeps = value.is_none() || lease.is_none();
-                if keeps && self.current(key).await.is_none() { Err(Refusal::KeyNotFound) } else { Ok(()) }
+                if keeps && self.history().await.last(key).1.is_none() {
+                    Err(Refusal::KeyNotFound)
+                } else {
+                    Ok(())
+                }
             }
             _ => Ok(()),
         }
     }
 
     async fn put(&mut self, Put { key, value, lease, lists_previous }: Put, room: &mut usize) -> Listing {
-        let (at, previous) = (self.point(), self.current(&key).await);
+        let (at, (last, previous)) = (self.point(), self.history().await.last(&key));
         let absent = Entry { created: at.revision, ..Entry::default() };
         let old = previous.as_ref().unwrap_or(&absent);
         let value = match value {
@@ -128,33 +137,36 @@ impl Step<'_> {
             None => self.whole_value(old).await,
         };
         let (created, version, lease) = (old.created, old.version + 1, lease.unwrap_or(old.lease));
-        self.change(Entry { key, created, version, lease, value, ..Entry::default() }, old.lease).await;
-        Listing { at, entries: Page::of(previous.filter(|_| lists_previous), room), ..Listing::default() }
+        let entries = Page::of(previous.as_ref().filter(|_| lists_previous).cloned(), room);
+        self.change(Entry { key, created, version, lease, value, ..Entry::default() }, last, previous).await;
+        Listing { at, entries, ..Listing::default() }
     }
 
     async fn delete_range(&mut self, range: &Range, room: &mut usize) -> Listing {
         let (at, history) = (self.point(), self.history().await);
         let listing = history.list(range, at, room);
-        let doomed = Vec::from_iter(history.entries(&range.span, at).map(|entry| (entry.key, entry.lease)));
+        let doomed = Vec::from_iter(history.entries(&range.span, at).map(|entry| entry.key));
         drop(history);
-        for (key, lease) in doomed {
-            self.delete(key, lease).await;
+        for key in doomed {
+            self.delete(key).await;
         }
         listing
     }
 
-    async fn change(&mut self, entry: Entry, old_lease: i64) {
-        if old_lease != 0 {
-            self.etcd.attached.remove(&(old_lease, &entry.key)).await;
+    /// The event of the stream ends before the first change that does not fit, or whose key the revision has
+    /// changed before. Watchers read the others from the history.
+    async fn change(&mut self, entry: Entry, last: Option<Point>, previous: Option<Entry>) {
+        if let Some(lease) = previous.as_ref().map(|it| it.lease).filter(|id| *id != 0) {
+            self.etcd.attached.remove(&(lease, &entry.key)).await;
         }
-        self.store(Entry { modified: self.point(), ..entry }).await;
+        let event =
+            Event { entry: self.store(Entry { modified: self.point(), ..entry }, last).await, previous };
+        self.events_bytes += smr_wire::encoded_len(&event);
+        let is_first = last.is_none_or(|point| point.revision <= self.head.revision);
+        if is_first && self.events_bytes <= EVENT_BYTES && self.events.len() == self.changed as usize {
+            self.events.push(event);
+        }
         self.changed += 1;
-    }
-
-    async fn current(&self, key: &[u8]) -> Option<Entry> {
-        let history = self.history().await;
-        let latest = history.keys.get(key).filter(|latest| latest.is_live)?;
-        history.changes.get(&latest.point).map(|change| change.entry)
     }
 
     async fn whole_value(&self, entry: &Entry) -> Vec<u8> {
