@@ -173,7 +173,7 @@ verbs! {
         ///
         /// The gateway verifies each answer, and its callers trust it. It has no encryption and no access
         /// control of its own, so run it on the machine of its callers. With --etcd, it serves the
-        /// clients of etcd instead, and can have both.
+        /// clients of etcd instead; that port may have TLS and client certificates.
         Gateway: gateway;
         /// Print the facts that a client needs about a service, as JSON.
         ///

@@ -20,7 +20,7 @@ pub struct Credentials {
 
 /// A file that cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[error("{} is no {what} in PEM: {why}", file.display())]
+#[error("{} is no {what} in PEM: {}", file.display(), plain(why))]
 pub struct Unusable {
     file: PathBuf,
     what: &'static str,
@@ -63,7 +63,11 @@ const OF_THAT_KEY: &str = "certificate of that key";
 impl Credentials {
     fn read(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Unusable> {
         let chain = certificates(&self.certificate)?;
-        Ok((chain, PrivateKeyDer::from_pem_file(&self.key).map_err(unusable(&self.key, "private key"))?))
+        Ok((
+            chain,
+            PrivateKeyDer::from_pem_slice(&read(&self.key, "private key")?)
+                .map_err(unusable(&self.key, "private key"))?,
+        ))
     }
 }
 
@@ -76,9 +80,27 @@ fn roots(file: &Path) -> Result<Arc<RootCertStore>, Unusable> {
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Unusable> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(file, "certificate")?).collect();
     let all = all.map_err(unusable(file, "certificate"))?;
     if all.is_empty() { Err(unusable(file, "certificate")("it has none")) } else { Ok(all) }
+}
+
+/// Without the byte order mark of some editors.
+#[expect(clippy::disallowed_methods, reason = "a server reads these files once, at its start")]
+fn read(file: &Path, what: &'static str) -> Result<Vec<u8>, Unusable> {
+    let bytes = std::fs::read(file).map_err(unusable(file, what))?;
+    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+}
+
+/// `rustls` gives these causes only as text.
+fn plain(why: &str) -> &str {
+    match why {
+        "no items found" => "it has none, or an encrypted one",
+        _ if why.contains("UnsupportedCertVersion") => {
+            "it has version 1 of X.509; make one with an extension"
+        }
+        _ => why,
+    }
 }
 
 fn unusable<E: ToString>(file: &Path, what: &'static str) -> impl FnOnce(E) -> Unusable {

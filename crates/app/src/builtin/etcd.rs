@@ -150,11 +150,12 @@ pub fn after_loss(chunks: &[Chunk], clock: Timestamp) -> Result<Vec<Chunk>, Rest
     let (etcd, (_, own)) = (Etcd::default(), HostState::read(chunks)?);
     etcd.state.restore(own)?;
     let mut head = etcd.head.at_rest();
-    // No store sustains 100 revisions in a millisecond. Counted from 2026, they keep to the 14 digits that Lua
-    // prints. The sum covers a clock that is behind.
+    // No store sustains 100 revisions in a millisecond. Counted from 2026, they keep to the 14 digits that
+    // Lua prints. A later restore of an earlier state then still gives a higher one.
     let by_clock = clock.since(Timestamp(1_767_225_600_000)).saturating_mul(100);
     let by_clock = i64::try_from(by_clock).unwrap_or_default();
-    head.skip_to(by_clock.max(head.revision + 1_000_000_000));
+    let is_clock_behind = by_clock <= head.revision;
+    head.skip_to(if is_clock_behind { head.revision + 1_000_000_000 } else { by_clock });
     etcd.head.set_at_rest(&head);
     let sections = etcd.state.cut().sections().map_err(|error| RestoreError::new(error.to_string()))?;
     Ok([&chunks[..chunks.len() - own.len()], &Section::flat(&sections)].concat())

@@ -42,7 +42,7 @@ impl Admitted {
             if events.values.iter().any(|value| value.len() + REPLY_BYTES > reply_bytes_max as usize) {
                 return Err(NoRoom::TooLong(name()));
             }
-            if !events.stream.holds(&events.values) {
+            if !events.stream.can_take(&events.values) {
                 return Err(NoRoom::TooMany(name()));
             }
             let room =

@@ -178,7 +178,7 @@ impl Shared {
     }
 
     /// Whether the events would fit into the empty stream.
-    pub(crate) fn holds(&self, values: &[Vec<u8>]) -> bool {
+    pub(crate) fn can_take(&self, values: &[Vec<u8>]) -> bool {
         log::bytes_of(values) <= self.options.bytes_max
     }
 

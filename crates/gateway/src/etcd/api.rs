@@ -72,7 +72,7 @@ impl Api {
                 router = router.route(&format!("/v3/{path}"), post(respond.clone()));
             }
         }
-        let router = router.route("/health", get(json::health)).route("/readyz", get(json::health));
+        let router = router.route("/health", get(json::health)).route("/readyz", get(json::ready));
         router.route("/livez", get("ok\n")).fallback(json::not_found).with_state(Arc::clone(self))
     }
 

@@ -72,6 +72,11 @@ pub(super) async fn health(State(api): State<Arc<Api>>) -> Response {
     document(code, json!({ "health": code.is_success().to_string(), "reason": reason }).to_string())
 }
 
+pub(super) async fn ready(api: State<Arc<Api>>) -> Response {
+    let health = health(api).await;
+    if health.status().is_success() { "ok\n".into_response() } else { health }
+}
+
 /// Clients try other versions of the API, and need "not found" for them.
 pub(super) async fn not_found(uri: Uri) -> Response {
     let is_of_api = uri.path().starts_with("/v3/");

@@ -161,7 +161,8 @@ impl Store {
         Ok(Command::Join { id })
     }
 
-    /// The reply to a read is lost if its slot has too many large ones, or if it is too large for its session.
+    /// The reply to a read is lost if its slot has too many large ones, or if it is too large for its
+    /// session.
     async fn send(&self, bytes: Vec<u8>, only_reads: bool) -> Result<Reply, Status> {
         let end = Instant::now() + DEADLINE;
         loop {

@@ -1,5 +1,5 @@
-//! One stream of watchers: the loop around [`Watchers`]. It runs only while its caller reads, so a slow caller
-//! costs no memory. That caller later reads from the history what the feed has dropped.
+//! One stream of watchers: the loop around [`Watchers`]. It runs only while its caller reads, so a slow
+//! caller costs no memory. That caller later reads from the history what the feed has dropped.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -157,9 +157,11 @@ impl Gateway {
     ) -> Result<(smr_gateway::Gateway, TcpListener), Trouble> {
         let address = self.etcd.unwrap_or(self.listen);
         let listener = match &self.tls_client_ca {
-            Some(_) => listen(address).await?,
-            None => bind(address, output).await?,
+            Some(_) => listen(address).await,
+            None => bind(address, output).await,
         };
+        let listener = listener
+            .map_err(|it| if self.etcd.is_some() { it.help("--etcd names the address") } else { it })?;
         let listen = listener.local_addr().map_err(Trouble::new)?;
         let ready =
             Ready { name: config.descriptor.name.clone(), listen, client: ClientId(key.identity().public()) };

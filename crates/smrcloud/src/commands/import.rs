@@ -76,7 +76,7 @@ impl Import {
             true => {
                 format!("etcd is unchanged. The store may have only a part of the keys; {again}")
             }
-            false => "nothing has changed. An import needs a store that no client has written to".to_owned(),
+            false => "nothing has changed. An import needs an unused store, a client URL of etcd, and --tls-cert if etcd asks for a certificate".to_owned(),
         })
     }
 }

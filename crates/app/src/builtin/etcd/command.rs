@@ -224,7 +224,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    pub(super) fn holds(&self, order: Ordering) -> bool {
+    pub(super) fn accepts(&self, order: Ordering) -> bool {
         let [less, equal, greater] = self.holds_for;
         match order {
             Ordering::Less => less,

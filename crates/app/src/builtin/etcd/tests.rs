@@ -1,4 +1,5 @@
-//! What etcd cannot be asked for: timers, sweeps and restores. `crates/smrcloud/tests/etcd` compares the rest.
+//! What etcd cannot be asked for: timers, sweeps and restores. `crates/smrcloud/tests/etcd` compares the
+//! rest.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -192,10 +193,11 @@ fn after_a_loss_the_keys_and_leases_stay_and_all_earlier_revisions_are_compacted
     let HostEvent::Checkpointed { state, .. } = store.run() else { panic!("no checkpoint") };
     let chunks =
         after_loss(&Section::flat(&state.sections().unwrap()), Timestamp(1_767_275_600_000)).unwrap();
+    let chunks = after_loss(&chunks, Timestamp(1_767_275_600_001)).unwrap();
     store.host.restore(store.slot, chunks);
     assert!(matches!(store.run(), HostEvent::Restored { result: Ok(()), .. }));
-    assert_eq!(store.keys(5_000_000_000).unwrap(), ["k"]);
-    assert_eq!(store.keys(4_999_999_999), Err(Refusal::Compacted));
+    assert_eq!(store.keys(5_000_000_100).unwrap(), ["k"]);
+    assert_eq!(store.keys(5_000_000_099), Err(Refusal::Compacted));
     assert_eq!(store.call::<Changes>(Command::Changes(Point::before(3))), Err(Refusal::Compacted));
     store.lasts(10_000);
 }

@@ -80,14 +80,14 @@ impl Step<'_> {
 
     async fn all_hold(&self, compares: &[Compare]) -> bool {
         for compare in compares {
-            if !self.holds(compare).await {
+            if !self.is_met(compare).await {
                 return false;
             }
         }
         true
     }
 
-    async fn holds(&self, compare: &Compare) -> bool {
+    async fn is_met(&self, compare: &Compare) -> bool {
         let history = self.history().await;
         let mut entries = history.entries(&compare.span, self.point());
         let absent = || (!matches!(compare.target, Target::Value(_))).then(Entry::default);
@@ -100,7 +100,7 @@ impl Step<'_> {
                 Target::Lease(id) => entry.lease.cmp(id),
                 Target::Value(value) => self.whole_value(&entry).await.cmp(value),
             };
-            if !compare.holds(order) {
+            if !compare.accepts(order) {
                 return false;
             }
         }

@@ -97,8 +97,8 @@ impl Log<'_> {
         self.entries(&key(CONSUMER, &[]), 2).map(|(key, value)| (&key[2..], decode(value)))
     }
 
-    /// It begins with the oldest event. Its epochs count from the time, so that a worker of a deleted consumer
-    /// with this name notices the change.
+    /// It begins with the oldest event. Its epochs count from the time, so that a worker of a deleted
+    /// consumer with this name notices the change.
     fn new_consumer(&self, now: Timestamp) -> Result<Consumer, StreamError> {
         if self.consumers().count() >= CONSUMERS_MAX {
             return Err(invalid(format!("a stream has at most {CONSUMERS_MAX} consumers")));
