@@ -52,7 +52,7 @@ fn runs_on(protocol: &str, against: &str) {
     );
     cluster.run("kubectl get configmap large -o jsonpath='{.data.large}' | cmp - large");
     cluster.run("kubectl rollout status deployment/web --timeout 300s");
-    assert_eq!(cluster.run("kubectl exec deployment/web -- printenv VERSION"), "2");
+    assert_eq!(cluster.run("kubectl exec deployment/web -- sh -c 'echo $VERSION'"), "2");
     cluster.until("cat part?.log | grep -c ended", "4");
     assert_eq!(cluster.run("cat part?.log | grep -v ' created$'"), ["ended 0"; 4].join("\n"));
     // A list in pages, and a whole one.
