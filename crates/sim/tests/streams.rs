@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use smr_client::Follower;
 use smr_consensus::ProtocolName::{self, Ebawa, Paxos, Pbft};
 use smr_replica::Scheduling;
 use smr_sim::Misdeed;
@@ -10,6 +11,7 @@ use smr_sim::history::{Ask, BankOp, Record};
 use smr_sim::trace::Trace;
 use smr_sim::world::members::Seat;
 use smr_sim::world::{Setting, World};
+use smr_wire::stream::{Appended, Page, Push, Start};
 
 /// The longest delay of an event, in microseconds.
 const DELAY_US_MAX: u64 = 10_000_000;
@@ -147,6 +149,22 @@ fn after_a_restore_subscribers_learn_of_it_and_get_no_event_of_the_lost_history(
         let is_late =
             |answered_us: u64, at_us| answered_us > restored_us && at_us > answered_us + DELAY_US_MAX;
         check(&world, &[&history[..saved], &history[lost..]].concat(), is_late);
+    }
+}
+
+/// The faulty contact above does not bring this order about: a page of the restored service, and then the
+/// push that followed the same event in the lost history.
+#[test]
+fn after_a_restore_a_replayed_push_of_the_lost_history_continues_no_cursor() {
+    let mut world = world(Pbft, None, 1);
+    finish(&mut world, |_| true, |_| ());
+    let [(_, kept), (_, lost), ..] = &world.clients().subscriber(0).seen[..] else { panic!("no events") };
+    let replayed = Appended { number: 2, previous: kept.cursor.slot, record: lost.record.clone() };
+    let push = Push { stream: EVENTS.into(), events: vec![replayed], last: 2 };
+    for (read_in, expected) in [(kept.cursor.slot, 1), (lost.cursor.slot.next(), 0)] {
+        let (mut follower, now) = (Follower::new(EVENTS, Start::Oldest), lost.record.time);
+        follower.on_page(now, read_in, Page { after: kept.cursor, records: Vec::new(), last: 1 });
+        assert_eq!(follower.on_push(now, &push).len(), expected);
     }
 }
 
