@@ -31,7 +31,7 @@ const PAGES_MAX: usize = 4;
 /// many. So 1,000 callers get their events in batches, and leave processor time to commands.
 const TURN: Duration = Duration::from_micros(30);
 
-/// Timers are no more exact.
+/// The resolution of timers. A shorter pause is skipped.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 pub(crate) struct Feeds {

@@ -1,8 +1,5 @@
 //! What the subscribers of a gateway cost the writers of a service under `paxos`, in pairs of rounds without
 //! and with them. The replicas run this program, too.
-//!
-//! With `-- --apart`, the gateway and its subscribers have the second core, as if it were another machine.
-//! All else has the first one.
 
 #[path = "../../smr/examples/bookings.rs"]
 mod bookings;
@@ -14,7 +11,6 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use rustix::thread::{CpuSet, sched_setaffinity};
 use serde_json::Value;
 use smr::client::Client;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
@@ -48,7 +44,6 @@ fn main() -> ExitCode {
     if !std::env::args().any(|word| word == "--bench") {
         return bookings::main();
     }
-    confine_to(0);
     let home = tempfile::tempdir().expect("a directory");
     let (home, program) = (home.path(), std::env::current_exe().expect("this program"));
     let wish = "wish = { faults = 1, against = 'crash' }\nprotocol.name = 'paxos'";
@@ -57,7 +52,6 @@ fn main() -> ExitCode {
     assert!(smrcloud(home, "up seats.toml --detach").output().expect("it starts").status.success());
     let descriptor = smrcloud(home, "descriptor seats").output().expect("it starts").stdout;
     std::fs::write(home.join("seats.json"), descriptor).expect("a file");
-    confine_to(1);
     let mut command = smrcloud(home, "gateway seats --listen 127.0.0.1:0 --json");
     let (mut gateway, mut line) = (command.stdout(Stdio::piped()).spawn().expect("it starts"), String::new());
     BufReader::new(gateway.stdout.as_mut().expect("a pipe")).read_line(&mut line).expect("a line");
@@ -67,7 +61,6 @@ fn main() -> ExitCode {
     let readers = readers.expect("a thread");
     let address = ready["listen"].as_str().expect("an address").to_owned();
     let callers = Callers { address, runtime: readers.handle().clone() };
-    confine_to(0);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
     runtime.block_on(async {
         let client = smr::client::connect(home.join("seats.json")).expect("a descriptor");
@@ -78,15 +71,6 @@ fn main() -> ExitCode {
     gateway.kill().and_then(|()| gateway.wait()).expect("it ends");
     smrcloud(home, "down seats --erase").output().expect("it starts");
     ExitCode::SUCCESS
-}
-
-/// Later threads and processes inherit the core.
-fn confine_to(core: usize) {
-    if std::env::args().any(|word| word == "--apart") {
-        let mut cores = CpuSet::new();
-        cores.set(core);
-        sched_setaffinity(None, &cores).expect("the machine has two cores");
-    }
 }
 
 fn smrcloud(home: &Path, words: &str) -> Command {
