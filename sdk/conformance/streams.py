@@ -81,7 +81,8 @@ class Feed:
     connection: socket.socket
 
     def send(self, *chunks: bytes) -> None:
-        with suppress(ConnectionError):
+        # The follower may hang up after any chunk. The thread of the exchange then closes the socket.
+        with suppress(OSError):
             for chunk in chunks:
                 self.connection.sendall(b"%x\r\n%b\r\n" % (len(chunk), chunk))
 
