@@ -45,7 +45,8 @@ pub struct Config {
     /// quick the others are. For a primary that proposes all slots, half of it applies. Unless it is set, it
     /// grows with the distance, up to 5 s.
     pub slow_turn_ms: u64,
-    /// Largest difference between a proposal's time and a replica's clock, in ms.
+    /// Largest difference between a proposal's time and a replica's clock, in ms. Services of the built-in
+    /// `etcd` have 2 s.
     pub skew_max_ms: u64,
     /// Most bytes of decided batches in one answer to a lagging replica. An answer has at least one batch.
     pub fetch_bytes_max: u32,
