@@ -11,6 +11,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use serde_json::Value;
 use smr::client::Client;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
@@ -44,6 +45,21 @@ fn main() -> ExitCode {
     if !std::env::args().any(|word| word == "--bench") {
         return bookings::main();
     }
+    let allowed = sched_getaffinity(None).expect("the cores of this thread");
+    let cores = Vec::from_iter((0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)));
+    println!("All on the same cores");
+    measure(&cores, &cores);
+    if cores.len() > 1 {
+        println!("The gateway and its subscribers on cores of their own");
+        let (of_gateway, of_service) = cores.split_at(cores.len() / 2);
+        measure(of_service, of_gateway);
+    }
+    ExitCode::SUCCESS
+}
+
+fn measure(service_cores: &[usize], gateway_cores: &[usize]) {
+    confine(service_cores);
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
     let home = tempfile::tempdir().expect("a directory");
     let (home, program) = (home.path(), std::env::current_exe().expect("this program"));
     let wish = "wish = { faults = 1, against = 'crash' }\nprotocol.name = 'paxos'";
@@ -52,6 +68,7 @@ fn main() -> ExitCode {
     assert!(smrcloud(home, "up seats.toml --detach").output().expect("it starts").status.success());
     let descriptor = smrcloud(home, "descriptor seats").output().expect("it starts").stdout;
     std::fs::write(home.join("seats.json"), descriptor).expect("a file");
+    confine(gateway_cores);
     let mut command = smrcloud(home, "gateway seats --listen 127.0.0.1:0 --json");
     let (mut gateway, mut line) = (command.stdout(Stdio::piped()).spawn().expect("it starts"), String::new());
     BufReader::new(gateway.stdout.as_mut().expect("a pipe")).read_line(&mut line).expect("a line");
@@ -61,7 +78,7 @@ fn main() -> ExitCode {
     let readers = readers.expect("a thread");
     let address = ready["listen"].as_str().expect("an address").to_owned();
     let callers = Callers { address, runtime: readers.handle().clone() };
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
+    confine(service_cores);
     runtime.block_on(async {
         let client = smr::client::connect(home.join("seats.json")).expect("a descriptor");
         for (writers, subscribers) in [(1, 1), (1, 1000), (4, 1000), (64, 1000)] {
@@ -70,7 +87,15 @@ fn main() -> ExitCode {
     });
     gateway.kill().and_then(|()| gateway.wait()).expect("it ends");
     smrcloud(home, "down seats --erase").output().expect("it starts");
-    ExitCode::SUCCESS
+}
+
+/// The threads and processes that this thread starts inherit its cores.
+fn confine(cores: &[usize]) {
+    let mut set = CpuSet::new();
+    for core in cores {
+        set.set(*core);
+    }
+    sched_setaffinity(None, &set).expect("they are allowed");
 }
 
 fn smrcloud(home: &Path, words: &str) -> Command {
