@@ -37,7 +37,8 @@ struct Round {
     per_second: f64,
     slots_per_command: f64,
     latency_ms: f64,
-    /// From the reply to a writer until its event reaches a subscriber.
+    /// From the reply to a writer until its event reaches a subscriber. Infinite if the gateway has ended one
+    /// as slow.
     delay_ms: f64,
 }
 
@@ -137,8 +138,11 @@ async fn round(client: &Client, gateway: &Callers, writers: usize, subscribers: 
     let replies: HashMap<_, _> = written.iter().map(|it| (it.seat, it.answered)).collect();
     let mut delays = Vec::new();
     while delays.len() < written.len() * subscribers.div_ceil(SAMPLE) {
-        let (seat, arrived): (u64, Instant) = arrivals.recv().await.expect("a sender is left");
-        delays.extend(replies.get(&seat).map(|answered| arrived.saturating_duration_since(*answered)));
+        let Some((seat, arrived)) = arrivals.recv().await.expect("a sender is left") else {
+            delays = vec![f64::INFINITY];
+            break;
+        };
+        delays.extend(replies.get(&seat).map(|at| arrived.saturating_duration_since(*at).as_secs_f64()));
     }
     let slots = || written.iter().map(|it| it.slot);
     Round {
@@ -146,7 +150,7 @@ async fn round(client: &Client, gateway: &Callers, writers: usize, subscribers: 
         slots_per_command: slots().max().zip(slots().min()).map_or(0, |(max, min)| max - min + 1) as f64
             / count,
         latency_ms: 1e3 * median(written.iter().map(|it| it.took.as_secs_f64())),
-        delay_ms: 1e3 * median(delays.iter().map(Duration::as_secs_f64)),
+        delay_ms: 1e3 * median(delays.into_iter()),
     }
 }
 
@@ -180,19 +184,20 @@ async fn subscribe(gateway: String) -> Events {
     events
 }
 
-async fn read(mut events: Events, arrivals: Option<mpsc::UnboundedSender<(u64, Instant)>>) {
+/// Reports each seat with its arrival, and `None` at the end of the subscription.
+async fn read(mut events: Events, arrivals: Option<mpsc::UnboundedSender<Option<(u64, Instant)>>>) {
     let Some(arrivals) = arrivals else {
         return drop(tokio::io::copy_buf(&mut events, &mut tokio::io::sink()).await);
     };
     let mut lines = events.lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        assert_ne!(line, "event: end", "the subscriber is too slow");
         let seat =
             line.split_once("\"value\":[").and_then(|(_, value)| value.split_once(',')?.0.parse().ok());
         if let Some(seat) = seat {
-            let _ = arrivals.send((seat, Instant::now()));
+            let _ = arrivals.send(Some((seat, Instant::now())));
         }
     }
+    let _ = arrivals.send(None);
 }
 
 fn median(values: impl Iterator<Item = f64>) -> f64 {
