@@ -1,30 +1,48 @@
 //! Detects a caller that takes no responses. TCP does not: in HTTP/2, a caller can read its socket and still
 //! grant no window to its streams.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 
-/// The number of messages that wait to be written on one connection. Clones share it.
+/// The messages that wait to be written on one connection. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Unsent(watch::Sender<usize>);
+pub(crate) struct Unsent(Arc<Mutex<Waiting>>);
+
+#[derive(Default)]
+struct Waiting {
+    messages: usize,
+    /// The last progress, while messages wait.
+    since: Option<Instant>,
+}
 
 impl Unsent {
     /// Counts a message until the result is dropped.
     pub(crate) fn add(&self) -> Message {
+        let mut waiting = self.waiting();
+        waiting.messages += 1;
         // A further message is no progress, so only the first one starts the time.
-        self.0.send_if_modified(|messages| {
-            *messages += 1;
-            *messages == 1
-        });
+        waiting.since.get_or_insert_with(Instant::now);
         Message(self.clone())
     }
 
-    /// Returns when messages have waited for `limit`, and none was written in that time.
+    /// Returns when messages have waited for `limit`, and none was written in that time. No message wakes it,
+    /// since that would poll the connection once more.
     pub(crate) async fn stalled(&self, limit: Duration) {
-        let mut messages = self.0.subscribe();
-        while timeout(limit, messages.changed()).await.is_ok() || *messages.borrow() == 0 {}
+        while let waited = self.waited()
+            && waited < limit
+        {
+            sleep(limit.saturating_sub(waited)).await;
+        }
+    }
+
+    fn waited(&self) -> Duration {
+        self.waiting().since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -32,12 +50,16 @@ pub(crate) struct Message(Unsent);
 
 impl Drop for Message {
     fn drop(&mut self) {
-        self.0.0.send_modify(|messages| *messages -= 1);
+        let mut waiting = self.0.waiting();
+        waiting.messages -= 1;
+        waiting.since = (waiting.messages > 0).then(Instant::now);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::timeout;
+
     use super::*;
 
     #[tokio::test]
@@ -47,5 +69,16 @@ mod tests {
         timeout(Duration::from_secs(60), unsent.stalled(limit)).await.unwrap();
         drop(message);
         assert!(timeout(20 * limit, unsent.stalled(limit)).await.is_err());
+    }
+
+    #[test]
+    fn only_a_written_message_is_progress() {
+        let (unsent, earlier) = (Unsent::default(), Instant::now() - Duration::from_secs(1));
+        let first = unsent.add();
+        unsent.waiting().since = Some(earlier);
+        let _second = unsent.add();
+        assert_eq!(unsent.waiting().since, Some(earlier));
+        drop(first);
+        assert!(unsent.waiting().since > Some(earlier));
     }
 }
