@@ -38,8 +38,10 @@ struct Round {
     slots_per_command: f64,
     latency_ms: f64,
     /// From the reply to a writer until its event reaches a subscriber. Infinite if the gateway has ended one
-    /// as slow.
+    /// that notes arrivals.
     delay_ms: f64,
+    /// The subscriptions that the gateway has ended. They cost less, so they flatter the other figures.
+    ended: usize,
 }
 
 fn main() -> ExitCode {
@@ -117,11 +119,12 @@ async fn compare(client: &Client, gateway: &Callers, writers: usize, subscribers
         of(|it| it.0.per_second)
     );
     println!(
-        "  throughput x {:.2}, latency x {:.2}, slots a command x {:.3}, delay {:.1} ms",
+        "  throughput x {:.2}, latency x {:.2}, slots a command x {:.3}, delay {:.1} ms, {} ended",
         of(|(without, with)| with.per_second / without.per_second),
         of(|(without, with)| with.latency_ms / without.latency_ms),
         of(|(without, with)| with.slots_per_command / without.slots_per_command),
         of(|(_, with)| with.delay_ms),
+        pairs.iter().map(|(_, with)| with.ended).sum::<usize>(),
     );
 }
 
@@ -151,6 +154,7 @@ async fn round(client: &Client, gateway: &Callers, writers: usize, subscribers: 
             / count,
         latency_ms: 1e3 * median(written.iter().map(|it| it.took.as_secs_f64())),
         delay_ms: 1e3 * median(delays.into_iter()),
+        ended: std::iter::from_fn(|| readers.try_join_next()).count(),
     }
 }
 
