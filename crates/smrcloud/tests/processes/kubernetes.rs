@@ -32,7 +32,7 @@ fn pods_keep_their_data_through_a_restart_and_leave_nothing_behind() {
     cluster.step("deployed");
 
     // Without a supervisor, and at new addresses.
-    cluster.run("kubectl delete pods -l smrcloud.com/service=kv");
+    cluster.delete_pods("pods -l smrcloud.com/service=kv");
     cluster.await_healthy("kv");
     assert_eq!(cluster.run("smrcloud call kv get a"), "1");
     cluster.until("kubectl get pdb -o jsonpath='allowed: {..disruptionsAllowed}'", "allowed: 1");

@@ -161,6 +161,16 @@ impl Cluster {
         ))
     }
 
+    /// Waits until the named pods are gone. The wait of `kubectl delete` can mistake the successor of a pod
+    /// for it, and never end: kubernetes/kubernetes#135562.
+    pub(super) fn delete_pods(&self, pods: &str) {
+        self.run(&format!(
+            "kubectl get {pods} --no-headers -o custom-columns=:metadata.uid >deleted; test -s deleted
+              kubectl delete {pods} --wait=false"
+        ));
+        self.until("kubectl get pods -o json >present && ! grep -qFf deleted present && echo gone", "gone");
+    }
+
     pub(super) fn step(&self, what: &str) {
         println!("{:>5} s  {what}", self.began.elapsed().as_secs());
     }

@@ -156,7 +156,8 @@ fn lose_volumes(cluster: &Cluster, nodes: usize) {
     let pods = "pods -l smrcloud.com/service --field-selector spec.nodeName=node3";
     let claims = cluster.run(&format!("kubectl get {pods} -o jsonpath={{..claimName}}"));
     assert_eq!(claims.split(' ').count(), 4);
-    cluster.run(&format!("kubectl delete pvc {claims} --wait=false; kubectl delete {pods}"));
+    cluster.run(&format!("kubectl delete pvc {claims} --wait=false"));
+    cluster.delete_pods(pods);
     cluster.until("smrcloud status store --json", "its claim is deleted");
     cluster.until(
         &format!("kubectl get pvc {claims} -o jsonpath={{..status.phase}}"),

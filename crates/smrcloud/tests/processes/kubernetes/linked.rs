@@ -28,7 +28,8 @@ fn extended_a_service_continues_without_the_cluster_that_has_one_replica() {
         cluster.until("kubectl logs kv-zone-0 -c key | wc -c", "65");
         let key = cluster.run("kubectl logs kv-zone-0 -c key");
         large.run(&format!("smrcloud zone grant kv {zone} {key} {}", cluster.file("grant.json").display()));
-        cluster.run("kubectl create configmap kv-zone --from-file grant.json; kubectl delete pod kv-zone-0");
+        cluster.run("kubectl create configmap kv-zone --from-file grant.json");
+        cluster.delete_pods("pod kv-zone-0");
         cluster.until("kubectl logs kv-zone-0", "supervising");
     }
     let project = large.shared();
@@ -47,7 +48,7 @@ fn extended_a_service_continues_without_the_cluster_that_has_one_replica() {
 
     large.step("lose a pod of the large cluster");
     let pod = large.pods("kv", "{.metadata.name}");
-    large.run(&format!("kubectl delete pod {}", pod.lines().next().expect("a pod")));
+    large.delete_pods(&format!("pod {}", pod.lines().next().expect("a pod")));
     large.await_healthy("kv");
 
     let Checked { calls, answered, created } = load.check();

@@ -116,9 +116,8 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
     cluster.step("lose the operator's volume");
     let starts = cluster.pods("kv", STARTS);
     cluster.run("kubectl exec smrcloud-operator-0 -- /program backup kv - >kv.backup; test -s kv.backup");
-    cluster.run(
-        "kubectl delete pvc data-smrcloud-operator-0 --wait=false; kubectl delete pod smrcloud-operator-0",
-    );
+    cluster.run("kubectl delete pvc data-smrcloud-operator-0 --wait=false");
+    cluster.delete_pods("pod smrcloud-operator-0");
     cluster.until(&condition("Ready"), "KeyLost");
     cluster.run("kubectl delete smr/kv --timeout 3m; kubectl apply -f kv.yaml");
     cluster.until(&condition("Ready"), "KeyLost");
@@ -127,7 +126,7 @@ fn extended_a_resource_keeps_its_data_until_it_asks_to_erase_them() {
     cluster.step("put an old copy back");
     cluster.run(&format!("{} -x <kv.tar", lend_tar(&cluster)));
     cluster.run("kubectl exec smrcloud-operator-0 -- /program adopt kv --no-supervisor");
-    cluster.run("kubectl delete pod smrcloud-operator-0");
+    cluster.delete_pods("pod smrcloud-operator-0");
     cluster.await_ready("kv");
     assert_eq!(get(), "1");
 
@@ -156,7 +155,8 @@ fn extended_a_single_replica_gets_another_pod_and_is_deleted_while_it_is_pending
         (1_u32 << 30).to_string()
     );
 
-    cluster.run("kubectl cordon node1; kubectl delete pods -l smrcloud.com/service=kv");
+    cluster.run("kubectl cordon node1");
+    cluster.delete_pods("pods -l smrcloud.com/service=kv");
     cluster.until("kubectl get smr/kv -o jsonpath={.status}", "is pending");
     cluster.run("kubectl delete smr/kv --timeout 3m; kubectl uncordon node1; kubectl apply -f kv.yaml");
     cluster.await_ready("kv");
