@@ -37,10 +37,10 @@ struct Round {
     per_second: f64,
     slots_per_command: f64,
     latency_ms: f64,
-    /// From the reply to a writer until its event reaches a subscriber. Infinite if the gateway has ended one
-    /// that notes arrivals.
+    /// From the reply to a writer until its event reaches a subscriber. Infinite if the gateway has ended a
+    /// sampled subscription.
     delay_ms: f64,
-    /// The subscriptions that the gateway has ended. They cost less, so they flatter the other figures.
+    /// The subscriptions that the gateway has ended. They make the other figures look better.
     ended: usize,
 }
 
