@@ -14,6 +14,7 @@ mod packed;
 mod passphrase;
 mod runtime;
 mod services;
+mod stop;
 mod streams;
 mod trial_host;
 

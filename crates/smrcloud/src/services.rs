@@ -7,8 +7,6 @@ use smr_client::{Client, Config};
 use smr_cloud::{DeployOptions, Home, Places, Record, RecordStore, ServiceDir};
 use smr_plan::ServiceName;
 use smr_wire::Descriptor;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
 
 use crate::client_key::ClientKey;
 use crate::input::is_dash;
@@ -97,77 +95,4 @@ pub(crate) fn client(descriptor: Descriptor, key: &ClientKey, config: Config) ->
 pub(crate) fn known(description: &Path) -> Result<Option<Record>, Trouble> {
     let name = description.to_str().filter(|text| !is_file(text) && !description.is_file());
     name.map(|name| service(name).map(|(_, record)| record)).transpose()
-}
-
-/// Waits until a user or the system wants this command to end. A closed terminal does not count: it would end
-/// a service by surprise.
-pub(crate) async fn stopped() {
-    stop_signal().await;
-}
-
-async fn stop_signal() -> SignalKind {
-    let _hangup = signal(SignalKind::hangup());
-    let (Ok(mut interrupt), Ok(mut terminate)) =
-        (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
-    else {
-        // Without signals, the command cannot stop the service in order. The replicas still end with this
-        // process.
-        return std::future::pending().await;
-    };
-    tokio::select! {
-        _ = interrupt.recv() => SignalKind::interrupt(),
-        _ = terminate.recv() => SignalKind::terminate(),
-    }
-}
-
-/// Remembers that this command was asked to end, for steps that look one after another: a signal that comes
-/// between two of them is not lost.
-pub(crate) struct Stop(watch::Receiver<Option<SignalKind>>);
-
-impl Stop {
-    /// Listens from now on, in the runtime that calls it.
-    pub(crate) fn listen() -> Self {
-        Self::after(stop_signal())
-    }
-
-    /// As [`Stop::listen`], but a closed terminal counts too.
-    pub(crate) fn listen_also_for_hangup() -> Self {
-        Self::after(async {
-            interrupted().await;
-            SignalKind::interrupt()
-        })
-    }
-
-    fn after(signal: impl Future<Output = SignalKind> + Send + 'static) -> Self {
-        let (asked, heard) = watch::channel(None);
-        tokio::spawn(async move {
-            asked.send_replace(Some(signal.await));
-        });
-        Self(heard)
-    }
-
-    /// Waits until this command is or was asked to end.
-    pub(crate) async fn asked(&self) {
-        if self.0.clone().wait_for(Option::is_some).await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
-
-    pub(crate) fn is_asked(&self) -> bool {
-        self.0.borrow().is_some()
-    }
-
-    /// Whether the signal was SIGTERM, which every process gets when its machine shuts down.
-    pub(crate) fn is_shutdown(&self) -> bool {
-        *self.0.borrow() == Some(SignalKind::terminate())
-    }
-}
-
-/// As [`stopped`], but a closed terminal counts too.
-pub(crate) async fn interrupted() {
-    let Ok(mut hangup) = signal(SignalKind::hangup()) else { return stopped().await };
-    tokio::select! {
-        () = stopped() => {}
-        _ = hangup.recv() => {}
-    }
 }

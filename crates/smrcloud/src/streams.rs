@@ -10,6 +10,7 @@ use crate::callee::Callee;
 use crate::client_key::ClientKey;
 use crate::output::Trouble;
 use crate::services;
+use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct StreamArgs {
@@ -46,13 +47,7 @@ impl StreamArgs {
         &self,
         work: impl AsyncFnOnce(&Client) -> Result<(), Trouble>,
     ) -> Result<(), Trouble> {
-        self.with_client(async |client| {
-            tokio::select! {
-                biased;
-                () = services::stopped() => Ok(()),
-                done = work(client) => done,
-            }
-        })
+        self.with_client(async |client| Stop::listen().unless_asked(work(client)).await.unwrap_or(Ok(())))
     }
 
     pub(crate) fn trouble(&self, failure: &StreamFailure) -> Trouble {

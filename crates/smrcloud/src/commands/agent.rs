@@ -12,6 +12,7 @@ use smr_node::log;
 
 use crate::output::{Output, Trouble};
 use crate::services;
+use crate::stop::Stop;
 
 const LOG_FILE: &str = "agent.log";
 
@@ -45,9 +46,10 @@ impl Agent {
             AgentOptions { dir: self.dir, port: self.port, administrator: self.administrator, token };
         let served = services::runtime()?.block_on(async {
             let agent = agent::Agent::begin(options).await?;
+            let stop = Stop::listen();
             // The reader may have ended.
             let _ = write!(stdout(), "{LISTENS}");
-            agent.serve(services::stopped()).await
+            agent.serve(stop.asked()).await
         });
         match served {
             Ok(()) => Ok(ExitCode::SUCCESS),

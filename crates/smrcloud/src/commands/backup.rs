@@ -1,6 +1,5 @@
 //! `smrcloud backup`: writes the state of a running service into one file.
 
-use std::future::pending;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -12,6 +11,7 @@ use crate::destination::{Destination, Target};
 use crate::output::{Output, Trouble, fitted};
 use crate::passphrase::Passphrase;
 use crate::services;
+use crate::stop::Stop;
 use smr_cloud::words::listed;
 
 #[derive(Args)]
@@ -37,6 +37,11 @@ impl Backup {
         target.replaces().map_or(Ok(()), check_replaceable).map_err(Trouble::new)?;
         let passphrase = self.with_keys.then(|| Passphrase::New.read(self.passphrase_file.as_deref()));
         let (passphrase, provider) = (passphrase.transpose()?, services::places()?);
+        let runtime = services::runtime()?;
+        // A write to a pipe may block, and no draft has to be deleted. So there a signal ends the process
+        // itself.
+        let has_draft = matches!(target, Target::File(_));
+        let stop = runtime.block_on(async { has_draft.then(Stop::listen_also_for_hangup) });
         let mut to = Destination::open(&self.file, &target, Secrecy::Secret)?.for_binary()?;
         let bar = output.bar(None, "{bar:30} {pos}/{len} {msg}");
         let on_progress = |step| match step {
@@ -47,21 +52,15 @@ impl Backup {
                 bar.set_position(sections.into());
             }
         };
-        let interrupted = async {
-            match target {
-                Target::File(_) => services::interrupted().await,
-                // A write may block, and no draft has to be deleted. So a signal ends the process itself.
-                Target::Stdout | Target::Stream => pending().await,
-            }
+        let making =
+            backup(&dir, &record, &provider, (&self.file, &mut to), passphrase.as_deref(), on_progress);
+        let made = match &stop {
+            Some(stop) => runtime.block_on(stop.unless_asked(making)),
+            None => Some(runtime.block_on(making)),
         };
-        let made = services::runtime()?.block_on(async {
-            tokio::select! {
-                made = backup(&dir, &record, &provider, (&self.file, &mut to), passphrase.as_deref(), on_progress) => made.map_err(Trouble::new),
-                () = interrupted => Err(Trouble::new("it was interrupted, and no backup was written")),
-            }
-        });
         bar.finish_and_clear();
-        let made = made?;
+        let made = made.ok_or_else(|| Trouble::new("it was interrupted, and no backup was written"))?;
+        let made = made.map_err(Trouble::new)?;
         to.finish()?;
         if let Some(why) = &made.without_program {
             output.warning(&format!("the backup lacks the program, so `restore` needs `--program`: {why}"));

@@ -35,6 +35,7 @@ use crate::destination::{Target, stdout};
 use crate::input;
 use crate::output::{Channel, Code, Output, Trouble};
 use crate::services;
+use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Call {
@@ -118,23 +119,21 @@ impl Call {
         warning.iter().for_each(|warning| output.warning(warning));
         let command = self.command(&callee)?;
         let key = ClientKey::of(self.key.as_deref())?;
-        // A named pipe blocks until it has a reader, and signals still end the command here.
-        let (out, proof_file) = self.files()?;
-        let is_piped = out.iter().chain(&proof_file).any(|file| file.target == Target::Stdout);
         let runtime = services::runtime()?;
-        let asked = runtime.block_on(async {
-            // Listens for an interrupt before the call begins, so that none is missed.
-            tokio::select! {
-                biased;
-                () = services::interrupted() => {
-                    Err(Trouble::new("interrupted before the answer came").code(Code::Unknown).help(BEFORE_REPEATING))
-                }
-                answered = self.ask(callee, &key, command, output) => answered,
-            }
+        let asked: Result<_, Trouble> = runtime.block_on(async {
+            let stop = Stop::listen_also_for_hangup();
+            let unsent = || Trouble::new("interrupted").help("nothing was sent");
+            let files = stop.unless_asked(self.files()).await.ok_or_else(unsent)??;
+            let unknown = || {
+                Trouble::new("interrupted before the answer came").code(Code::Unknown).help(BEFORE_REPEATING)
+            };
+            let answered = stop.unless_asked(self.ask(callee, &key, command, output)).await;
+            Ok((files, answered.ok_or_else(unknown)??))
         });
-        // The name of another replica may still be looked up. That cannot be interrupted.
+        // A name may still be looked up, or a pipe opened. That cannot be interrupted.
         runtime.shutdown_background();
-        let Answered { certified, answer, found, next } = asked?;
+        let ((out, proof_file), Answered { certified, answer, found, next }) = asked?;
+        let is_piped = out.iter().chain(&proof_file).any(|file| file.target == Target::Stdout);
         let slot = certified.slot;
         let client = ClientId(key.identity().public());
         let proof = proof_file.as_ref().map(|_| Proof::new(service, service_key, client, certified));
@@ -176,9 +175,12 @@ impl Call {
     }
 
     /// Opens the files for the answer and for its proof.
-    fn files(&self) -> Result<(Option<Out>, Option<Out>), Trouble> {
-        let out = self.out.clone().map(Out::open).transpose()?;
-        let proof = self.proof.clone().map(Out::open).transpose()?;
+    async fn files(&self) -> Result<(Option<Out>, Option<Out>), Trouble> {
+        let open = async |path: Option<PathBuf>| match path {
+            Some(path) => Out::open(path).await.map(Some),
+            None => Ok(None),
+        };
+        let (out, proof) = (open(self.out.clone()).await?, open(self.proof.clone()).await?);
         if out.as_ref().zip(proof.as_ref()).is_some_and(|(out, proof)| out.is_same(proof)) {
             return Err(Trouble::new("--out and --proof name the same file").help("nothing was sent"));
         }
@@ -310,12 +312,16 @@ struct Out {
 }
 
 impl Out {
-    fn open(path: PathBuf) -> Result<Out, Trouble> {
+    async fn open(path: PathBuf) -> Result<Out, Trouble> {
         let target = Target::of(&path).map_err(|trouble| trouble.help("nothing was sent"))?;
         let is_old = path.exists();
         let file = match &target {
             Target::Stdout => stdout(),
-            Target::Stream => File::options().append(true).open(&path),
+            // A named pipe blocks until it has a reader, so another thread opens it.
+            Target::Stream => {
+                async { Ok(tokio::fs::File::options().append(true).open(&path).await?.into_std().await) }
+                    .await
+            }
             // The old content stays until there is an answer.
             Target::File(path) => File::options().write(true).create(true).truncate(false).open(path),
         };

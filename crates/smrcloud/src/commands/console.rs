@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::client_key::ClientKey;
 use crate::output::{Output, Trouble};
 use crate::services;
+use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Console {
@@ -33,7 +34,7 @@ impl Console {
         let runtime = services::runtime()?;
         let served = runtime.block_on(async {
             let started = smr_offer::Console::start(home, self.listen, move || key.identity()).await;
-            let (console, stop) = (started.map_err(Trouble::new)?, services::Stop::listen());
+            let (console, stop) = (started.map_err(Trouble::new)?, Stop::listen());
             output.event(
                 &Serving { url: &console.url, token: &console.token },
                 |Serving { url, token }| {

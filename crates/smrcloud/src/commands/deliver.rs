@@ -14,9 +14,10 @@ use smr_client::{Client, StreamEvent, StreamFailure, Worker};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::input;
 use crate::output::{Output, Trouble};
+use crate::stop::Stop;
 use crate::streams::StreamArgs;
-use crate::{input, services};
 use webhook::{Receiver, Rejection};
 
 /// The pause after a failed attempt doubles between these.
@@ -63,12 +64,13 @@ impl Deliver {
         let receiver = Arc::new(Receiver::new(&self.to, &secrets)?);
         self.of.with_client(async |client: &Client| {
             let mut worker = client.worker(&self.of.stream, &self.consumer).map_err(Trouble::new)?;
+            let stop = Stop::listen();
             output.note(&format!(
                 "delivering {} as the consumer {}; Ctrl-C ends it",
                 self.of.stream, self.consumer
             ));
             let ended = tokio::select! {
-                () = services::stopped() => Ok(ExitCode::SUCCESS),
+                () = stop.asked() => Ok(ExitCode::SUCCESS),
                 Err(trouble) = self.work(&mut worker, &receiver, output) => Err(trouble),
             };
             worker.release().await;

@@ -25,7 +25,8 @@ use tokio::task::JoinHandle;
 
 use super::gateway;
 use crate::output::{Output, Trouble};
-use crate::services::{self, Stop};
+use crate::services;
+use crate::stop::Stop;
 use events::{Event, Events};
 use project::Project;
 use service::{Release, Service};

@@ -66,7 +66,7 @@ impl Fuzz {
         }
         let examples: Vec<_> = self.script.iter().map(|path| histories_in(path)).collect::<Result<_, _>>()?;
         let (builds, mut report) = (Builds::of(&self.program, &[])?, Report::default());
-        builds.cancel_at_signals();
+        builds.cancel_at_signals()?;
         for (number, build) in (1..).zip(&builds.all) {
             if builds.all.len() > 1 {
                 output.progress(&format!("build {number} of {}", builds.all.len()))?;

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use crate::callee::Callee;
 use crate::client_key::ClientKey;
 use crate::output::{Output, Trouble};
 use crate::services;
+use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Gateway {
@@ -98,13 +98,11 @@ impl Gateway {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
         let runtime = services::runtime()?;
         let served = runtime.block_on(async {
-            let mut stop = pin!(services::stopped());
-            // Listens for signals before the gateway says that it is ready, so that none is missed.
-            let (gateway, listener) = tokio::select! {
-                biased;
-                () = &mut stop => return Ok(()),
-                started = self.start(config, &key, output) => started?,
+            let stop = Stop::listen();
+            let Some(started) = stop.unless_asked(self.start(config, &key, output)).await else {
+                return Ok(());
             };
+            let ((gateway, listener), stop) = (started?, stop.asked());
             match self.etcd {
                 Some(_) => smr_gateway::etcd::serve(gateway, listener, tls, stop).await,
                 None => smr_gateway::serve(gateway, listener, stop).await,

@@ -7,6 +7,7 @@ use smr_cloud::provider::kubernetes::Kubectl;
 
 use crate::output::{Output, Trouble};
 use crate::services;
+use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Operate {
@@ -22,13 +23,10 @@ impl Operate {
         let (home, Operate { context, namespace }) = (services::home()?, self);
         smr_node::files::private_dir(home.path()).map_err(Trouble::new)?;
         smr_node::log::begin(&home.path().join("operator.log"));
-        services::runtime()?.block_on(async {
-            tokio::select! {
-                ended = smr_operator::operate(home, Kubectl { context, namespace }) => ended.map_err(Trouble::new),
-                // The services continue, and the next operator repeats an interrupted change.
-                () = services::stopped() => Ok(()),
-            }
-        })?;
+        let operating = smr_operator::operate(home, Kubectl { context, namespace });
+        // After a signal the services continue, and the next operator repeats an interrupted change.
+        let ended = services::runtime()?.block_on(async { Stop::listen().unless_asked(operating).await });
+        ended.transpose().map_err(Trouble::new)?;
         Ok(ExitCode::SUCCESS)
     }
 }

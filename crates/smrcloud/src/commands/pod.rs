@@ -13,6 +13,7 @@ use smr_cloud::hand_over;
 use super::plan;
 use crate::output::{Channel, Output, Trouble};
 use crate::services;
+use crate::stop::stopped;
 
 #[derive(Args)]
 pub(crate) struct Pod {
@@ -33,7 +34,7 @@ enum Verb {
 impl Pod {
     pub(crate) fn run(self, _output: Output) -> Result<ExitCode, Trouble> {
         match self.verb {
-            Verb::Wait => services::runtime()?.block_on(services::stopped()),
+            Verb::Wait => services::runtime()?.block_on(stopped()),
             Verb::Run { words } => {
                 return Err(Trouble::new(format!("cannot run the program: {}", run(&words))));
             }

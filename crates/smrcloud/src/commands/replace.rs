@@ -8,6 +8,7 @@ use smr_wire::ReplicaId;
 
 use crate::output::{Log, Output, Trouble};
 use crate::services;
+use crate::stop::stopped;
 
 #[derive(Args)]
 pub(crate) struct Replace {
@@ -39,7 +40,7 @@ pub(super) fn fulfil(service: &ServiceDir, wish: Wish, output: Output) -> Result
     };
     let erases = wish == Wish::Shares;
     let on_progress = |progress: smr_cloud::Progress| log.news(&progress.words());
-    let renewing = apply::fulfil(service, wish, &options, &provider, on_progress, services::stopped());
+    let renewing = apply::fulfil(service, wish, &options, &provider, on_progress, stopped());
     let renewed = services::runtime()?.block_on(renewing).map_err(Trouble::new)?;
     let written = output.result(&renewed, |renewed| format!("{} has {has}", renewed.name));
     renewed.warnings().iter().for_each(|warning| output.warning(warning));

@@ -17,6 +17,7 @@ use super::{down, plan, rescue_words, supervise, transfer_words};
 use crate::input;
 use crate::output::{Log, Output, Trouble, ask, fitted};
 use crate::services;
+use crate::stop::{Stop, stopped};
 
 const STATEMENT_BYTES_MAX: usize = 4 << 20;
 
@@ -81,12 +82,11 @@ impl Rescue {
             key: if self.new_key { Key::New } else { Key::Kept },
             to: self.to.as_deref().map(at_places).transpose()?,
         };
-        let examined = runtime.block_on(async {
-            tokio::select! {
-                examined = examine(&service, &provider, &options, &choices) => examined.map_err(trouble),
-                () = services::interrupted() => Err(Trouble::new("it was interrupted, and nothing was changed")),
-            }
-        })?;
+        let examining = examine(&service, &provider, &options, &choices);
+        let examined =
+            runtime.block_on(async { Stop::listen_also_for_hangup().unless_asked(examining).await });
+        let examined = examined.ok_or_else(|| Trouble::new("it was interrupted, and nothing was changed"))?;
+        let examined = examined.map_err(trouble)?;
         let report = examined.report.clone();
         let is_possible = examined.check();
         if self.yes {
@@ -101,7 +101,7 @@ impl Rescue {
         let mut log = Log::new(output);
         let on_progress = |progress: smr_cloud::Progress| log.news(&progress.words());
         let rescued = runtime
-            .block_on(examined.continue_service(&home, &provider, &options, on_progress, services::stopped()))
+            .block_on(examined.continue_service(&home, &provider, &options, on_progress, stopped()))
             .map_err(trouble)?;
         let kept = rescued.aside.join("report.txt");
         // The report was printed, too, so a full disk does not matter here.

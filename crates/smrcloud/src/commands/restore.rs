@@ -14,6 +14,7 @@ use crate::input;
 use crate::output::{Output, Trouble};
 use crate::passphrase::Passphrase;
 use crate::services;
+use crate::stop::Stop;
 
 /// The old service must end for good before the new one starts.
 const TWINS: &str = "the restored service has the keys of the old one. Never start the old one again: two services under one key give \
@@ -80,13 +81,11 @@ impl Restore {
             let passphrase = Passphrase::Known.read(self.passphrase_file.as_deref())?;
             let provider = services::places()?;
             let restored = restore(&home, &backup, &blueprint, &options, &provider, &passphrase);
-            services::runtime()?.block_on(async {
-                tokio::select! {
-                    biased;
-                    () = services::stopped() => Err(Trouble::new("it was interrupted, and nothing was restored")),
-                    restored = restored => restored.map_err(Trouble::new),
-                }
-            })?;
+            let restored =
+                services::runtime()?.block_on(async { Stop::listen().unless_asked(restored).await });
+            let restored =
+                restored.ok_or_else(|| Trouble::new("it was interrupted, and nothing was restored"))?;
+            restored.map_err(Trouble::new)?;
             output.warning(TWINS);
             DeployOptions { keeps_program: true, is_restored: true, ..options }
         } else {

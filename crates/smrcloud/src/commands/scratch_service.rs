@@ -18,7 +18,8 @@ use super::{bench, down, plan};
 use crate::calibration_file::cores;
 use crate::output::Trouble;
 use crate::runtime::Runtime;
-use crate::services::{self, ASK_TIMEOUT, Stop};
+use crate::services::{self, ASK_TIMEOUT};
+use crate::stop::Stop;
 
 /// Load before each measurement. Batches have their size, and caches are warm after it.
 const WARM_UP: Duration = Duration::from_millis(500);

@@ -11,7 +11,8 @@ use smr_wire::client::ProofKind;
 use tokio::time::{sleep, timeout};
 
 use crate::client_key::ClientKey;
-use crate::services::{self, Stop};
+use crate::services;
+use crate::stop::Stop;
 
 /// Time limit for the answer.
 const TIMEOUT: Duration = Duration::from_secs(5);

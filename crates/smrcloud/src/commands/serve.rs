@@ -13,6 +13,7 @@ use smr_plan::description::parse_places;
 
 use crate::arguments::own_name;
 use crate::output::{Output, Trouble};
+use crate::stop::Stop;
 use crate::{input, services};
 
 /// The ledger keeps all places in one command.
@@ -85,7 +86,7 @@ impl Serve {
         let runtime = services::runtime()?;
         let served = runtime.block_on(async {
             let started = Started::start(config).await.map_err(Trouble::new)?;
-            let stop = services::Stop::listen();
+            let stop = Stop::listen();
             output.event(&Serving { url: &started.url, token: started.token.as_deref() }, words)?;
             started.run(async move { stop.asked().await }).await;
             output.note("The server has ended. The ledger and the services continue.");

@@ -13,6 +13,7 @@ use super::plan;
 use crate::input::directory_of;
 use crate::output::Trouble;
 use crate::services;
+use crate::stop::Stop;
 
 pub(super) struct Builds {
     /// At least one.
@@ -45,14 +46,14 @@ impl Builds {
     }
 
     /// Ctrl-C ends the fuzzer's runs instead of this process, which can then remove the packs.
-    pub(super) fn cancel_at_signals(&self) {
-        let all = self.all.clone();
+    pub(super) fn cancel_at_signals(&self) -> Result<(), Trouble> {
+        let (all, runtime) = (self.all.clone(), services::runtime()?);
+        let stop = runtime.block_on(async { Stop::listen() });
         std::thread::spawn(move || {
-            if let Ok(runtime) = services::runtime() {
-                runtime.block_on(async { services::Stop::listen().asked().await });
-                all.iter().for_each(Subject::cancel);
-            }
+            runtime.block_on(stop.asked());
+            all.iter().for_each(Subject::cancel);
         });
+        Ok(())
     }
 
     fn served(flags: &[&str], words: &[OsString], sources: Sources) -> Result<Builds, Trouble> {

@@ -18,7 +18,8 @@ use tracing::info;
 
 use super::{deployment_words, down};
 use crate::output::{Output, Trouble};
-use crate::services::{self, Stop};
+use crate::services;
+use crate::stop::Stop;
 
 /// The log of a supervisor without a terminal, in the directory of its service.
 const LOG_FILE: &str = "supervisor.log";
@@ -56,11 +57,8 @@ impl Supervise {
             if self.system {
                 return keeper.run().await;
             }
-            tokio::select! {
-                () = keeper.supervise() => {}
-                // The replicas continue. The next supervisor finds them.
-                () = services::stopped() => {}
-            }
+            // After a signal the replicas continue. The next supervisor finds them.
+            Stop::listen().unless_asked(keeper.supervise()).await;
             Ok(())
         })?;
         Ok(ExitCode::SUCCESS)

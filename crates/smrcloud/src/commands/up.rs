@@ -25,7 +25,8 @@ use crate::arguments::own_name;
 use crate::environment;
 use crate::input::directory_of;
 use crate::output::{Log, Output, Trouble, Unwritten, fitted};
-use crate::services::{self, Stop};
+use crate::services;
+use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Up {

@@ -20,6 +20,7 @@ use crate::destination::{Destination, Target};
 use crate::input;
 use crate::output::{Log, Output, Trouble};
 use crate::services;
+use crate::stop::Stop;
 
 /// At least an hour, so that `6m` for six months is an error.
 const GRANT: Quantity =
@@ -130,12 +131,12 @@ fn read(path: &Path) -> Result<ZoneFile, Trouble> {
 fn supervise(path: &Path, output: Output) -> Result<(), Trouble> {
     let mut supervision = ZoneSupervision::begin(&services::home()?, read(path)?).map_err(Trouble::new)?;
     let mut log = Log::new(output);
-    log.progress("supervising; Ctrl-C stops the supervisor, and the replicas continue");
     let has_ended = services::runtime()?.block_on(async {
-        tokio::select! {
-            () = supervision.run(|event| log.event(&event, deployment_words::of_event)) => true,
-            () = services::stopped() => false,
-        }
+        let stop = Stop::listen();
+        log.progress("supervising; Ctrl-C stops the supervisor, and the replicas continue");
+        stop.unless_asked(supervision.run(|event| log.event(&event, deployment_words::of_event)))
+            .await
+            .is_some()
     });
     log.finish()?;
     if has_ended { Err(Trouble::new(ZoneError::Ended)) } else { Ok(()) }

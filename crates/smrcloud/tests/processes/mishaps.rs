@@ -137,22 +137,32 @@ async fn an_answer_that_cannot_be_written_is_known_before_the_command_is_sent_or
     assert_eq!(std::fs::read(&answer).expect("an answer"), b"ok");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[test]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn an_interrupted_call_reports_an_unknown_outcome_and_leaves_no_empty_answer() {
+fn an_interrupted_call_reports_an_unknown_outcome_and_neither_it_nor_a_backup_leaves_a_file() {
     let deployed = Deployed::up(PAXOS.on_disk());
-    let answer = deployed.home.path().join("answer");
-    let command = ["call", "kv", "--out", &answer.display().to_string(), "put", "k", "v"];
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("file").display().to_string();
+    let is_empty = || dir.path().read_dir().expect("a directory").next().is_none();
+    let interrupt = |command: &[&str], which: Signal| {
+        let mut child = deployed.command(command).stderr(Stdio::piped()).spawn().expect("the program runs");
+        // Without a pause, so that the signal comes right after the file.
+        while is_empty() {
+            assert_eq!(child.try_wait().expect("a child"), None, "it has ended without a file");
+        }
+        signal(child.id(), which);
+        let output = child.wait_with_output().expect("a child");
+        let said = String::from_utf8(output.stderr).expect("text");
+        assert!(said.contains("interrupted") && is_empty(), "{command:?}, {}: {said}", output.status);
+        output.status.code()
+    };
     let signal_two = |which| [1, 2].into_iter().for_each(|replica| signal(deployed.pid(replica), which));
     signal_two(Signal::STOP);
-    let call = deployed.command(&command).stderr(Stdio::piped()).spawn().expect("the program runs");
-    until("the command is sent", || answer.exists()).await;
-    signal(call.id(), Signal::INT);
-    let output = call.wait_with_output().expect("a child");
+    for which in [Signal::INT, Signal::TERM, Signal::HUP] {
+        assert_eq!(interrupt(&["call", "kv", "--out", &file, "put", "k", "v"], which), Some(3));
+        assert_eq!(interrupt(&["backup", "kv", &file], which), Some(1));
+    }
     signal_two(Signal::CONT);
-    let said = String::from_utf8(output.stderr).expect("text");
-    assert!(output.status.code() == Some(3) && said.contains("interrupted"), "{said}");
-    assert!(!answer.exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use tokio::process::Command;
 use super::events::{Event, Events};
 use super::project::Project;
 use crate::output::Trouble;
-use crate::services::Stop;
+use crate::stop::Stop;
 
 /// A longer line of output is shown in parts.
 const LINE_BYTES_MAX: u64 = 64 << 10;

@@ -19,7 +19,8 @@ use super::events::{Event, Events, for_author};
 use super::project::Project;
 use crate::commands::{deployment_words, down, up};
 use crate::output::Trouble;
-use crate::services::{self, Stop};
+use crate::services;
+use crate::stop::Stop;
 
 /// In the directory of a service: a file that says that `dev` has made it. In the home: the folder of locks.
 const MARK: &str = "dev";

@@ -12,6 +12,7 @@ use smr_transport::untrusted::one_line;
 use crate::commands::plan;
 use crate::input::directory_of;
 use crate::output::{Code, Output, Trouble, fitted};
+use crate::stop::Stop;
 use crate::{environment, services};
 
 const TICK: Duration = Duration::from_millis(200);
@@ -30,7 +31,7 @@ pub(super) fn run(description: &Path, name: &str, output: Output) -> Result<Exit
         bar.suspend(|| output.note(&format!("running the commands of replica {replica} with both programs")));
     };
     let compared = services::runtime()?.block_on(async {
-        let stop = services::Stop::listen_also_for_hangup();
+        let stop = Stop::listen_also_for_hangup();
         compare(&service, &blueprint, &options, &places, &on_replica, async || stop.asked().await).await
     });
     bar.finish_and_clear();
