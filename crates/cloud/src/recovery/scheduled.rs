@@ -13,6 +13,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -38,8 +40,8 @@ const ERROR_BYTES_MAX: u64 = 512;
 
 const WATCH_PERIOD: Duration = Duration::from_millis(500);
 
-/// How long an attempt that is given up waits for the removal of its draft.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an attempt that is given up may take to finish storing its file, and to remove its draft.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// Takes a backup if one is due, and writes the result into the ledger. To give up, it kills the process
 /// group that this process leads.
@@ -58,7 +60,8 @@ pub async fn take(
     if let Some(killed) = ledger.attempt.take() {
         ledger.failed("its process was killed, by a shutdown or for lack of memory".to_owned(), clock());
         ledger.write(service)?;
-        let _watchdog = watchdog(service.clone(), schedule.clone(), killed.draft(service, &schedule.to));
+        let _watchdog =
+            Watchdog::start(service.clone(), schedule.clone(), killed.draft(service, &schedule.to));
         let _ = fs::remove_file(killed.draft(service, &schedule.to));
         return Ok(());
     }
@@ -69,8 +72,8 @@ pub async fn take(
     ledger.attempt = Some(attempt.clone());
     ledger.write(service)?;
     let draft = attempt.draft(service, &schedule.to);
-    let _watchdog = watchdog(service.clone(), schedule.clone(), draft.clone());
-    let job = Job { service, record: &record, schedule, attempt, draft };
+    let watchdog = Watchdog::start(service.clone(), schedule.clone(), draft.clone());
+    let job = Job { service, record: &record, schedule, attempt, draft, watchdog };
     if let Err(error) = job.run(provider, read_passphrase, &mut ledger).await {
         ledger.failed(error.to_string(), clock());
     }
@@ -79,35 +82,57 @@ pub async fn take(
 }
 
 /// Ends an attempt that exceeds its time limit, or whose service is stopped or has another schedule, until
-/// the result is dropped. A thread does that, because a write to a lost network disk blocks.
-fn watchdog(service: ServiceDir, schedule: BackupSchedule, draft: PathBuf) -> mpsc::Sender<()> {
-    let ((sender, receiver), began) = (mpsc::channel(), Instant::now());
-    std::thread::spawn(move || {
-        let is_wanted =
-            |record: Record| !record.stopped && record.blueprint.backup_schedule() == Some(&schedule);
-        let is_late = || began.elapsed() > Duration::from_millis(schedule.timeout_ms);
-        loop {
-            if receiver.recv_timeout(WATCH_PERIOD) != Err(RecvTimeoutError::Timeout) {
+/// it is dropped. A thread does that, because a write to a lost network disk blocks.
+struct Watchdog {
+    _alive: mpsc::Sender<()>,
+    /// Set by the first of the two: the attempt before it stores its file, or the thread before it gives up.
+    is_decided: Arc<AtomicBool>,
+}
+
+impl Watchdog {
+    /// Gives the attempt [`GRACE`] to make the folder and the ledger agree. Never returns if the attempt is
+    /// already given up.
+    async fn spare(&self) {
+        if self.is_decided.swap(true, Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    fn start(service: ServiceDir, schedule: BackupSchedule, draft: PathBuf) -> Watchdog {
+        let ((sender, receiver), began) = (mpsc::channel(), Instant::now());
+        let is_decided = Arc::new(AtomicBool::new(false));
+        let watchdog = Watchdog { _alive: sender, is_decided: is_decided.clone() };
+        std::thread::spawn(move || {
+            let is_wanted =
+                |record: Record| !record.stopped && record.blueprint.backup_schedule() == Some(&schedule);
+            let is_late = || began.elapsed() > Duration::from_millis(schedule.timeout_ms);
+            loop {
+                if receiver.recv_timeout(WATCH_PERIOD) != Err(RecvTimeoutError::Timeout) {
+                    return;
+                }
+                if is_late() || service.record().is_ok_and(|record| !record.is_some_and(is_wanted)) {
+                    break;
+                }
+            }
+            let is_storing = is_decided.swap(true, Ordering::Relaxed);
+            if is_storing && receiver.recv_timeout(GRACE) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
-            if is_late() || service.record().is_ok_and(|record| !record.is_some_and(is_wanted)) {
-                break;
+            let mut ledger = Ledger::read(&service);
+            ledger.attempt = None;
+            if is_late() {
+                let limit = Kind::Duration.show(schedule.timeout_ms);
+                ledger.failed(format!("it took longer than {limit}, the `timeout` of [backups]"), clock());
             }
-        }
-        let mut ledger = Ledger::read(&service);
-        ledger.attempt = None;
-        if is_late() {
-            let limit = Kind::Duration.show(schedule.timeout_ms);
-            ledger.failed(format!("it took longer than {limit}, the `timeout` of [backups]"), clock());
-        }
-        let _ = ledger.write(&service);
-        let (removed, waits) = mpsc::channel();
-        std::thread::spawn(move || removed.send(fs::remove_file(draft)));
-        let _ = waits.recv_timeout(REMOVAL_TIMEOUT);
-        let _ = kill_process_group(getpid(), Signal::KILL);
-        std::process::exit(1);
-    });
-    sender
+            let _ = ledger.write(&service);
+            let (removed, waits) = mpsc::channel();
+            std::thread::spawn(move || removed.send(fs::remove_file(draft)));
+            let _ = waits.recv_timeout(GRACE);
+            let _ = kill_process_group(getpid(), Signal::KILL);
+            std::process::exit(1);
+        });
+        watchdog
+    }
 }
 
 struct Job<'a> {
@@ -116,6 +141,7 @@ struct Job<'a> {
     schedule: &'a BackupSchedule,
     attempt: Attempt,
     draft: PathBuf,
+    watchdog: Watchdog,
 }
 
 impl Job<'_> {
@@ -140,7 +166,10 @@ impl Job<'_> {
                 .collect()
         };
         match &self.schedule.to {
-            BackupTarget::Folder(folder) => self.store(folder, good, ledger, expiring)?,
+            BackupTarget::Folder(folder) => {
+                self.watchdog.spare().await;
+                self.store(folder, good, ledger, expiring)?;
+            }
             BackupTarget::Command { words, dir } => {
                 let expired = expiring(ledger);
                 self.hand_over(words, dir, &expired)?;
