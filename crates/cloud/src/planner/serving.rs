@@ -118,6 +118,8 @@ impl Round<'_> {
         if ready >= diagnosis.needed
             && (self.outlasts(Condition::Serves, GRACE) || ready + exited.len() + halted >= of)
         {
+            // Rounds can be so slow that no earlier one saw a link down for long.
+            self.watch_links();
             return self.served(up);
         }
         self.wait_in_time(Wait::Ready, up)
@@ -210,4 +212,44 @@ fn phases(replicas: &[ReplicaHealth]) -> String {
         "not all replicas are ready:{} is the machine very busy?",
         replicas.iter().map(phase).collect::<String>()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_wire::Timestamp;
+
+    use super::*;
+    use crate::inventory::Inventory;
+    use crate::inventory::diagnosis::tests::four_with;
+    use crate::inventory::replica_health::ReplicaState;
+    use crate::planner::news::News;
+    use crate::planner::repair::tests::{machine, public};
+    use crate::planner::{Goal, Now, Planner};
+    use crate::provider::process::no_process;
+    use crate::state::Wanted;
+    use crate::state::record::{Record, ReplicaRecord};
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn a_replica_that_is_not_waited_for_any_longer_is_named_however_slow_the_rounds_are() {
+        let options = DeployOptions::new("smrcloud".into(), ".".into());
+        let mut up = Startup::resuming(&blueprint("kv", 1), &options);
+        up.phase = Phase::Serve;
+        let mut planner = Planner::new(Goal::Up(Box::new(up)));
+        let member = ReplicaRecord { public: Some(public(0)), ..ReplicaRecord::new(no_process()) };
+        let record = Record { replicas: vec![member; 4], ..Record::new(blueprint("kv", 1)) };
+        let wanted =
+            Wanted { record, genesis: None, runs: None, last_order: None, signer: None, next_signer: None };
+        let mut replicas = four_with(|_| {});
+        replicas[2].state = ReplicaState::Down { reason: "no answer".to_owned(), is_away: true };
+        replicas[2].address = Some("rome:7".to_owned());
+        let inventory = Inventory { replicas, machines: vec![machine(0, None); 4], ..Inventory::default() };
+        let names_it = |elapsed| {
+            let news = planner.plan(&wanted, &inventory, Now { clock: Timestamp(0), elapsed }).news;
+            news.iter().any(|news| {
+                matches!(news, News::Progress(Progress::LinksDown { report }) if report.contains("(rome:7)"))
+            })
+        };
+        assert_eq!([Duration::ZERO, GRACE].map(names_it), [false, true]);
+    }
 }
