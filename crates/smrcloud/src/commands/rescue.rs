@@ -12,6 +12,7 @@ use smr_cloud::rescue::{Choices, Key, Log as Commands, Report, RescueError, Resc
 use smr_node::files::{Secrecy, write_atomically};
 use smr_transport::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
+use tokio::sync::oneshot;
 
 use super::{down, plan, rescue_words, supervise, transfer_words};
 use crate::input;
@@ -82,11 +83,10 @@ impl Rescue {
             key: if self.new_key { Key::New } else { Key::Kept },
             to: self.to.as_deref().map(at_places).transpose()?,
         };
-        let examining = examine(&service, &provider, &options, &choices);
-        let examined =
-            runtime.block_on(async { Stop::listen_also_for_hangup().unless_asked(examining).await });
-        let examined = examined.ok_or_else(|| Trouble::new("it was interrupted, and nothing was changed"))?;
-        let examined = examined.map_err(trouble)?;
+        let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
+        let interrupted = || Trouble::new("it was interrupted, and nothing was changed");
+        let examined = runtime.block_on(stop.unless_asked(examine(&service, &provider, &options, &choices)));
+        let examined = examined.ok_or_else(interrupted)?.map_err(trouble)?;
         let report = examined.report.clone();
         let is_possible = examined.check();
         if self.yes {
@@ -94,7 +94,8 @@ impl Rescue {
             is_possible.map_err(trouble)?;
         } else {
             output.result(&report, rescue_words::report)?;
-            if is_possible.is_err() || !is_wanted(&report, output) {
+            let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, output)));
+            if is_possible.is_err() || !is_wanted().ok_or_else(interrupted)? {
                 return Ok(ExitCode::SUCCESS);
             }
         }
@@ -120,7 +121,7 @@ fn trouble(error: RescueError) -> Trouble {
 }
 
 /// Whether the user confirms the rescue on a terminal.
-fn is_wanted(report: &Report, output: Output) -> bool {
+async fn is_wanted(report: &Report, output: Output) -> bool {
     if !output.is_interactive() {
         output.note(&format!(
             "\nNothing was changed. `smrcloud rescue {} --yes` continues the service.",
@@ -130,7 +131,10 @@ fn is_wanted(report: &Report, output: Output) -> bool {
     }
     let question =
         "\nType the name of the service to continue it with this state, or anything else to leave it:";
-    ask(&fitted(question)).is_ok_and(|answer| answer.trim() == report.name.as_str())
+    // A read cannot be cancelled, and a runtime would wait for its own thread.
+    let (typed, answer) = oneshot::channel();
+    std::thread::spawn(move || typed.send(ask(&fitted(question))));
+    matches!(answer.await, Ok(Ok(answer)) if answer.trim() == report.name.as_str())
 }
 
 /// Checks a statement for a client that knows the old service.

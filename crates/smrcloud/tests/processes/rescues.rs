@@ -1,8 +1,9 @@
 //! Services that lose more replicas than they survive: what `rescue` reports about them, and what continues.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use rustix::process::Signal;
@@ -57,6 +58,21 @@ fn report(deployed: &Deployed) -> Value {
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
+/// Presses Ctrl-C when `rescue` asks for the name of the service. script(1) provides the terminal.
+async fn interrupt_at_the_question(deployed: &Deployed) {
+    let screen = deployed.home.path().join("screen");
+    let shows = |text| fs::read_to_string(&screen).expect("text").contains(text);
+    let mut script = Command::new("script");
+    script.args(["-qec", concat!("exec ", env!("CARGO_BIN_EXE_smrcloud"), " rescue kv"), "/dev/null"]);
+    script.env("SMRCLOUD_HOME", deployed.home.path()).stdin(Stdio::piped());
+    let mut script =
+        script.stdout(File::create(&screen).expect("a file")).spawn().expect("util-linux has it");
+    until("the question", || shows("Type the name")).await;
+    script.stdin.as_mut().expect("a pipe").write_all(b"\x03").expect("it reads");
+    until("its end", || script.try_wait().expect("a child").is_some()).await;
+    assert!(script.wait().expect("a child").code() == Some(1) && shows("nothing was changed"));
+}
+
 /// A service on disk whose clients got answers until its replicas were killed.
 async fn killed(kind: Kind) -> (Deployed, Clients) {
     let deployed = Deployed::up(kind.on_disk());
@@ -91,6 +107,7 @@ async fn a_service_that_lost_two_of_four_replicas_continues_under_its_key_withou
         said.contains("No acknowledged command is lost") && said.contains("Nothing was changed"),
         "{said}"
     );
+    interrupt_at_the_question(&deployed).await;
     assert_eq!(report(&deployed), found, "it changes nothing");
 
     succeeds(&deployed, &["rescue", "kv", "--yes"]);
