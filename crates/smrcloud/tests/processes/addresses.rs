@@ -47,8 +47,7 @@ async fn a_service_comes_back_where_other_programs_have_two_of_its_ports() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_replica_that_is_started_again_is_found_at_another_port() {
-    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk());
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk()).await;
     let address = deployed.descriptor().endpoints[1].clone();
     signal(up.id(), Signal::STOP);
     deployed.kill(1);

@@ -52,7 +52,7 @@ async fn a_replica_waits_for_its_port_if_another_program_took_it() {
     until("the replica wants its port", waits).await;
     drop(taken);
     assert!(up.wait().expect("a child").success(), "it continues");
-    assert!(deployed.is_healthy(|_| true));
+    until("all links are up", || deployed.is_healthy(|_| true)).await;
 }
 
 /// After a loss of all trusted cores, each replica must report its last slot. Here the store exists, but the

@@ -13,10 +13,11 @@ async fn is_refused_after(scripts: &[&str]) {
     let deployed = Deployed::up(PAXOS.on_disk());
     let (backup, place) =
         (deployed.home.path().join("backup"), deployed.home.path().join("services/kv/replicas/1"));
-    let run = |script: &str| {
+    let succeeds = |script: &str| {
         let ran = Command::new("sh").args(["-ec", script]).args([&backup, &place]).status();
-        assert!(ran.expect("a shell").success(), "{script}");
+        ran.expect("a shell").success()
     };
+    let run = |script: &str| assert!(succeeds(script), "{script}");
     let put = |value: &str| assert!(deployed.run(&["call", "kv", "put", "allergy", value]).status.success());
     let mut accepted = Vec::new();
     for (number, script) in scripts.iter().enumerate() {
@@ -24,7 +25,8 @@ async fn is_refused_after(scripts: &[&str]) {
         put("unknown");
         // From here on, each command needs a vote of replica 1.
         deployed.kill(2);
-        run("rm -rf \"$0\" && cp -a \"$1\" \"$0\"");
+        // A replica that lags may rename a file meanwhile.
+        until("a copy", || succeeds("rm -rf \"$0\" && cp -a \"$1\" \"$0\"")).await;
         // rsync takes files for equal whose size and second of modification are.
         let copied = SystemTime::now();
         until("the next second", || copied.elapsed().is_ok_and(|past| past > Duration::from_secs(1))).await;
@@ -96,9 +98,12 @@ async fn a_replica_whose_disk_was_set_back_notices_it_and_is_readmitted() {
     copy(&backup, &place);
     let up = deployed.run(&["up", &deployed.description(), "--detach", "--no-supervisor", "--trust-copies"]);
     assert!(up.status.success(), "{}", String::from_utf8_lossy(&up.stderr));
-    until("it ends", || deployed.status()["replicas"][1]["state"] == "down").await;
-    let ended = deployed.status()["replicas"][1]["ended"].clone();
-    assert!(ended["words"].as_str().is_some_and(|words| words.contains("was set back")), "{ended}");
+    until("it ends and says why", || {
+        let replica = &deployed.status()["replicas"][1];
+        let words = replica["ended"]["words"].as_str();
+        replica["state"] == "down" && words.is_some_and(|words| words.contains("was set back"))
+    })
+    .await;
     deployed.up_again();
     until("it votes again", || deployed.is_healthy(|status| status["replicas"][1]["generation"] == 1)).await;
     let held = deployed.run(&["call", "kv", "get", "allergy"]).stdout;

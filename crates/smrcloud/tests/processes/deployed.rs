@@ -11,7 +11,7 @@ use smr_cloud::{DeployOptions, Home, Processes, deploy};
 use smr_plan::Blueprint;
 use smr_wire::Descriptor;
 
-use crate::processes::{DEADLINE, POLL};
+use crate::processes::{DEADLINE, POLL, until};
 
 /// The protocols, each with a description that chooses it and its number of replicas.
 pub(crate) const PBFT: Kind =
@@ -125,18 +125,23 @@ impl Deployed {
     }
 
     /// Deploys a service with a supervisor, whose process is the second result.
-    pub(crate) fn attended(kind: Kind) -> (Deployed, Child) {
+    pub(crate) async fn attended(kind: Kind) -> (Deployed, Child) {
         let deployed = Deployed::described(kind);
-        let up = deployed.attend(&deployed.description());
+        let up = deployed.attend(&deployed.description()).await;
         (deployed, up)
     }
 
-    /// Starts `up` in the foreground, with its output in `up.log`.
-    pub(crate) fn attend(&self, service: &str) -> Child {
-        let mut command = self.command(&["up", service]);
-        let said = File::create(self.home.path().join("up.log")).expect("a file");
+    /// Starts `up` in the foreground, with its output in `up.log`, and waits until it supervises. The service
+    /// is healthy earlier, while `up` still deploys it.
+    pub(crate) async fn attend(&self, service: &str) -> Child {
+        let (mut command, log) = (self.command(&["up", service]), self.home.path().join("up.log"));
+        let said = File::create(&log).expect("a file");
         let also = said.try_clone().expect("a file");
-        command.stdin(Stdio::null()).stdout(said).stderr(also).spawn().expect("the program runs")
+        let up = command.stdin(Stdio::null()).stdout(said).stderr(also).spawn().expect("the program runs");
+        let all_up = format!("{0} of {0} up", self.kind.replicas);
+        until("a supervisor", || std::fs::read_to_string(&log).expect("a log").contains(&all_up)).await;
+        until("a service", || self.is_healthy(|_| true)).await;
+        up
     }
 
     /// Writes a description without deploying it.

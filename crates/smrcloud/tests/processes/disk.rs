@@ -25,8 +25,7 @@ fn lasts() -> Duration {
 
 /// Kills replicas in rounds: one, then all at once, then two, and so on.
 async fn continues(kind: Kind) {
-    let (deployed, mut up) = Deployed::attended(kind.on_disk());
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(kind.on_disk()).await;
     let clients = Clients::start(deployed.descriptor(), CLIENTS);
     let (began, lasts) = (Instant::now(), lasts());
     let mut round = 0;

@@ -13,8 +13,7 @@ const ENOUGH: u64 = 40;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn status_shows_why_a_replica_ended_and_up_restarts_it_only_if_that_helps() {
-    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk());
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk()).await;
     let clients = Clients::start(deployed.descriptor(), CLIENTS);
     clients.answered(ENOUGH).await;
 

@@ -39,20 +39,22 @@ async fn a_disk_that_died_under_one_replica_stops_no_command() {
     until("it is healthy", || deployed.is_healthy(|_| true)).await;
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs root; .ci/run runs it"]
-fn root_looks_at_the_service_of_another_user_and_changes_nothing() {
+async fn root_looks_at_the_service_of_another_user_and_changes_nothing() {
     assert!(rustix::process::geteuid().is_root(), "only root can give a service to another user");
     let deployed = Deployed::up(PAXOS.on_disk());
-    let give_to = |user: &str| {
-        let given = Command::new("chown").args(["-hR", user]).arg(deployed.home.path()).status();
-        assert!(given.expect("chown runs").success());
+    // A replica may rename a file meanwhile.
+    let give_to = async |user: &str| {
+        let mut chown = Command::new("chown");
+        chown.args(["-hR", user]).arg(deployed.home.path());
+        until("another owner", || chown.status().expect("chown runs").success()).await;
     };
-    give_to("1");
+    give_to("1").await;
     let looks: [&[&str]; 3] = [&["status", "kv"], &["descriptor", "kv"], &["call", "kv", "size"]];
     let looked = looks.map(|look| deployed.run(look));
     let down = deployed.run(&["down", "kv"]);
-    give_to("0");
+    give_to("0").await;
     for output in looked {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }

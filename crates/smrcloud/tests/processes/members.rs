@@ -254,7 +254,7 @@ async fn the_administrator_gets_another_key_while_the_service_runs() {
     succeeds(&deployed, &["administrator", "rekey", "kv"]);
     let new = fs::read(&file).expect("a key");
     assert_ne!(new, stolen);
-    assert!(has(&deployed, 4), "{}", deployed.status());
+    until("all obey the new key", || has(&deployed, 4)).await;
     // A replica that starts again learns it from its disk.
     deployed.run(&["down", "kv"]);
     succeeds(&deployed, &["up", "kv", "--detach"]);

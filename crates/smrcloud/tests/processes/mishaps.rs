@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use rustix::process::Signal;
 
 use crate::processes::addresses::take;
-use crate::processes::deployed::{Deployed, PAXOS, signal};
+use crate::processes::deployed::{Deployed, PAXOS, PBFT, signal};
 use crate::processes::until;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,8 +38,7 @@ async fn an_interrupted_up_ends_only_the_replicas_that_it_started() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_record_that_is_gone_for_a_moment_ends_nothing() {
-    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk());
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk()).await;
     let pids = [0, 1, 2].map(|replica| deployed.pid(replica));
     let record = deployed.home.path().join("services/kv/service.json");
     let aside = record.with_extension("aside");
@@ -59,14 +58,11 @@ async fn a_record_that_is_gone_for_a_moment_ends_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_supervisor_ends_with_its_service_though_another_command_starts_that_again_at_once() {
-    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk());
-    until("a service", || deployed.is_healthy(|_| true)).await;
-    let log = deployed.home.path().join("up.log");
-    until("a supervisor", || std::fs::read_to_string(&log).expect("a log").contains("3 of 3 up")).await;
+    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk()).await;
     deployed.run(&["down", "kv"]);
     deployed.up_again();
     until("the end of the supervisor", || up.try_wait().expect("a child").is_some()).await;
-    assert!(deployed.is_healthy(|_| true), "it takes the new replicas along");
+    until("the new replicas, which it must not take along", || deployed.is_healthy(|_| true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,7 +136,7 @@ async fn an_answer_that_cannot_be_written_is_known_before_the_command_is_sent_or
 #[test]
 #[ignore = "starts real replicas; .ci/run runs it"]
 fn an_interrupted_call_reports_an_unknown_outcome_and_neither_it_nor_a_backup_leaves_a_file() {
-    let deployed = Deployed::up(PAXOS.on_disk());
+    let deployed = Deployed::up(PBFT.on_disk());
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("file").display().to_string();
     let is_empty = || dir.path().read_dir().expect("a directory").next().is_none();
@@ -148,7 +144,7 @@ fn an_interrupted_call_reports_an_unknown_outcome_and_neither_it_nor_a_backup_le
         let mut child = deployed.command(command).stderr(Stdio::piped()).spawn().expect("the program runs");
         // Without a pause, so that the signal comes right after the file.
         while is_empty() {
-            assert_eq!(child.try_wait().expect("a child"), None, "it has ended without a file");
+            assert_eq!(child.try_wait().expect("a child"), None, "{command:?} has ended without a file");
         }
         signal(child.id(), which);
         let output = child.wait_with_output().expect("a child");
@@ -162,6 +158,11 @@ fn an_interrupted_call_reports_an_unknown_outcome_and_neither_it_nor_a_backup_le
         assert_eq!(interrupt(&["call", "kv", "--out", &file, "put", "k", "v"], which), Some(3));
         assert_eq!(interrupt(&["backup", "kv", &file], which), Some(1));
     }
+    // Nothing is sent while a pipe has no reader.
+    let pipe = deployed.home.path().join("pipe").display().to_string();
+    assert!(Command::new("mkfifo").arg(&pipe).status().expect("mkfifo runs").success());
+    let unsent = ["call", "kv", "--out", &file, "--proof", &pipe, "put", "k", "v"];
+    assert_eq!(interrupt(&unsent, Signal::INT), Some(1));
     signal_two(Signal::CONT);
 }
 

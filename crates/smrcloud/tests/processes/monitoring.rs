@@ -102,8 +102,7 @@ fn documents() -> PathBuf {
 #[ignore = "needs Prometheus; .ci/run runs it"]
 async fn prometheus_finds_all_endpoints_and_raises_an_alert_for_a_killed_replica() {
     let promising = PAXOS.on_disk().wishing("against = \"crash\"\nback_within = \"1 min\"");
-    let (deployed, mut up) = Deployed::attended(promising);
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(promising).await;
     until("all endpoints", || targets(&deployed).len() == 4).await;
     let supervisor = &targets(&deployed)[3];
     assert_eq!(supervisor.0, "supervisor");

@@ -17,8 +17,7 @@ const ENOUGH: u64 = 60;
 /// Kills each replica once, one after the other, and applies `harm` to its directory. If the killed replicas
 /// stayed away, the service would stop.
 async fn comes_back(kind: Kind, harm: impl Fn(usize, &Path)) {
-    let (deployed, mut up) = Deployed::attended(kind);
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(kind).await;
     let clients = Clients::start(deployed.descriptor(), CLIENTS);
     for victim in 0..kind.replicas {
         clients.answered(ENOUGH).await;
@@ -47,8 +46,7 @@ async fn comes_back(kind: Kind, harm: impl Fn(usize, &Path)) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_store_that_is_removed_under_its_replica_is_missed_before_the_next_one_is() {
-    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk());
-    until("a service", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(PAXOS.on_disk()).await;
     deployed.run(&["call", "kv", "put", "greeting", "hello"]);
     for victim in [1, 2, 0] {
         let store = deployed.home.path().join(format!("services/kv/replicas/{victim}/store"));

@@ -15,9 +15,13 @@ const ENOUGH: u64 = 60;
 
 /// The process of the supervisor.
 pub(crate) fn supervisor(deployed: &Deployed) -> u32 {
+    recorded_supervisor(deployed).expect("a supervisor")
+}
+
+fn recorded_supervisor(deployed: &Deployed) -> Option<u32> {
     let record = std::fs::read(deployed.home.path().join("services/kv/service.json")).expect("a record");
     let record: serde_json::Value = serde_json::from_slice(&record).expect("JSON");
-    u32::try_from(record["watcher"]["pid"].as_u64().expect("a supervisor")).expect("a process's number")
+    record["watcher"]["pid"].as_u64().map(|pid| u32::try_from(pid).expect("a process's number"))
 }
 
 pub(crate) fn is_alive(pid: u32) -> bool {
@@ -95,6 +99,7 @@ async fn a_service_is_back_soon_after_its_machine_restarted() {
         until("all replicas serve", || deployed.is_healthy(|_| true)).await;
         println!("{} is back after {:?}", kind.protocol, began.elapsed());
         assert_eq!(deployed.run(&["call", "kv", "get", "a"]).stdout, b"b\n");
+        until("it supervises", || recorded_supervisor(&deployed) == Some(started.id())).await;
         // As systemd stops it, or a person.
         if kind.protocol == PAXOS.protocol {
             signal(started.id(), Signal::TERM);
@@ -109,8 +114,7 @@ async fn a_service_is_back_soon_after_its_machine_restarted() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_closed_terminal_ends_no_service() {
-    let (deployed, mut up) = Deployed::attended(PAXOS);
-    until("it is up", || deployed.is_healthy(|_| true)).await;
+    let (deployed, mut up) = Deployed::attended(PAXOS).await;
     signal(up.id(), Signal::HUP);
     let before = deployed.pid(1);
     deployed.kill(1);

@@ -76,11 +76,7 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     let said = refused(&service);
     assert!(said.contains("cannot read the state"), "{said}");
     service.succeeds("down kv");
-    let mut up = service.attend("kv");
-    until("a supervisor", || {
-        fs::read_to_string(service.path("up.log")).expect("a log").contains("3 of 3 up")
-    })
-    .await;
+    let mut up = service.attend("kv").await;
     assert_eq!(service.call("book mon Bob").await, "occupied");
 
     // The supervisor in a terminal outlives a release by another command.
