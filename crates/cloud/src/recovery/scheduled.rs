@@ -13,9 +13,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use rustix::fs::{Advice, fadvise};
@@ -40,7 +39,7 @@ const ERROR_BYTES_MAX: u64 = 512;
 
 const WATCH_PERIOD: Duration = Duration::from_millis(500);
 
-/// How long an attempt that is given up may take to finish storing its file, and to remove its draft.
+/// How long an attempt that is given up may take to store its result, and then again to remove its draft.
 const GRACE: Duration = Duration::from_secs(5);
 
 /// Takes a backup if one is due, and writes the result into the ledger. To give up, it kills the process
@@ -78,30 +77,41 @@ pub async fn take(
         ledger.failed(error.to_string(), clock());
     }
     let _ = fs::remove_file(&job.draft);
-    Ok(ledger.write(service)?)
+    job.watchdog.spare().await;
+    // Another service of this name must not inherit the files, which it would delete.
+    if service.record()?.is_some_and(|current| current.service == record.service) {
+        ledger.write(service)?;
+    }
+    Ok(())
 }
 
 /// Ends an attempt that exceeds its time limit, or whose service is stopped or has another schedule, until
 /// it is dropped. A thread does that, because a write to a lost network disk blocks.
 struct Watchdog {
     _alive: mpsc::Sender<()>,
-    /// Set by the first of the two: the attempt before it stores its file, or the thread before it gives up.
-    is_decided: Arc<AtomicBool>,
+    first: Arc<OnceLock<Ending>>,
+}
+
+/// What happens first to an attempt. It decides who writes the ledger.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    StoresResult,
+    IsGivenUp,
 }
 
 impl Watchdog {
-    /// Gives the attempt [`GRACE`] to make the folder and the ledger agree. Never returns if the attempt is
-    /// already given up.
+    /// From now on, the thread waits for [`GRACE`] before it ends the attempt, so that the stored files and
+    /// the ledger agree. Never returns if the attempt is already given up.
     async fn spare(&self) {
-        if self.is_decided.swap(true, Ordering::Relaxed) {
+        if *self.first.get_or_init(|| Ending::StoresResult) == Ending::IsGivenUp {
             std::future::pending::<()>().await;
         }
     }
 
     fn start(service: ServiceDir, schedule: BackupSchedule, draft: PathBuf) -> Watchdog {
         let ((sender, receiver), began) = (mpsc::channel(), Instant::now());
-        let is_decided = Arc::new(AtomicBool::new(false));
-        let watchdog = Watchdog { _alive: sender, is_decided: is_decided.clone() };
+        let first = Arc::new(OnceLock::new());
+        let watchdog = Watchdog { _alive: sender, first: first.clone() };
         std::thread::spawn(move || {
             let is_wanted =
                 |record: Record| !record.stopped && record.blueprint.backup_schedule() == Some(&schedule);
@@ -114,7 +124,7 @@ impl Watchdog {
                     break;
                 }
             }
-            let is_storing = is_decided.swap(true, Ordering::Relaxed);
+            let is_storing = *first.get_or_init(|| Ending::IsGivenUp) == Ending::StoresResult;
             if is_storing && receiver.recv_timeout(GRACE) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
