@@ -18,7 +18,7 @@ use super::{down, plan, rescue_words, supervise, transfer_words};
 use crate::input;
 use crate::output::{Log, Output, Trouble, ask, fitted};
 use crate::services;
-use crate::stop::{Stop, stopped};
+use crate::stop::Stop;
 
 const STATEMENT_BYTES_MAX: usize = 4 << 20;
 
@@ -99,10 +99,15 @@ impl Rescue {
                 return Ok(ExitCode::SUCCESS);
             }
         }
+        // From here on, a closed terminal does not count.
+        let later = runtime.block_on(async { Stop::listen() });
+        if stop.is_asked() {
+            return Err(interrupted());
+        }
         let mut log = Log::new(output);
         let on_progress = |progress: smr_cloud::Progress| log.news(&progress.words());
         let rescued = runtime
-            .block_on(examined.continue_service(&home, &provider, &options, on_progress, stopped()))
+            .block_on(examined.continue_service(&home, &provider, &options, on_progress, later.asked()))
             .map_err(trouble)?;
         let kept = rescued.aside.join("report.txt");
         // The report was printed, too, so a full disk does not matter here.

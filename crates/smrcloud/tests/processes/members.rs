@@ -258,7 +258,7 @@ async fn the_administrator_gets_another_key_while_the_service_runs() {
     // A replica that starts again learns it from its disk.
     deployed.run(&["down", "kv"]);
     succeeds(&deployed, &["up", "kv", "--detach"]);
-    assert!(has(&deployed, 4), "{}", deployed.status());
+    until("all obey it again", || has(&deployed, 4)).await;
     // The next members know the new key, which signs for them.
     succeeds(&deployed, &["replace", "kv", "1"]);
     clients.answered(ENOUGH).await;

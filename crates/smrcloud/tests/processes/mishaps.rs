@@ -136,6 +136,7 @@ async fn an_answer_that_cannot_be_written_is_known_before_the_command_is_sent_or
 #[test]
 #[ignore = "starts real replicas; .ci/run runs it"]
 fn an_interrupted_call_reports_an_unknown_outcome_and_neither_it_nor_a_backup_leaves_a_file() {
+    // `--proof` needs a service that gives proofs.
     let deployed = Deployed::up(PBFT.on_disk());
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("file").display().to_string();

@@ -63,7 +63,7 @@ async fn interrupt_at_the_question(deployed: &Deployed) {
     let screen = deployed.home.path().join("screen");
     let shows = |text| fs::read_to_string(&screen).expect("text").contains(text);
     let mut script = Command::new("script");
-    script.args(["-qec", concat!("exec ", env!("CARGO_BIN_EXE_smrcloud"), " rescue kv"), "/dev/null"]);
+    script.args(["-qec", concat!("exec '", env!("CARGO_BIN_EXE_smrcloud"), "' rescue kv"), "/dev/null"]);
     script.env("SMRCLOUD_HOME", deployed.home.path()).stdin(Stdio::piped());
     let mut script =
         script.stdout(File::create(&screen).expect("a file")).spawn().expect("util-linux has it");
