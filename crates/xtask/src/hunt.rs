@@ -96,7 +96,7 @@ fn hunt(wanted: &Wanted) -> Result<ExitCode, Trouble> {
 /// Returns the outcomes in the order of the searches.
 fn search_all<'a>(searches: &[Search<'a>], bugs: &[Bug]) -> Result<Vec<Outcome<'a>>, Trouble> {
     let hints = Hints::read(&root())?;
-    let (programs, build) = timed(|| copy::build(bugs));
+    let (programs, build) = timed(|| copy::build(bugs, searches));
     let programs = programs?;
     let (checked, check) = timed(|| check_tests(searches, &programs));
     checked?;
@@ -112,7 +112,7 @@ fn search_all<'a>(searches: &[Search<'a>], bugs: &[Bug]) -> Result<Vec<Outcome<'
 
 fn check_tests(searches: &[Search<'_>], programs: &Programs) -> Result<(), Trouble> {
     let grounds = searches.iter().map(|search| search.ground);
-    let tests: BTreeSet<Ground<'_>> = grounds.filter(|ground| matches!(ground, Ground::Tests(_))).collect();
+    let tests: BTreeSet<Ground<'_>> = grounds.filter(|ground| !matches!(ground, Ground::Runs(_))).collect();
     let tests: Vec<Ground<'_>> = tests.into_iter().collect();
     on_all_cores(&tests, |test| test.check(programs)).into_iter().collect()
 }
@@ -205,12 +205,25 @@ fn on_all_cores<T: Sync, R: Send>(work: &[T], act: impl Fn(&T) -> R + Sync) -> V
 mod tests {
     use super::*;
 
-    /// Does the same as the command. `.ci/run` calls this test, because it is built with the others.
+    /// `.ci/run` calls this test in place of the command, because it is built with the others.
     #[test]
     #[ignore = "takes minutes; .ci/run runs it"]
     fn every_known_bug_is_found() {
+        assert_found(|ground| !matches!(ground, Ground::Drill(_)));
+    }
+
+    #[test]
+    #[ignore = "runs real services for minutes; .ci/full runs it"]
+    fn extended_the_life_drill_finds_its_known_bugs() {
+        assert_found(|ground| matches!(ground, Ground::Drill(_)));
+    }
+
+    fn assert_found(is_chosen: impl Fn(Ground<'_>) -> bool) {
         let bugs = Bug::all(&root()).unwrap();
-        let outcomes = search_all(&Search::all(&bugs), &bugs).unwrap_or_else(|trouble| panic!("{trouble}"));
+        let mut searches = Search::all(&bugs);
+        searches.retain(|search| is_chosen(search.ground));
+        assert!(!searches.is_empty());
+        let outcomes = search_all(&searches, &bugs).unwrap_or_else(|trouble| panic!("{trouble}"));
         println!("{}", summary(&outcomes));
         let missed: Vec<_> = outcomes.iter().filter(|outcome| outcome.found.is_none()).collect();
         assert!(missed.is_empty(), "{missed:#?}");

@@ -351,6 +351,8 @@ mod tests {
         watchers.lose(Group::Lagging, 6);
         watchers.deliver(Group::Current, &[put(8, 0)], 9);
         assert_eq!(sent(&mut watchers), ["1 lost 6", "0 [8]"]);
+        watchers.lose(Group::Current, 12);
+        assert_eq!(sent(&mut watchers), ["0 lost 12"]);
     }
 
     #[test]

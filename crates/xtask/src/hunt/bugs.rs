@@ -23,6 +23,9 @@ pub(crate) struct Bug {
     /// Tests that fail with it: a program and a part of their names.
     #[serde(default)]
     pub(crate) tests: Vec<String>,
+    /// Life drills that fail with it, each by the arguments of `drill/run`.
+    #[serde(default)]
+    pub(crate) drills: Vec<String>,
     #[serde(rename = "edit")]
     edits: Vec<Edit>,
 }
@@ -130,9 +133,9 @@ mod tests {
         }
         let names: BTreeSet<&str> = bugs.iter().map(|bug| bug.name.as_str()).collect();
         assert_eq!(names.len(), bugs.len(), "two bugs have one name");
-        for Bug { name, what, source, runs, tests, edits } in &bugs {
+        for Bug { name, what, source, runs, tests, drills, edits } in &bugs {
             assert!(!what.is_empty() && !source.is_empty() && !edits.is_empty(), "{name} says too little");
-            assert!(!runs.is_empty() || !tests.is_empty(), "nothing looks for {name}");
+            assert!(runs.len() + tests.len() + drills.len() > 0, "nothing looks for {name}");
         }
         assert!(bugs.len() > 50, "only {} bugs are known", bugs.len());
     }
@@ -140,7 +143,7 @@ mod tests {
     fn bug(name: &str, find: &str, replace: &str) -> Bug {
         let edit = Edit { file: "a.rs".into(), find: find.into(), replace: replace.into() };
         let (name, what, source) = (name.into(), String::new(), String::new());
-        Bug { name, what, source, runs: Vec::new(), tests: Vec::new(), edits: vec![edit] }
+        Bug { name, what, source, runs: Vec::new(), tests: Vec::new(), drills: Vec::new(), edits: vec![edit] }
     }
 
     #[test]

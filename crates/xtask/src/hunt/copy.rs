@@ -11,38 +11,28 @@ use serde_json::Value;
 
 use super::Trouble;
 use super::bugs::{Bug, with_bugs};
-use super::search::Programs;
+use super::search::{COMMAND, Programs, Search};
 use crate::{process, root, target};
-
-/// The programs that find bugs: `runs`, tests of the simulator, and the unit tests of three crates.
-const PROGRAMS: [&str; 5] = ["runs", "sim_suite", "app", "cloud", "uds"];
 
 /// The root of `sim_suite`.
 const SUITE: &str = "crates/sim/tests/main.rs";
-
-/// Targets that the product does not have. For the three crates these are their unit tests. As targets of
-/// their own, they are built without the tests of other crates, but with the same features, so compiled
-/// dependencies are reused.
-const TARGETS: [(&str, &str); 4] = [
-    ("crates/sim/Cargo.toml", "name = \"runs\"\npath = \"../../bugs/runs.rs\"\nharness = false\n"),
-    ("crates/app/Cargo.toml", "name = \"app\"\npath = \"src/lib.rs\"\n"),
-    ("crates/cloud/Cargo.toml", "name = \"cloud\"\npath = \"src/lib.rs\"\n"),
-    ("crates/uds/Cargo.toml", "name = \"uds\"\npath = \"src/lib.rs\"\n"),
-];
 
 /// Cargo distinguishes crates of two workspaces only by name and version. Both workspaces share a target
 /// directory. With the same version, a crate with bugs would be used in the product.
 const VERSION: (&str, &str) =
     ("[workspace.package]\nversion = \"", "[workspace.package]\nversion = \"0.0.0-with-known-bugs+");
 
-/// Makes the copy and builds the programs. Returns their paths.
-pub(crate) fn build(bugs: &[Bug]) -> Result<Programs, Trouble> {
+/// Makes the copy and builds the programs of these searches. Returns their paths.
+pub(crate) fn build(bugs: &[Bug], searches: &[Search<'_>]) -> Result<Programs, Trouble> {
     let target = std::path::absolute(target()).map_err(Trouble::Start)?;
     let copy = target.join("hunt");
     write(&copy, bugs)?;
     let mut cargo = process::cargo();
-    cargo.current_dir(&copy).arg("test").args(["--no-run", "--workspace", "--message-format=json"]);
-    cargo.args(PROGRAMS.into_iter().flat_map(|program| ["--test", program]));
+    cargo.current_dir(&copy).args(["build", "--workspace", "--message-format=json"]);
+    // With one test among the targets, all builds have the features of tests.
+    for program in programs(searches).into_iter().chain(["runs"]) {
+        cargo.args([if program == COMMAND { "--bin" } else { "--test" }, program]);
+    }
     cargo.env("CARGO_INCREMENTAL", "0").arg("--target-dir").arg(&target);
     let built = cargo.stderr(Stdio::inherit()).output().map_err(Trouble::Start)?;
     let said = String::from_utf8_lossy(&built.stdout);
@@ -66,6 +56,7 @@ fn write(copy: &Path, bugs: &[Bug]) -> Result<(), Trouble> {
     let listed = listed.map_err(Trouble::Start)?.stdout;
     assert!(!listed.is_empty(), "git knows no files in {}", root.display());
     let edited = Bug::files(bugs);
+    let targets: Vec<_> = programs(&Search::all(bugs)).into_iter().filter_map(further_target).collect();
     let last = copy.with_extension("last");
     absent(fs::remove_dir_all(&last), &last)?;
     absent(fs::rename(copy, &last), copy)?;
@@ -84,12 +75,29 @@ fn write(copy: &Path, bugs: &[Bug]) -> Result<(), Trouble> {
         if file == SUITE {
             bytes = suite(bugs).into_bytes();
         }
-        for (_, entries) in TARGETS.iter().filter(|(manifest, _)| *manifest == file) {
-            bytes.extend_from_slice(format!("\n[[test]]\n{entries}").as_bytes());
+        for (_, entries) in targets.iter().filter(|(manifest, _)| manifest == file) {
+            bytes.extend_from_slice(entries.as_bytes());
         }
         put(&copy.join(file), &last.join(file), &bytes)?;
     }
     absent(fs::remove_dir_all(&last), &last)
+}
+
+fn programs<'a>(searches: &[Search<'a>]) -> BTreeSet<&'a str> {
+    searches.iter().map(|search| search.ground.program_and_arguments().0).collect()
+}
+
+/// The manifest and the entries for a program that the product does not have.
+fn further_target(program: &str) -> Option<(String, String)> {
+    let (folder, kind, entries) = match program {
+        "sim_suite" => return None,
+        "runs" => ("sim", "test", "path = '../../bugs/runs.rs'\nharness = false"),
+        COMMAND => ("smrcloud", "bin", "path = 'src/main.rs'"),
+        // As a target of their own, the unit tests of a crate are built without those of other crates, but
+        // with the same features. So compiled dependencies are reused.
+        folder => (folder, "test", "path = 'src/lib.rs'"),
+    };
+    Some((format!("crates/{folder}/Cargo.toml"), format!("\n[[{kind}]]\nname = '{program}'\n{entries}\n")))
 }
 
 /// A root for `sim_suite` with only the modules that the bugs name, because the others take time to compile.

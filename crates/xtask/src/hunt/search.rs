@@ -1,11 +1,11 @@
-//! One search for a known bug: runs of the simulator or a test. They must fail with the bug and pass without
-//! it.
+//! One search for a known bug: runs of the simulator, a test or a life drill. They must fail with the bug
+//! and pass without it.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::io::{self, Read};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -16,6 +16,12 @@ use super::bugs::Bug;
 
 /// The time after which a program is killed.
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(600);
+
+/// The command with all bugs. Under its usual name it would replace the product in the target directory.
+pub(crate) const COMMAND: &str = "smrcloud-with-known-bugs";
+
+/// The exit code of a drill whose model has found a violation.
+const VIOLATION: i32 = 1;
 
 /// Programs by name.
 pub(crate) type Programs = BTreeMap<String, PathBuf>;
@@ -34,6 +40,8 @@ pub(crate) enum Ground<'a> {
     Runs(&'a str),
     /// A program with tests, and a part of their names.
     Tests(&'a str),
+    /// Arguments of `drill/run`.
+    Drill(&'a str),
 }
 
 /// The failure that shows a bug.
@@ -48,7 +56,7 @@ pub(crate) struct Found {
 /// The end of a program.
 #[derive(PartialEq, Eq, Debug)]
 struct Exit {
-    is_success: bool,
+    status: ExitStatus,
     /// Its standard output.
     said: String,
 }
@@ -58,7 +66,8 @@ impl<'a> Search<'a> {
     pub(crate) fn all(bugs: &'a [Bug]) -> Vec<Search<'a>> {
         let grounds = |bug: &'a Bug| {
             let runs = bug.runs.iter().map(|words| Ground::Runs(words));
-            runs.chain(bug.tests.iter().map(|words| Ground::Tests(words)))
+            let tests = bug.tests.iter().map(|words| Ground::Tests(words));
+            runs.chain(tests).chain(bug.drills.iter().map(|words| Ground::Drill(words)))
         };
         bugs.iter().flat_map(|bug| grounds(bug).map(move |ground| Search { bug, ground })).collect()
     }
@@ -70,14 +79,18 @@ impl<'a> Search<'a> {
             program.args(["--first", &hint.to_string()]);
         }
         let exit = run(program.env("KNOWN_BUG", &self.bug.name), TIME_MAX).map_err(Trouble::Start)?;
-        let Exit { is_success, said } = exit.ok_or_else(|| Trouble::Hangs(self.to_string()))?;
+        let Exit { status, said } = exit.ok_or_else(|| Trouble::Hangs(self.to_string()))?;
         Ok(match self.ground {
             // `runs` has compared with the same run without the bug.
             Ground::Runs(_) => {
                 let parts = said.lines().next().and_then(|line| line.split_once(' '));
                 parts.map(|(run, said)| Found { run: run.parse().ok(), said: said.to_owned() })
             }
-            Ground::Tests(_) if is_success => None,
+            Ground::Drill(_) => {
+                let violation = said.lines().find(|line| line.contains("violation")).unwrap_or_default();
+                (status.code() == Some(VIOLATION)).then(|| Found { run: None, said: violation.to_owned() })
+            }
+            Ground::Tests(_) if status.success() => None,
             Ground::Tests(_) => {
                 let panic = said.lines().skip_while(|line| !line.contains("panicked at")).nth(1);
                 Some(Found { run: None, said: panic.unwrap_or("the program died").to_owned() })
@@ -97,6 +110,7 @@ impl Display for Ground<'_> {
         match self {
             Ground::Runs(words) => write!(f, "runs {words}"),
             Ground::Tests(words) => f.write_str(words),
+            Ground::Drill(words) => write!(f, "drill {words}"),
         }
     }
 }
@@ -108,25 +122,37 @@ impl Display for Found {
     }
 }
 
-impl Ground<'_> {
+impl<'a> Ground<'a> {
     /// Checks that the tests exist, and pass without a bug. A test that always fails would seem to find every
     /// bug.
     pub(crate) fn check(&self, programs: &Programs) -> Result<(), Trouble> {
         match run(&mut self.program(programs)?, TIME_MAX).map_err(Trouble::Start)? {
             None => Err(Trouble::Hangs(self.to_string())),
-            Some(Exit { is_success: false, said }) => Err(Trouble::Fails { tests: self.to_string(), said }),
+            Some(Exit { status, said }) if !status.success() => {
+                Err(Trouble::Fails { tests: self.to_string(), said })
+            }
             Some(exit) if exit.said.contains("ok. 0 passed") => Err(Trouble::NoTest(self.to_string())),
             Some(_) => Ok(()),
         }
     }
 
-    fn program(&self, programs: &Programs) -> Result<Command, Trouble> {
-        let (name, words) = match self {
-            Ground::Runs(words) => ("runs", *words),
+    /// The name of the program that contains the bugs, and the arguments of the search.
+    pub(crate) fn program_and_arguments(self) -> (&'a str, &'a str) {
+        match self {
+            Ground::Runs(words) => ("runs", words),
             Ground::Tests(words) => words.split_once(' ').unwrap_or((words, "")),
-        };
-        let program = programs.get(name).ok_or_else(|| Trouble::NoProgram(name.to_owned()))?;
-        let mut program = Command::new(program);
+            Ground::Drill(words) => (COMMAND, words),
+        }
+    }
+
+    fn program(&self, programs: &Programs) -> Result<Command, Trouble> {
+        let (name, words) = self.program_and_arguments();
+        let path = programs.get(name).ok_or_else(|| Trouble::NoProgram(name.to_owned()))?;
+        let mut program = Command::new(path);
+        if let Ground::Drill(_) = self {
+            program = Command::new(crate::root().join("drill/run"));
+            program.env("SMRCLOUD", path);
+        }
         // With `RECORD`, a scenario would record the bug and pass.
         program.args(words.split(' ')).env_remove("KNOWN_BUG").env_remove("RECORD");
         Ok(program)
@@ -146,8 +172,7 @@ fn run(program: &mut Command, time_max: Duration) -> io::Result<Option<Exit>> {
         child.kill()?;
         return child.wait().map(|_| None);
     };
-    let is_success = child.wait()?.success();
-    Ok(Some(Exit { is_success, said: String::from_utf8_lossy(&said?).into_owned() }))
+    Ok(Some(Exit { status: child.wait()?, said: String::from_utf8_lossy(&said?).into_owned() }))
 }
 
 #[cfg(test)]
