@@ -72,6 +72,18 @@ async fn a_backup_of_0_2_0_is_restored_with_its_timers() {
     Service::restored("0.2.0", "bank-minbft").verify().await;
 }
 
+#[tokio::test]
+async fn a_pbft_service_of_0_3_0_opens_with_its_timers() {
+    let service = Service::unpacked("0.3.0", "bank-pbft");
+    service.up(WITHOUT_PROGRAM);
+    service.verify().await;
+}
+
+#[tokio::test]
+async fn a_backup_of_0_3_0_is_restored_with_its_timers() {
+    Service::restored("0.3.0", "bank-pbft").verify().await;
+}
+
 /// A stored service in a home of its own. It is erased when the test ends.
 struct Service {
     release: &'static str,
