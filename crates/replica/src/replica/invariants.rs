@@ -1,5 +1,5 @@
-//! What is true of a replica between any two steps. The simulator checks it after each one, so no check walks
-//! a collection.
+//! What is true of a replica between any two steps. The simulator and debug builds of the runtime check it
+//! after each one, so no check walks a collection.
 
 use smr_consensus::Protocol;
 use smr_wire::Slot;

@@ -286,6 +286,7 @@ impl EventLoop {
         }
         let mut effects = std::mem::take(&mut self.effects);
         self.replica.step(Input { clock: clock(), event }, &mut effects);
+        debug_assert_eq!(self.replica.check_invariants(), Ok(()));
         for effect in effects.drain(..) {
             self.pass(effect);
         }
