@@ -13,6 +13,8 @@
 //!   provider      starts and stops replicas; `pack` makes their executables
 //!   confinement   the sandbox of an application and its limits; `governor` decides a limit of cores
 //! ```
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -9,6 +9,8 @@
 //!
 //! The texts of this crate are replies. Replicas with other texts would disagree, so a released text changes
 //! only with a version.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod catalog;
 mod commands;

@@ -20,6 +20,8 @@
 //!   [`checkpoint`] (certificates for pruning), [`catch_up`] (which peer to ask for missed decisions);
 //! - view changes: `request_timer` (entries that wait too long), [`presence`] (silent replicas),
 //!   [`turnaround`] (slow primaries), [`view_change_votes`] (votes for another view).
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 #![allow(
     missing_docs,

@@ -7,6 +7,8 @@
 //!
 //! `generator`, `shrink`, `calendar` and `warnings` are pure. `lab` runs the processes, and `campaign` is the
 //! loop around them all.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod calendar;
 mod campaign;

@@ -9,6 +9,8 @@
 //!
 //! `commands` stands beside `json`. It has the routes of declared commands, and `openapi` their document.
 //! `streams` has the routes of events and consumers, in both protocols. [`etcd`] serves another API.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod admission;
 mod budget;

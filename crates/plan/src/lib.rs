@@ -15,6 +15,8 @@
 //! - [`problem`]: an error in a file, with its position and a correction;
 //! - [`units`]: durations and sizes as people type them; [`numbers`]: shares, rates and prices;
 //! - [`words`]: text for people: wrapping, quoting, spelling suggestions.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -31,6 +31,8 @@
 //! results as events. This is the smallest such loop. The tests of this crate use it:
 //!
 //! ```
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 #![doc = include_str!("../tests/common/runtime.rs")]
 //! ```
 //!

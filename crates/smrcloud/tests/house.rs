@@ -139,6 +139,37 @@ fn sources(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
+/// Formatted code without its items for tests. An item ends in a line that is indented like its attribute.
+fn without_tests(code: &str) -> String {
+    let (mut lines, mut kept) = (code.lines(), String::new());
+    while let Some(line) = lines.next() {
+        match line.strip_suffix("#[cfg(test)]").filter(|indent| indent.trim().is_empty()) {
+            None => kept.extend([line, "\n"]),
+            Some(indent) => {
+                let is_last = |rest: &str| !rest.starts_with([' ', '/']) && rest.ends_with([';', '}', ',']);
+                lines.find(|line| line.strip_prefix(indent).is_some_and(is_last));
+            }
+        }
+    }
+    kept
+}
+
+#[test]
+fn code_after_an_item_for_tests_is_read() {
+    let code = "#[cfg(test)]\nmod a;\nimpl B {\n  #[cfg(test)]\n  fn c() {\n    d();\n  }\n  fn e() {}\n}\n";
+    assert_eq!(without_tests(code), "impl B {\n  fn e() {}\n}\n");
+}
+
+#[test]
+fn a_library_is_listed_as_stable_or_marked_as_internal() {
+    let page = read(&crates().join("../docs/stability.md"));
+    for (name, _) in FLOORS {
+        let Ok(root) = fs::read_to_string(crates().join(name).join("src/lib.rs")) else { continue };
+        let is_listed = page.contains(&format!("(../crates/{name}/src/lib.rs)"));
+        assert_ne!(is_listed, root.contains("//! **Internal to SMRCloud**"), "{name}");
+    }
+}
+
 #[test]
 fn every_crate_stands_on_a_floor_and_imports_point_down() {
     let floors: BTreeMap<&str, u32> = FLOORS.iter().copied().collect();
@@ -221,8 +252,7 @@ fn the_planner_of_the_control_plane_names_no_socket_file_or_clock() {
     let mut files = vec![crates().join("cloud/src/planner.rs")];
     sources(&crates().join("cloud/src/planner"), &mut files);
     for file in &files {
-        let text = read(file);
-        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+        let code = without_tests(&read(file));
         let named = names.iter().find(|name| code.contains(*name));
         assert!(named.is_none() || file.ends_with("tests.rs"), "{} names {named:?}", file.display());
     }
@@ -241,8 +271,7 @@ fn below_the_edge_nothing_names_a_thread_a_socket_or_a_clock() {
             if EDGES.iter().any(|edge| shown.starts_with(edge)) || shown.contains("tests") {
                 continue;
             }
-            let text = read(&file);
-            let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+            let code = without_tests(&read(&file));
             for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
                 for forbidden in names {
                     assert!(!line.contains(forbidden), "{shown} names {forbidden}: {line}");

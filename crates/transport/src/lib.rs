@@ -6,6 +6,8 @@
 //! - [`address`]: addresses as people write them;
 //! - [`dial`]: TCP connections to them, which notice that the other machine has vanished;
 //! - [`untrusted`]: text from other programs, made safe to print.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 pub mod address;
 pub mod dial;

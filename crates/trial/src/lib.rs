@@ -6,6 +6,8 @@
 //! ```
 //!
 //! So replicas share no global variable, and a trial survives a program that exits or hangs.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod error;
 mod messages;

@@ -2,7 +2,7 @@ module clinic
 
 go 1.26.0
 
-require github.com/smrcloud/smrcloud/sdk/go v0.3.0
+require github.com/smrcloud/smrcloud/sdk/go v0.4.0
 
 require (
 	golang.org/x/net v0.60.0 // indirect
