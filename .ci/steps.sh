@@ -3,22 +3,52 @@
 
 timings=$(mktemp)
 
-# step NAME COMMAND...
-step() {
-    local name=$1 began=$SECONDS
+# check_names "KNOWN..." NAME...: exits unless each name is known.
+check_names() {
+    local known=$1 name
     shift
-    printf '\n== %s\n' "$name"
-    "$@"
-    printf '%6d s  %s\n' $((SECONDS - began)) "$name" | tee -a "$timings"
+    for name; do
+        if [[ $name == -h || $name == --help ]]; then
+            echo "usage: $0 [STEP...]; the steps are: $known" | fold -s
+            exit 0
+        elif [[ $name == *' '* || " $known " != *" $name "* ]]; then
+            echo "error: there is no step $name; the steps are: $known" | fold -s >&2
+            exit 2
+        fi
+    done
 }
 
-# beside FIRST SECOND: runs two functions at once, for steps that leave cores idle. Prints their output in turn.
+# step NAME COMMAND...: returns the status of the command. Call it outside of conditions, where Bash ignores `set -e`.
+step() {
+    local name=$1 times code TIMEFORMAT='%0R %0U %0S' wall user system failed=
+    shift
+    printf '\n== %s\n' "$name"
+    times=$(mktemp)
+    set +e
+    { time (set -e && "$@" 2>&3 3>&-); } 3>&2 2>"$times"
+    code=$?
+    set -e
+    [ "$code" = 0 ] || failed=': FAILED'
+    read -r wall user system < <(tail -n 1 "$times")
+    rm "$times"
+    printf '%6d s %6d s of processor  %s\n' "$wall" $((user + system)) "$name$failed" | tee -a "$timings"
+    return "$code"
+}
+
+# run_steps NAME...: calls the function step_NAME for each.
+run_steps() {
+    local name
+    for name; do step "$name" "step_$name"; done
+}
+
+# beside "NAME..." "NAME...": runs two lists at once, for steps that leave cores idle. Prints their output in turn.
+# shellcheck disable=SC2086 # The arguments are lists.
 beside() {
     local log first second failed=0
     log=$(mktemp)
-    "$1" &
+    run_steps $1 &
     first=$!
-    "$2" >"$log" 2>&1 &
+    run_steps $2 >"$log" 2>&1 &
     second=$!
     wait "$first" || failed=1
     wait "$second" || failed=1
@@ -29,9 +59,11 @@ beside() {
 
 summary() {
     local code=$?
-    printf '\n== %s\n' "$([ $code = 0 ] && echo passed || echo "FAILED after these steps")"
-    cat "$timings"
+    if [ -s "$timings" ]; then
+        printf '\n== %s\n' "$([ $code = 0 ] && echo passed || echo FAILED)"
+        cat "$timings"
+        printf '%6d s in all\n' "$SECONDS"
+    fi
     rm "$timings"
-    printf '%6d s  in all\n' "$SECONDS"
 }
 trap summary EXIT

@@ -36,5 +36,5 @@ fn compare(file: &str, generated: &[u8]) {
         fs::write(&committed, generated).expect("the sources are writable");
     }
     let is_current = fs::read(&committed).is_ok_and(|bytes| bytes == generated);
-    assert!(is_current, "{file} is out of date: run `RECORD=1 cargo test -p smr-proto`");
+    assert!(is_current, "{file} is out of date: run `RECORD=1 cargo test -p smr-proto -F generator`");
 }

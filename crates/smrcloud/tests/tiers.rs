@@ -49,3 +49,29 @@ fn every_file_beside_a_suite_is_a_module_of_it_or_a_program() {
         }
     }
 }
+
+/// Cargo says nothing about the tests that a manifest switches off.
+#[test]
+fn no_manifest_switches_a_test_off() {
+    let (sources, script) = (lines(".rs"), include_str!("../../../.ci/run"));
+    for file in files("Cargo.toml") {
+        let manifest = fs::read_to_string(&file).expect("a manifest");
+        let src = file.with_file_name("src");
+        let code = || sources.iter().filter(|line| line.file.starts_with(&src)).map(|line| line.text.trim());
+        if manifest.contains("\ntest = false") {
+            let test = code().find(|line| line.starts_with("#[test") || line.starts_with("#[tokio::test"));
+            assert_eq!(test, None, "{} has `test = false`", file.display());
+        }
+        if manifest.contains("\ndoctest = false") {
+            let mut openings =
+                code().filter(|line| line.starts_with("//") && line.contains("```")).step_by(2);
+            let example = openings.find(|line| !line.ends_with("```text"));
+            assert_eq!(example, None, "{} has `doctest = false`", file.display());
+        }
+        for target in manifest.split("\n[").filter(|target| target.contains("\nrequired-features")) {
+            let name = target.split('"').nth(1).expect("the name stands first");
+            let runs = !target.starts_with("[test]]") || script.contains(&format!("--test {name}"));
+            assert!(runs, "the test {name} needs a feature: add it to the step `features` of .ci/run");
+        }
+    }
+}

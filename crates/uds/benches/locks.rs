@@ -1,7 +1,7 @@
 //! The cost of one lock and unlock with nothing in between, compared with the usual
 //! mutexes, on one and two workers.
 //!
-//! `cargo bench -p smr-uds --bench locks`; a part of a name after `--` picks.
+//! `cargo bench -p smr-uds --bench locks --features criterion`; a part of a name after `--` picks.
 
 use std::num::NonZeroUsize;
 use std::sync::mpsc::{Receiver, Sender, channel};

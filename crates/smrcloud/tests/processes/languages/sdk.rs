@@ -1,5 +1,7 @@
 //! The applications that the SDKs build.
 
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -11,7 +13,7 @@ pub(crate) static TYPESCRIPT: Sdk = Sdk::new("typescript");
 
 pub(crate) struct Sdk {
     language: &'static str,
-    built: OnceLock<Result<(), String>>,
+    built: OnceLock<io::Result<()>>,
 }
 
 impl Sdk {
@@ -31,7 +33,7 @@ impl Sdk {
 
 /// The source of the clinic in Python.
 pub(crate) fn clinic() -> String {
-    std::fs::read_to_string(repository().join("examples/clinic/python/clinic.py")).expect("the example")
+    fs::read_to_string(repository().join("examples/clinic/python/clinic.py")).expect("the example")
 }
 
 /// The same, with one piece replaced.
@@ -45,7 +47,17 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-fn build(dir: &Path) -> Result<(), String> {
-    let output = Command::new(dir.join("build")).output().map_err(|error| error.to_string())?;
-    if output.status.success() { Ok(()) } else { Err(super::service::text(&output)) }
+/// Under nextest each test is a process. Only the first builds, since the others use the files meanwhile.
+fn build(dir: &Path) -> io::Result<()> {
+    let folder = File::open(dir)?;
+    folder.lock()?;
+    let (run, stamp) = (std::env::var("NEXTEST_RUN_ID").ok(), dir.join(".build/nextest-run"));
+    if run.is_some() && run == fs::read_to_string(&stamp).ok() {
+        return Ok(());
+    }
+    let output = Command::new(dir.join("build")).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(super::service::text(&output)));
+    }
+    run.map_or(Ok(()), |run| fs::write(stamp, run))
 }
