@@ -1,0 +1,81 @@
+"""The application of the drill: `application.py BUILD MIGRATIONS`.
+
+It hides no fault of the service: a command that runs twice leaves two entries, and a migration that runs
+twice doubles the balances twice. Arguments are text, so its many processes need not load pydantic.
+"""
+
+import json
+import sys
+from datetime import timedelta
+from typing import Any
+
+from smrcloud import Application, Context
+
+BUILD, MIGRATIONS = map(int, sys.argv[1:])
+UNIT = 2**MIGRATIONS
+PAGE_ENTRIES = 1000
+
+app = Application("drill", atomic=True)
+balances = app.table("balances")
+journal = app.table("journal")
+length = app.counter("length")
+entries = app.stream("entries", readable=True, until_acknowledged=True)
+
+
+def double(ctx: Context, account: str, balance: Any) -> Any:
+    return balance * 2
+
+
+def halve(ctx: Context, account: str, balance: Any) -> Any:
+    return balance // 2
+
+
+for number in range(MIGRATIONS):
+    app.convert(f"double-{number}", "balances", double, reverse=halve)
+
+
+def record(ctx: Context, verb: str, name: str) -> int:
+    position = length.add(ctx, 1)
+    entry = [verb, name, ctx.now_ms]
+    journal.put(ctx, f"{position:09}", entry)
+    entries.append(ctx, entry)
+    return position
+
+
+@app.command
+def deposit(ctx: Context, name: str, account: str, amount: str, delay_ms: str) -> str:
+    """Adds to a balance, and sets a timer unless the delay is 0."""
+    position = record(ctx, "deposit", name)
+    balance = (balances.get(ctx, account) or 0) + int(amount) * UNIT
+    balances.put(ctx, account, balance)
+    if int(delay_ms):
+        ctx.set_timer(name, timedelta(milliseconds=int(delay_ms)), "remind", name)
+    return json.dumps({"position": position, "balance": balance // UNIT})
+
+
+@app.command(private=True)
+def remind(ctx: Context, name: str) -> None:
+    record(ctx, "remind", name)
+
+
+@app.command(reads_only=True)
+def audit(ctx: Context) -> str:
+    """The state at one moment, without the journal."""
+    state = {
+        "version": [BUILD, MIGRATIONS],
+        "length": length.get(ctx),
+        "balances": dict(balances.scan(ctx)),
+        "timers": {timer.name: timer.due_ms for timer in ctx.timers()},
+        "now_ms": ctx.now_ms,
+    }
+    return json.dumps(state)
+
+
+@app.command(reads_only=True)
+def page(ctx: Context, first: str, last: str) -> str:
+    """The first entries of the journal between two positions."""
+    found = journal.scan(ctx, f"{int(first):09}", f"{int(last) + 1:09}", PAGE_ENTRIES)
+    return json.dumps([entry for _, entry in found])
+
+
+app.run()

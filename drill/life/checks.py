@@ -1,0 +1,100 @@
+"""Collects the observations that the model judges."""
+
+import re
+from contextlib import closing
+from datetime import timedelta
+from http.client import HTTPConnection, HTTPException
+from random import Random
+from typing import Any
+
+from .model.facts import Audit, require
+from .model.health import Health
+from .model.readers import verify_stream
+from .service import Service
+
+
+def after_step(service: Service, random: Random) -> None:
+    status = serves(service, Health.HEALTHY)
+    model = service.model
+    found, expected = (status["group"]["protocol"], status["group"]["n"]), (model.protocol, model.replicas)
+    require(found == expected, f"protocol and replicas are {found}; the model has {expected}")
+    _checkpoint_forms(service, status["replicas"])
+    service.clients.repeat_writes(random)
+    audit, timers = _audit(service)
+    _events_arrive(service, audit)
+    _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})
+
+
+def serves(service: Service, health: Health) -> Any:
+    """Clients get replies, and `status` agrees. Returns its report."""
+    service.clients.wait_until_served()
+    return reports(service, health)
+
+
+def is_unavailable(service: Service) -> None:
+    """Clients get no reply, and `status` agrees."""
+    require(not service.clients.is_served(timedelta(seconds=1)), "the service answers without a quorum")
+    reports(service, Health.UNAVAILABLE)
+
+
+def reports(service: Service, health: Health) -> Any:
+    """Returns the first report of `status` that shows this health."""
+    status: Any = None
+
+    def problem() -> str | None:
+        nonlocal status
+        code, status = service.status()
+        found = health.disagrees(code)
+        return found and f"{found}: {status['group']['summary']}"
+
+    service.clients.wait(problem)
+    return status
+
+
+def _checkpoint_forms(service: Service, replicas: list[Any]) -> None:
+    slot = max(replica["slot"] for replica in replicas)
+
+    def problem() -> str | None:
+        late = next((replica for replica in replicas if _stable_slot(replica["metrics"]) <= slot), None)
+        return None if late is None else f"replica {late['id']} shows no stable checkpoint after slot {slot}"
+
+    service.clients.wait(problem)
+
+
+def _stable_slot(address: str) -> float:
+    try:
+        with closing(HTTPConnection(address, timeout=10)) as connection:
+            connection.request("GET", "/metrics")
+            page = connection.getresponse().read().decode()
+    except (OSError, HTTPException):
+        return 0
+    found = re.search(r"^smrcloud_checkpoint_slot\b.* (\S+)$", page, re.MULTILINE)
+    return float(found[1]) if found else 0
+
+
+def _audit(service: Service) -> tuple[Audit, dict[str, int]]:
+    model = service.model
+    seen = model.history.seen
+    audit = service.clients.audit()
+    require(audit.version == model.version, f"{audit.version} answers; the model has {model.version}")
+    with service.clients.lock:
+        return audit, model.history.verify(audit, seen_before=seen)
+
+
+def _events_arrive(service: Service, audit: Audit) -> None:
+    stream = service.clients.read_stream(len(audit.journal))
+    verify_stream(stream, audit.journal)
+
+    def problem() -> str | None:
+        with service.clients.lock:
+            return service.model.subscriber.lacks(stream) or service.model.consumer.lacks(stream)
+
+    service.clients.wait(problem)
+
+
+def _timers_fire(service: Service, due: set[str]) -> None:
+    def problem() -> str | None:
+        left = due and due.intersection(_audit(service)[1])
+        return f"the due timer {min(left)} has not fired" if left else None
+
+    service.clients.wait(problem)

@@ -1,0 +1,90 @@
+"""Runs `smrcloud` in the folder of one seed, and records each call in `commands.log`."""
+
+import json
+import os
+import select
+import signal
+import subprocess
+import time
+from datetime import datetime, timezone
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from .model.facts import Violation, require
+
+# Above the command's own timeouts, whose errors say more.
+_TIMEOUT_S = 400
+
+
+class Outcome(NamedTuple):
+    code: int
+    output: str
+    errors: str
+
+
+class Command:
+    def __init__(self, program: Path, folder: Path) -> None:
+        self._program, self._folder = program, folder
+        self._log = (folder / "commands.log").open("a", buffering=1)
+        (folder / "tmp").mkdir()
+        # The user's own settings could lead to other services. All else passes, as the hunt's switch must.
+        self._environment = {
+            name: value for name, value in os.environ.items() if not name.startswith(("SMRCLOUD_", "PYTHON"))
+        } | {"SMRCLOUD_HOME": str(folder / "home"), "TMPDIR": str(folder / "tmp")}
+
+    def run(self, *words: str) -> Any:
+        """Returns the JSON of a command that must succeed."""
+        return _result(words, self.attempt(*words))
+
+    def attempt(self, *words: str) -> Outcome:
+        outcome = self._run_for(_TIMEOUT_S, words)
+        require(outcome.code != -signal.SIGKILL, f"`smrcloud {' '.join(words)}` hangs: {outcome.errors}")
+        return outcome
+
+    def kill_after(self, delay_s: float, *words: str) -> bool:
+        """Returns false if the command has succeeded earlier."""
+        outcome = self._run_for(delay_s, words)
+        if outcome.code == -signal.SIGKILL:
+            return True
+        _result(words, outcome)
+        return False
+
+    def start(self, *words: str) -> Any:
+        """Returns the first line of a command that continues until the drill ends."""
+        output = self._spawn(words, self._log.fileno()).stdout
+        assert output, "it is a pipe"
+        if select.select([output], [], [], _TIMEOUT_S)[0] and (line := output.readline()):
+            return json.loads(line)
+        raise Violation(f"`smrcloud {' '.join(words)}` did not start; commands.log has its errors")
+
+    def log(self, text: str) -> None:
+        self._log.write(f"{datetime.now(timezone.utc).isoformat(timespec='milliseconds')} {text}\n")
+
+    def _run_for(self, limit_s: float, words: tuple[str, ...]) -> Outcome:
+        began_s = time.monotonic()
+        with self._spawn(words, subprocess.PIPE) as process:
+            try:
+                output, errors = process.communicate(timeout=limit_s)
+            except subprocess.TimeoutExpired as timeout:
+                process.kill()
+                output, errors = "", (timeout.stderr or b"").decode(errors="replace")
+        took_s = time.monotonic() - began_s
+        self.log(f"exit {process.returncode} after {took_s:.1f} s: {errors}{' '.join(output.split())}")
+        return Outcome(process.returncode, output, errors.strip())
+
+    def _spawn(self, words: tuple[str, ...], errors: int) -> "subprocess.Popen[str]":
+        self.log(f"$ smrcloud {' '.join(words)}")
+        return subprocess.Popen(
+            [self._program, *words, "--json"],
+            cwd=self._folder,
+            env=self._environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            text=True,
+        )
+
+
+def _result(words: tuple[str, ...], outcome: Outcome) -> Any:
+    require(outcome.code == 0, f"`smrcloud {' '.join(words)}` exited with {outcome.code}: {outcome.errors}")
+    return json.loads(outcome.output)

@@ -1,0 +1,48 @@
+"""The expected state of the whole service."""
+
+from dataclasses import dataclass, field
+
+from .facts import Version
+from .history import History, Prefix
+from .readers import Consumer, Subscriber
+
+# The number of replicas that survive one fault.
+REPLICAS = {"paxos": 3, "mencius": 3, "minbft": 3, "ebawa": 3, "pbft": 4}
+
+
+@dataclass(frozen=True)
+class Backup:
+    file: str
+    contents: Prefix
+    version: Version
+    protocol: str
+
+
+@dataclass
+class Model:
+    protocol: str
+    # Release 1 is the first, and the last one runs.
+    releases: list[Version] = field(default_factory=lambda: [Version(1, 0)])
+    backups: list[Backup] = field(default_factory=list)
+    history: History = field(default_factory=History)
+    subscriber: Subscriber = field(default_factory=Subscriber)
+    consumer: Consumer = field(default_factory=Consumer)
+
+    @property
+    def version(self) -> Version:
+        return self.releases[-1]
+
+    @property
+    def replicas(self) -> int:
+        return REPLICAS[self.protocol]
+
+    def release(self, *, new_migrations: int) -> None:
+        build = max(version.build for version in self.releases) + 1
+        self.releases.append(Version(build, self.version.migrations + new_migrations))
+
+    def restore(self, backup: Backup) -> None:
+        """For a time at which neither the old nor the restored service runs."""
+        self.protocol, self.releases = backup.protocol, [backup.version]
+        self.history = self.history.restored(backup.contents)
+        self.subscriber.restore()
+        self.consumer.restore()

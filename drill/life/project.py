@@ -1,0 +1,52 @@
+"""The files that a user would write: application, virtual environment, passphrase and description."""
+
+import importlib.util
+import shutil
+import venv
+from pathlib import Path
+
+from .model.facts import Version
+
+NAME = "drill"
+DESCRIPTION = "drill.toml"
+PASSPHRASE = "passphrase"
+
+# Each release copies the whole environment, so it has only the modules that the application imports.
+_MODULES = ("smrcloud", "grpc", "google", "typing_extensions")
+
+_CRASH, _BYZANTINE, _CORES = 'against = "crash"', 'against = "byzantine"', 'trusted_hardware = "software"'
+_WISHES = {"paxos": _CRASH, "mencius": _CRASH, "pbft": _BYZANTINE, "minbft": _CORES, "ebawa": _CORES}
+
+
+def create(folder: Path) -> None:
+    shutil.copy(Path(__file__).parent.parent / "application.py", folder)
+    (folder / PASSPHRASE).touch(0o600)
+    (folder / PASSPHRASE).write_text("the passphrase of the drill\n")
+    venv.create(folder / "venv", symlinks=True)
+    [site] = folder.glob("venv/lib/*/site-packages")
+    for module in _MODULES:
+        spec = importlib.util.find_spec(module)
+        assert spec, f"sdk/python/build installs {module}"
+        source = Path(next(iter(spec.submodule_search_locations or [str(spec.origin)])))
+        (site / source.name).symlink_to(source)
+
+
+def describe(folder: Path, version: Version, protocol: str) -> None:
+    (folder / DESCRIPTION).write_text(f"""\
+name = "{NAME}"
+
+[application]
+command = ["venv/bin/python", "application.py", "{version.build}", "{version.migrations}"]
+fuzz = "off"
+
+[wish]
+faults = 1
+{_WISHES[protocol]}
+
+[protocol]
+name = "{protocol}"
+
+[settings]
+checkpoint_slots = 16
+idempotency_ms = "7 d"
+""")

@@ -1,0 +1,59 @@
+"""A running service with its clients and its model. Steps act on it."""
+
+import json
+import time
+from pathlib import Path
+from typing import Any
+
+from . import project
+from .clients import Clients
+from .command import Command
+from .model.facts import require
+from .model.service import Model
+from .project import DESCRIPTION, NAME
+
+_GATEWAYS = 2
+
+
+class Service:
+    def __init__(self, command: Command, folder: Path, model: Model, seed: int) -> None:
+        """Creates the service, and starts its clients."""
+        self.command, self.model, self._folder = command, model, folder
+        # The details of the current step, for the report.
+        self.notes: list[str] = []
+        # If set, `administer` kills its next command after this share of the usual time.
+        self.kill_share: float | None = None
+        self._took_s: dict[str, float] = {}
+        project.create(folder)
+        self.apply()
+        gateways = [command.start("gateway", NAME, "--listen", "127.0.0.1:0") for _ in range(_GATEWAYS)]
+        self.clients = Clients(model, [f"http://{gateway['listen']}" for gateway in gateways], seed)
+
+    def note(self, text: str) -> None:
+        self.notes.append(text)
+        self.command.log(f"# {text}")
+
+    def apply(self, *flags: str) -> None:
+        """Gives the service the version and the protocol of the model."""
+        project.describe(self._folder, self.model.version, self.model.protocol)
+        self.administer("apply", DESCRIPTION, *flags)
+
+    def administer(self, *words: str) -> None:
+        """Runs a command that the step `interrupt` may kill. A repeat must then complete it."""
+        verb, began_s = words[0], time.monotonic()
+        if self.kill_share is None:
+            self.command.run(*words)
+        else:
+            delay_s = self.kill_share * self._took_s.get(verb, self._took_s["apply"])
+            if self.command.kill_after(delay_s, *words):
+                self.kill_share = None
+                self.note(f"killed `{verb}` after {delay_s:.1f} s")
+                self.command.run(*words)
+                return
+        self._took_s[verb] = time.monotonic() - began_s
+
+    def status(self) -> tuple[int, Any]:
+        """The exit code and the report of `status --check`."""
+        code, output, errors = self.command.attempt("status", NAME, "--check")
+        require(output, f"`status --check` exited with {code} and no report: {errors}")
+        return code, json.loads(output)

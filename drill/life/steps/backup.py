@@ -1,0 +1,20 @@
+"""Takes a backup with keys. It must have all that was acknowledged before."""
+
+from random import Random
+
+from ..model.service import Backup
+from ..project import NAME, PASSPHRASE
+from ..service import Service
+
+ADMINISTERS = True
+
+
+def run(service: Service, random: Random) -> None:
+    model = service.model
+    file, seen = f"{len(model.backups) + 1}.backup", model.history.seen
+    service.note(file)
+    service.administer("backup", NAME, file, "--with-keys", "--passphrase-file", PASSPHRASE)
+    length = service.command.run("inspect", f"./{file}", "journal", "--limit", "1")["entries"]["total"]
+    with service.clients.lock:
+        contents = model.history.prefix(length, seen_before=seen)
+    model.backups.append(Backup(file, contents, model.version, model.protocol))
