@@ -62,6 +62,7 @@ pub use state::disks::Disk;
 pub use state::endpoints::OldEndpoints;
 pub use state::error::DeployError;
 pub use state::options::{DeployOptions, Losses};
+pub use state::privacy::private_temporary;
 pub use state::record::Record;
 pub use state::record_store::{Lock, RecordStore};
 pub use state::service::{self, Home, ServiceDir};

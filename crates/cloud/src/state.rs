@@ -13,6 +13,7 @@ pub(crate) mod local;
 pub(crate) mod lock;
 pub(crate) mod observations;
 pub(crate) mod options;
+pub(crate) mod privacy;
 pub(crate) mod programs;
 pub(crate) mod record;
 pub(crate) mod record_store;

@@ -1,7 +1,7 @@
 //! Makes two processes of one machine differ as those of two machines may.
 
 use std::ffi::OsString;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{env, fs, io};
@@ -70,7 +70,7 @@ pub(crate) struct Machines {
 
 impl Machines {
     pub(crate) fn new(variables: &[String]) -> io::Result<Machines> {
-        let scratch = tempfile::tempdir()?;
+        let scratch = tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir()?;
         let (dir, online) = (scratch.path().join("elsewhere"), scratch.path().join("online"));
         fs::create_dir(&dir)?;
         for entry in env::current_dir().and_then(fs::read_dir).into_iter().flatten().flatten().take(LINKS_MAX)

@@ -75,7 +75,7 @@ impl Server {
     }
 
     pub(crate) fn scratch(&self) -> Result<tempfile::TempDir, Failure> {
-        tempfile::tempdir_in(self.home.path().join(SCRATCH_DIR)).map_err(Failure::of)
+        smr_cloud::private_temporary().tempdir_in(self.home.path().join(SCRATCH_DIR)).map_err(Failure::of)
     }
 
     /// The options for a service whose application is in `base`, and nowhere else.

@@ -211,7 +211,7 @@ fn open(dir: &Path) -> Result<(Home, File), Failure> {
     let (dir, lock) = (dir.canonicalize().map_err(failed)?, File::open(dir).map_err(failed)?);
     lock.try_lock().map_err(|_| Failure::of(format!("another server uses {}", dir.display())))?;
     let _ = fs::remove_dir_all(dir.join(SCRATCH_DIR));
-    fs::create_dir(dir.join(SCRATCH_DIR)).map_err(failed)?;
+    private_dir(&dir.join(SCRATCH_DIR)).map_err(Failure::of)?;
     Ok((Home::at(dir), lock))
 }
 

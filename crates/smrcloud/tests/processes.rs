@@ -72,6 +72,16 @@ async fn until(what: &str, mut done: impl FnMut() -> bool) {
     }
 }
 
+/// As [`until`], for a condition that `child` brings about. Fails at once if that process exits earlier.
+async fn until_by(child: &mut std::process::Child, what: &str, mut done: impl FnMut() -> bool) {
+    until(what, || {
+        let (exit, is_done) = (child.try_wait().expect("a child"), done());
+        assert!(is_done || exit.is_none(), "{what}: the process has exited with {exit:?}");
+        is_done
+    })
+    .await;
+}
+
 /// A program of `crates/smr/examples`. Cargo builds it with the tests.
 fn example(name: &str) -> PathBuf {
     let program = PathBuf::from(env!("CARGO_BIN_EXE_smrcloud")).with_file_name("examples").join(name);

@@ -109,7 +109,7 @@ mod tests {
             let mut record = Record::new(blueprint("kv", 1));
             record.replicas = vec![ReplicaRecord::new(this()); 3];
             service.keep(&record).unwrap();
-            (0..3).for_each(|index| fs::create_dir(service.replica(index)).unwrap());
+            (0..3).for_each(|index| files::private_dir(&service.replica(index)).unwrap());
             Written { _dir: dir, service }
         }
 

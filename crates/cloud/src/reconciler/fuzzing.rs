@@ -6,6 +6,7 @@ use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use smr_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
+use smr_node::files::{Secrecy, private_dir, write_atomically};
 use smr_node::program::digest;
 use smr_plan::{Application, Blueprint, Fuzzing};
 
@@ -165,10 +166,12 @@ impl Run {
         let report =
             Campaign::start(&self.subject, 1, budget).and_then(|campaign| campaign.run(&[], &mut |_| ()));
         let mut report = report.map_err(|error| error.to_string())?;
+        // It may be the first directory of the home. An earlier release made it with another mode.
+        let _ = private_dir(&self.dir);
         report.findings.iter_mut().for_each(|finding| drop(finding.save(&self.dir)));
         if is_final(&report) && !self.subject.is_cancelled() {
             let _ =
-                fs::create_dir_all(&self.dir).and_then(|()| fs::write(verdict, serde_json::to_vec(&report)?));
+                serde_json::to_vec(&report).map(|json| write_atomically(&verdict, &json, Secrecy::Secret));
         }
         Ok(report)
     }

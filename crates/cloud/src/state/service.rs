@@ -39,9 +39,9 @@ use zeroize::Zeroizing;
 use crate::pack::PACKAGES_DIR;
 use crate::provider::Handle;
 use crate::provider::{AdministratorKeys, ProviderError};
-use crate::state::programs;
 use crate::state::record::Record;
 use crate::state::revision::{Behind, Revision};
+use crate::state::{privacy, programs};
 
 /// In the directory of a rescue: the files of the old service.
 pub(crate) const RESCUE_BEFORE: &str = "before";
@@ -79,6 +79,17 @@ impl Home {
     /// The directory may not exist yet.
     pub fn path(&self) -> &Path {
         &self.0
+    }
+
+    /// Creates the directory, or checks the existing one.
+    ///
+    /// # Errors
+    /// It belongs to another user, or other users may write to it.
+    pub fn create(&self) -> Result<(), FileError> {
+        if !self.0.exists() {
+            return files::private_dir(&self.0);
+        }
+        privacy::check_home(&self.0).and_then(|()| files::check_root(&self.0))
     }
 
     /// The names of all services, sorted.
@@ -167,7 +178,7 @@ impl ServiceDir {
     /// Checks that no other user may write to the directories of this service. Its record names processes to
     /// end, programs to start and the key that verifies answers.
     pub(crate) fn check_writers(&self) -> Result<(), FileError> {
-        files::check_writers_or_sticky(&self.home)?;
+        privacy::check_home(&self.home)?;
         files::check_writers_or_sticky(&self.home.join("services"))?;
         files::check_writers(&self.path())?;
         files::check_writers(&self.path().join("replicas"))
@@ -485,7 +496,7 @@ pub(crate) mod tests {
         let mut record = Record::new(blueprint("kv", 1));
         record.replicas.push(ReplicaRecord::new(this()));
         service.keep(&record).unwrap();
-        fs::create_dir(service.replica(0)).unwrap();
+        files::private_dir(&service.replica(0)).unwrap();
         let places = [home.clone(), home.join("services"), service.path(), service.replica(0)];
         for place in places {
             let mut is_used = |mode| {
@@ -493,7 +504,9 @@ pub(crate) mod tests {
                 service.record().map(drop).map_err(|error| error.to_string())
             };
             assert_eq!([0o750, 0o755].map(&mut is_used), [Ok(()), Ok(())], "{}", place.display());
-            for written in [0o770, 0o702] {
+            let is_own_group = place == home && privacy::only_owner_writes(&home);
+            assert_eq!(is_used(0o770).is_ok(), is_own_group);
+            for written in [if is_own_group { 0o772 } else { 0o770 }, 0o702] {
                 let help = format!("`chmod go-w {}`", place.display());
                 assert!(is_used(written).is_err_and(|error| error.contains(&help)), "{help}");
             }
@@ -528,7 +541,7 @@ pub(crate) mod tests {
         service.create().unwrap();
         assert!(service.record().unwrap().is_none());
         service.administrator().unwrap();
-        fs::create_dir(service.replica(2)).unwrap();
+        files::private_dir(&service.replica(2)).unwrap();
         assert!(matches!(service.record(), Err(ServiceError::Unrecorded { .. })));
         fs::write(service.descriptor(), "{}").unwrap();
         service.administrator().unwrap();

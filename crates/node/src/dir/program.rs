@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_replica::programs::{Right, Running};
 
-use crate::dir::files::{FileError, Secrecy, is_gone, write_atomically};
+use crate::dir::files::{FileError, Secrecy, is_gone, nofollow, write_atomically};
 
 /// The file that this process runs, even if its name belongs to a later build by now.
 const THIS: &str = "/proc/self/exe";
@@ -111,7 +111,10 @@ pub fn note_file(program: &Path) -> PathBuf {
 /// An IO error. Replicas then compute the digest themselves.
 pub fn note(program: &Path, digest: Digest) -> Result<(), FileError> {
     let path = note_file(program);
-    let note = Note::of(program, digest).and_then(|note| fs::write(&path, serde_json::to_vec(&note)?));
+    let note = Note::of(program, digest).and_then(|note| {
+        let mut file = nofollow().create(true).truncate(true).open(&path)?;
+        file.write_all(&serde_json::to_vec(&note)?)
+    });
     note.map_err(|error| FileError::io(&path, error))
 }
 

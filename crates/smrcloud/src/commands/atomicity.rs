@@ -21,7 +21,7 @@ pub(super) fn described(
     }
     let unknown =
         |why: String| Ok(Err(format!("It is unknown whether the program is atomic: {}", one_line(&why))));
-    let (Ok(home), Ok(scratch)) = (services::home(), tempfile::tempdir()) else {
+    let (Ok(home), Ok(scratch)) = (services::home(), smr_cloud::private_temporary().tempdir()) else {
         return unknown("it needs a home directory and a temporary one to start.".to_owned());
     };
     let options = services::options(directory_of(description))?;

@@ -39,7 +39,7 @@ impl Pod {
                 return Err(Trouble::new(format!("cannot run the program: {}", run(&words))));
             }
             Verb::HandOver => {
-                let scratch = tempfile::tempdir().map_err(Trouble::new)?;
+                let scratch = smr_cloud::private_temporary().tempdir().map_err(Trouble::new)?;
                 let (blueprint, options) = (plan::blueprint(Path::new("-"))?, services::options(".")?);
                 let home = smr_cloud::Home::at(scratch.path().join("home"));
                 let handed = hand_over(&home, &blueprint, &options, scratch.path(), stdout().lock());

@@ -56,7 +56,7 @@ impl Workshop {
     pub(super) fn in_dir(parent: &Path) -> Result<Workshop, Trouble> {
         let runtime = services::runtime()?;
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
-        let dir = tempfile::Builder::new().prefix("smrcloud-calibration-").tempdir_in(parent);
+        let dir = smr_cloud::private_temporary().prefix("smrcloud-calibration-").tempdir_in(parent);
         let unusable = |error| Trouble::new(format!("cannot create a temporary directory: {error}"));
         Ok(Workshop { dir: dir.map_err(unusable)?, runtime, stop })
     }

@@ -1,6 +1,9 @@
 //! `smrcloud service`: has systemd start a service with the machine.
 
 use std::ffi::OsString;
+use std::fs::{DirBuilder, File};
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -74,9 +77,7 @@ fn install(service: &str, print: bool, output: Output) -> Result<ExitCode, Troub
         output.result(&unit, |unit| unit.text.trim_end().to_owned())?;
         return Ok(ExitCode::SUCCESS);
     }
-    let written = unit.file.parent().map_or(Ok(()), std::fs::create_dir_all);
-    let written = written.and_then(|()| std::fs::write(&unit.file, &unit.text));
-    written.map_err(|error| Trouble::new(format!("cannot write {}: {error}", unit.file.display())))?;
+    write(&unit).map_err(|error| Trouble::new(format!("cannot write {}: {error}", unit.file.display())))?;
     unit.enabled = systemctl(&["enable", &unit.name]);
     let words = |unit: &Unit| {
         let Unit { name, file, enabled, .. } = unit;
@@ -140,6 +141,13 @@ fn renewed(installed: &str, fresh: &str, is_outdated: impl Fn(&Path) -> bool) ->
 /// Options of `systemctl` for the units of this user, and what else they need.
 fn scope() -> (&'static str, &'static str) {
     if is_root() { ("", "") } else { (" --user", "\n  loginctl enable-linger") }
+}
+
+/// A unit runs commands as this user, so no umask may let other users change it.
+fn write(unit: &Unit) -> std::io::Result<()> {
+    unit.file.parent().map_or(Ok(()), |dir| DirBuilder::new().recursive(true).mode(0o755).create(dir))?;
+    let mut file = File::options().write(true).create(true).truncate(true).mode(0o644).open(&unit.file)?;
+    file.write_all(unit.text.as_bytes())
 }
 
 fn is_root() -> bool {

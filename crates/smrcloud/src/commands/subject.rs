@@ -37,8 +37,9 @@ impl Builds {
             builds.all[0].command_bytes_max = blueprint.command_bytes_max() as usize;
             return Ok(builds);
         }
-        let scratch =
-            tempfile::tempdir().map_err(|error| Trouble::new(format!("no temporary directory: {error}")))?;
+        let scratch = smr_cloud::private_temporary()
+            .tempdir()
+            .map_err(|error| Trouble::new(format!("no temporary directory: {error}")))?;
         let (home, options) = (services::home()?, services::options(directory_of(description))?);
         let packs = services::runtime()?.block_on(Subjects::of(&home, &blueprint, &options, scratch.path()));
         let packs = packs.map_err(Trouble::new)?;

@@ -47,7 +47,7 @@ impl Login {
         let (others, home) = (all()?, services::home()?);
         let kept = others.iter().filter(|other| !self.urls.iter().any(|url| other.has(url))).chain([self]);
         let json = serde_json::to_vec_pretty(&Vec::from_iter(kept)).expect("plain data");
-        files::private_dir(home.path()).map_err(Trouble::new)?;
+        home.create().map_err(Trouble::new)?;
         files::write_atomically(&home.path().join(FILE), &json, Secrecy::Secret).map_err(Trouble::new)
     }
 

@@ -118,7 +118,12 @@ impl Service {
     }
 
     fn new(release: &'static str, name: &'static str) -> Service {
-        Service { release, name, home: tempfile::tempdir().expect("a directory"), ports: Ports::default() }
+        Service {
+            release,
+            name,
+            home: smr_cloud::private_temporary().tempdir().expect("a directory"),
+            ports: Ports::default(),
+        }
     }
 
     fn up(&self, flags: &[&str]) {

@@ -49,7 +49,7 @@ async fn a_replica_waits_for_its_port_if_another_program_took_it() {
     let mut up = up.stdout(Stdio::null()).spawn().expect("the program runs");
     let log = deployed.home.path().join("services/kv/replicas/1/replica.log");
     let waits = || std::fs::read_to_string(&log).expect("a log").contains("its address is in use");
-    until("the replica wants its port", waits).await;
+    super::until_by(&mut up, "the replica wants its port", waits).await;
     drop(taken);
     assert!(up.wait().expect("a child").success(), "it continues");
     until("all links are up", || deployed.is_healthy(|_| true)).await;

@@ -39,7 +39,7 @@ async fn sigterm_stops_only_the_replicas_of_this_machine_and_ctrl_c_stops_all() 
         let mut command = deployed.command(arguments);
         let mut supervisor = command.stdin(Stdio::null()).stdout(said).spawn().expect("the program runs");
         let has_looked = || fs::read_to_string(&log).expect("text").contains(r#""event":"health""#);
-        until("it supervises", has_looked).await;
+        super::until_by(&mut supervisor, "it supervises", has_looked).await;
         until("all replicas serve", || deployed.is_healthy(|_| true)).await;
         let away = [1, 2].map(|replica| deployed.pid(replica));
         signal(supervisor.id(), end);

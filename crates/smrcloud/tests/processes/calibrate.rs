@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::processes::deployed::{Deployed, PAXOS, PBFT, signal};
-use crate::processes::until;
+use crate::processes::until_by;
 
 fn names(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("a directory");
@@ -34,8 +34,8 @@ async fn an_interrupted_calibration_leaves_no_process_and_no_file() {
     let deployed = Deployed::described(PAXOS);
     let home = deployed.home.path();
     let mut command = deployed.command(&["calibrate", &deployed.description()]);
-    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it runs");
-    until("it has started replicas", || processes_in(home) > 3).await;
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it runs");
+    until_by(&mut child, "it has started replicas", || processes_in(home) > 3).await;
     signal(child.id(), Signal::INT);
     let ended = child.wait_with_output().expect("an end");
     assert_eq!(String::from_utf8_lossy(&ended.stderr), "error: interrupted; nothing was stored\n");

@@ -11,7 +11,7 @@ use smr_cloud::{DeployOptions, Home, Processes, deploy};
 use smr_plan::Blueprint;
 use smr_wire::Descriptor;
 
-use crate::processes::{DEADLINE, POLL, until};
+use crate::processes::{DEADLINE, POLL, until_by};
 
 /// The protocols, each with a description that chooses it and its number of replicas.
 pub(crate) const PBFT: Kind =
@@ -137,16 +137,19 @@ impl Deployed {
         let (mut command, log) = (self.command(&["up", service]), self.home.path().join("up.log"));
         let said = File::create(&log).expect("a file");
         let also = said.try_clone().expect("a file");
-        let up = command.stdin(Stdio::null()).stdout(said).stderr(also).spawn().expect("the program runs");
+        let mut up =
+            command.stdin(Stdio::null()).stdout(said).stderr(also).spawn().expect("the program runs");
         let all_up = format!("{0} of {0} up", self.kind.replicas);
-        until("a supervisor", || std::fs::read_to_string(&log).expect("a log").contains(&all_up)).await;
-        until("a service", || self.is_healthy(|_| true)).await;
+        until_by(&mut up, "a supervisor", || std::fs::read_to_string(&log).expect("a log").contains(&all_up))
+            .await;
+        until_by(&mut up, "a service", || self.is_healthy(|_| true)).await;
         up
     }
 
     /// Writes a description without deploying it.
     pub(crate) fn described(kind: Kind) -> Deployed {
-        let deployed = Deployed { home: tempfile::tempdir().expect("a directory"), kind };
+        let deployed =
+            Deployed { home: smr_cloud::private_temporary().tempdir().expect("a directory"), kind };
         let text = format!(
             "name = \"kv\"\n[application]\nbuiltin = \"kv\"\n[wish]\nfaults = 1\n{}\ndurability = \"{}\"\n\
              [protocol]\nname = \"{}\"\n",

@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use crate::processes::deployed::{Deployed, PAXOS};
+use crate::processes::project::Project;
 use crate::processes::until;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -60,4 +61,18 @@ async fn root_looks_at_the_service_of_another_user_and_changes_nothing() {
     }
     let said = String::from_utf8(down.stderr).expect("text");
     assert!(!down.status.success() && said.contains("sudo -E -u '#1'") && !said.contains("chown"), "{said}");
+}
+
+#[test]
+#[ignore = "starts real replicas; .ci/run runs it"]
+fn no_umask_opens_a_home_or_stops_a_command() {
+    for umask in ["000", "002", "077"] {
+        let project = Project::new();
+        let application = format!("program = {:?}", super::example("wallets"));
+        project.write("s.toml", &format!("name = 's'\n[application]\n{application}\n[wish]"));
+        project.run(&format!("umask {umask}; smrcloud up s.toml --detach; smrcloud down s"));
+        // The list for Prometheus is public.
+        let open = project.run("find ../home -perm /022 ! -type l -o -type d -perm /077 ! -name prometheus");
+        assert_eq!(open, "", "umask {umask}");
+    }
 }

@@ -67,7 +67,7 @@ async fn interrupt_at_the_question(deployed: &Deployed) {
     script.env("SMRCLOUD_HOME", deployed.home.path()).stdin(Stdio::piped());
     let mut script =
         script.stdout(File::create(&screen).expect("a file")).spawn().expect("util-linux has it");
-    until("the question", || shows("Type the name")).await;
+    super::until_by(&mut script, "the question", || shows("Type the name")).await;
     script.stdin.as_mut().expect("a pipe").write_all(b"\x03").expect("it reads");
     until("its end", || script.try_wait().expect("a child").is_some()).await;
     assert!(script.wait().expect("a child").code() == Some(1) && shows("nothing was changed"));

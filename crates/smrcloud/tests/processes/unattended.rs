@@ -139,7 +139,7 @@ async fn as_the_first_process_of_a_container_up_leaves_no_zombies() {
     let said = std::fs::File::create(deployed.home.path().join("up.log")).expect("a file");
     let mut up = up.env("SMRCLOUD_HOME", deployed.home.path()).stdout(said).spawn().expect("it starts");
     let up_answers = || deployed.run(&["call", "kv", "put", "a", "b"]).status.success();
-    until("it is up", up_answers).await;
+    super::until_by(&mut up, "it is up", up_answers).await;
     let first = children(up.id())[0];
     for _ in 0..3 {
         // Each replica has a trusted core in a process of its own, which ends after it.

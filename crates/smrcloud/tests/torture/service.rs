@@ -35,7 +35,8 @@ pub(crate) struct Deployed {
 impl Deployed {
     /// Deploys `examples/kv.toml`. The replicas in `liars` are faulty.
     pub(crate) async fn up(liars: &[(usize, Misbehaviour)]) -> Deployed {
-        let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+        let home =
+            smr_cloud::private_temporary().tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
         let description = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/kv.toml");
         let plan =
             Command::new(PROGRAM).arg("plan").arg(description).arg("--json").output().expect("it runs");

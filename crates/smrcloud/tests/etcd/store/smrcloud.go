@@ -35,6 +35,10 @@ func startSMRCloud(t testing.TB, options Options) Store {
 		t.Fatal("set SMRCLOUD to the absolute path of the smrcloud command")
 	}
 	s := &smrcloud{t: t, options: options, home: t.TempDir()}
+	// The mode of a temporary directory follows the umask.
+	if err := os.Chmod(s.home, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	s.eraseAfterTest()
 	s.up(s.write("store.toml", s.description()))
 	if options.Lie != "" {

@@ -22,7 +22,10 @@ struct Administrator {
 
 impl Administrator {
     fn new(network: &Network, name: &str) -> Administrator {
-        Administrator { host: network.host(name), home: tempfile::tempdir().expect("a directory") }
+        Administrator {
+            host: network.host(name),
+            home: smr_cloud::private_temporary().tempdir().expect("a directory"),
+        }
     }
 
     fn succeeds(&self, line: &str) -> String {
