@@ -326,14 +326,24 @@ pub struct Limits {
     /// Sessions of the service. Beyond that, a new session replaces the one that was idle for longest.
     /// 1..=1,048,576.
     pub sessions_max: u32,
+    /// Sessions of one client. 1..=`sessions_max`. None: the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_sessions_max: Option<u32>,
 }
 
 impl Limits {
+    /// The stated `client_sessions_max`, or its default.
+    #[must_use]
+    pub fn sessions_per_client(&self) -> u32 {
+        self.client_sessions_max.unwrap_or(smr_replica::Config::default().client_sessions_max)
+    }
+
     fn check(&self) -> Result<(), BadBlueprint> {
         within("request_bytes_max", self.request_bytes_max, 1 << 10, 1 << 20)?;
         within("command_bytes_max", self.command_bytes_max, 1, self.request_bytes_max.into())?;
         within("reply_bytes_max", self.reply_bytes_max, 1, 16 << 20)?;
-        within("sessions_max", self.sessions_max, 1, 1 << 20)
+        within("sessions_max", self.sessions_max, 1, 1 << 20)?;
+        within("client_sessions_max", self.client_sessions_max.unwrap_or(1), 1, self.sessions_max.into())
     }
 }
 

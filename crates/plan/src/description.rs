@@ -104,6 +104,8 @@ pub struct Description {
     /// Settings that replicas need not agree on; the others return to the service's own. None: an existing
     /// service keeps its settings.
     pub settings: Option<Settings>,
+    /// It is fixed when the service is created. None: the default.
+    pub client_sessions_max: Option<u32>,
     /// None: an existing service keeps its schedule.
     pub backups: Option<Backups>,
     /// Places for replicas, in the order of the text. Empty: all replicas run on this machine.
@@ -191,6 +193,7 @@ impl Description {
 
         let clients = reader.section(Section::Access).and_then(|_| clients::clients(&mut reader));
         let settings = reader.section(Section::Settings).map(|_| settings::settings(&mut reader));
+        let client_sessions_max = settings::client_sessions_max(&mut reader);
         let backups = reader.section(Section::Backups);
         let backups =
             backups.and_then(|_| backups::backups(&mut reader, durability, trusted_hardware, &wishes));
@@ -231,6 +234,7 @@ impl Description {
                 protocol: protocol.map(|found| (found.value.to_owned(), found.span)),
                 clients,
                 settings,
+                client_sessions_max,
                 backups,
                 places,
                 dev,

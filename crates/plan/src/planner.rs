@@ -89,7 +89,7 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         provider: Provider::Process,
         places: description.places.clone(),
         spread,
-        limits: LIMITS,
+        limits: Limits { client_sessions_max: description.client_sessions_max, ..LIMITS },
         clients: description.clients.clone(),
         settings: description.settings.clone(),
         backups,
@@ -242,6 +242,7 @@ pub const LIMITS: Limits = Limits {
     request_bytes_max: 512 << 10,
     reply_bytes_max: smr_replica::config::REPLY_BYTES_MAX,
     sessions_max: 4096,
+    client_sessions_max: None,
 };
 
 /// Size of a quorum: any two quorums share a replica that cannot have voted twice. Replicas that only crash

@@ -73,6 +73,7 @@ fn section(title: &str, scope: &str, file: &str, settings: &impl Debug) -> Strin
             _ if !scope.is_empty() => "",
             // It is no number, so `[settings]` cannot name it.
             "checkpoints" => " by `wish.checkpoints` |",
+            "client_sessions_max" => " only at creation |",
             field if LOCAL.contains(&field) => " each replica alone |",
             field if AGREED.contains(&field) => " all at once |",
             _ => " never |",

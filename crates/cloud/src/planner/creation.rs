@@ -142,6 +142,7 @@ fn config(blueprint: &Blueprint) -> Config {
         request_bytes_max: blueprint.limits.request_bytes_max,
         reply_bytes_max: blueprint.limits.reply_bytes_max,
         sessions_max: blueprint.limits.sessions_max,
+        client_sessions_max: blueprint.limits.sessions_per_client(),
         ..Config::default()
     }
 }

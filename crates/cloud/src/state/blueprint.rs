@@ -108,6 +108,9 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     bare.warnings.clear();
     (bare.places, bare.spread) = (Vec::new(), Vec::new());
     let mut settings = BTreeMap::from([("the places of its replicas".to_owned(), spread(blueprint))]);
+    // It has its name in the description, and a stated default equals one that is left out.
+    settings.insert("settings.client_sessions_max".to_owned(), bare.limits.sessions_per_client().to_string());
+    bare.limits.client_sessions_max = None;
     flatten("", &serde_json::to_value(bare).expect("plain data"), &mut settings);
     if blueprint.application.is_separate() {
         // Any command or image may be the next release.
@@ -157,6 +160,7 @@ mod tests {
         let mut replanned = here.clone();
         (replanned.number, replanned.warnings) = (7, vec!["it is late".to_owned()]);
         replanned.window_slots = Some(32);
+        replanned.limits.client_sessions_max = Some(16);
         (replanned.fuzz, replanned.is_confined) = (Fuzzing::Required, true);
         assert_eq!(differences(&here, &replanned), [""; 0]);
         let mut asked = here.clone();

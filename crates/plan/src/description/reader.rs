@@ -2,6 +2,7 @@
 //! keys, and values of the wrong type. The parser above it interprets the values.
 
 use std::fmt::Display;
+use std::sync::LazyLock;
 
 use smr_replica::settings::{CHANGEABLE, FIXED};
 use toml::de::{DeTable, DeValue};
@@ -10,6 +11,11 @@ use super::Span;
 use crate::problem::{Problem, Problems};
 use crate::units::Quantity;
 use crate::words::{enumeration, nearest, quoted};
+
+/// The only fixed setting that a description may state.
+pub(super) const CLIENT_SESSIONS_MAX: &str = "client_sessions_max";
+
+static SETTINGS: LazyLock<Vec<&str>> = LazyLock::new(|| [CHANGEABLE, &[CLIENT_SESSIONS_MAX]].concat());
 
 pub(super) struct Reader<'a> {
     file: &'a str,
@@ -67,7 +73,7 @@ impl Section {
         Section::Dev,
     ];
 
-    pub(super) const fn keys(self) -> &'static [&'static str] {
+    pub(super) fn keys(self) -> &'static [&'static str] {
         match self {
             Section::Root => &[
                 "name",
@@ -114,7 +120,7 @@ impl Section {
             Section::Protocol => &["name"],
             Section::Access => &["clients"],
             Section::Client => &["key", "may"],
-            Section::Settings => CHANGEABLE,
+            Section::Settings => &SETTINGS,
             Section::Backups => &["every", "keep", "folder", "command", "passphrase_file", "timeout"],
             Section::Dev => &["build", "ignore"],
             Section::Place => &[

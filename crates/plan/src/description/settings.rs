@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use smr_replica::settings::{BadSetting, CHANGEABLE};
 use smr_replica::{Config, Settings};
 
-use super::reader::{Found, Reader, Section};
+use super::reader::{CLIENT_SESSIONS_MAX, Found, Reader, Section};
 use crate::units::{Kind, Quantity};
 
 /// Checks the settings against those of a new service. The replicas of an existing one check them again.
@@ -30,6 +30,16 @@ pub(super) fn settings(reader: &mut Reader<'_>) -> Settings {
             Err(bad) => unreachable!("only settings that may change are read: {bad}"),
         }
     }
+}
+
+pub(super) fn client_sessions_max(reader: &mut Reader<'_>) -> Option<u32> {
+    let (found, most) = (setting(reader, CLIENT_SESSIONS_MAX)?, Config::default().sessions_max);
+    let sessions = u32::try_from(found.value).ok().filter(|sessions| (1..=most).contains(sessions));
+    if sessions.is_none() {
+        let message = format!("`{CLIENT_SESSIONS_MAX}` cannot be {}", found.value);
+        reader.problem(found.span, message, format!("say 1 to {most}"));
+    }
+    sessions
 }
 
 fn setting(reader: &mut Reader<'_>, key: &'static str) -> Option<Found<i128>> {

@@ -366,6 +366,8 @@ fn settings_change_only_if_they_may_and_only_to_values_that_fit() {
     for (lines, message, help) in [
         ("transfer = 800", "[settings] has no `transfer`", "did you mean `transfer_ms`?"),
         ("window_slots = 8", "`window_slots` cannot be set here", "it never changes"),
+        ("client_sessions_max = 0", "`client_sessions_max` cannot be 0", "say 1 to 4096"),
+        ("client_sessions_max = 4097", "`client_sessions_max` cannot be 4097", "say 1 to 4096"),
         ("checkpoint_slots = 0", "`checkpoint_slots` cannot be 0", "say 1 to 1024"),
         ("checkpoint_slots = -1", "`checkpoint_slots` cannot be -1", "say 1 to 1024"),
         ("checkpoint_slots = '1k'", "`checkpoint_slots` must be a whole number", "checkpoint_slots = 256"),

@@ -29,6 +29,13 @@ pub(super) fn choices(blueprint: &Blueprint, protocol: &Profile, description: &D
     ]);
     choices.push(clients(blueprint.clients.as_ref()));
     choices.extend(blueprint.settings.as_ref().and_then(settings));
+    choices.extend(blueprint.limits.client_sessions_max.map(|sessions| {
+        choice(
+            "sessions",
+            format!("{sessions} for each client"),
+            "[settings] says so; it cannot change later",
+        )
+    }));
     choices.extend(blueprint.backup_schedule().map(backups::backups));
     choices.extend(intruder::rejuvenation(blueprint));
     choices.extend(blueprint.window_slots.map(|slots| {

@@ -1,6 +1,8 @@
 //! Settings change while a service runs under load.
 
 use serde_json::{Value, json};
+use smr_client::{Client, Config};
+use smr_crypto::IdentityKey;
 
 use crate::processes::clients::Clients;
 use crate::processes::deployed::{Deployed, Kind, MENCIUS, PAXOS, PBFT};
@@ -146,4 +148,29 @@ async fn another_scheduler_and_other_checkpoints_take_over_while_the_service_run
     assert_eq!(each(&deployed.status(), "scheduler"), all("sequential"));
     assert_eq!(each(&deployed.status(), "checkpoints"), all("quiescent"));
     clients.judge().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn the_sessions_of_a_client_are_chosen_at_creation_and_stay() {
+    let deployed = Deployed::described(PAXOS.on_disk());
+    deployed.describe_also("[settings]\nclient_sessions_max = 40\n");
+    deployed.up_again();
+    let genesis = std::fs::read(deployed.home.path().join("services/kv/replicas/0/genesis.bin"));
+    let genesis = smr_replica::Genesis::read(genesis.expect("a file")).expect("a genesis");
+    assert_eq!(genesis.config.client_sessions_max, 40);
+    let descriptor = deployed.descriptor();
+    let connect =
+        |_| Client::connect(descriptor.clone(), IdentityKey::from_seed(&[7; 32]), Config::default());
+    for client in &Vec::from_iter((0..40).map(connect)) {
+        client.as_ref().expect("a client").call(b"put a 1".to_vec()).await.expect("a session");
+    }
+
+    deployed.up_again();
+    let text = std::fs::read_to_string(deployed.description()).expect("a description");
+    std::fs::write(deployed.description(), text.replace("= 40", "= 41")).expect("a description");
+    for output in [deployed.try_up(), deployed.run(&["apply", &deployed.description()])] {
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && said.contains("client_sessions_max is 40, not 41"), "{said}");
+    }
 }
