@@ -18,23 +18,27 @@ use std::io;
 use std::path::Path;
 
 pub(crate) use limits::processor_time;
-pub use limits::{Limits, Purpose, limit_this_process};
+pub use limits::{Limits, Purpose, check_limits, limit_this_process};
 pub(crate) use sandbox::hand_over;
 pub use sandbox::{Sandbox, check};
 pub(crate) use view::View;
 
+const SANDBOX_NEEDS: &str = "A sandbox needs bubblewrap 0.8 or later, and user namespaces. If AppArmor restricts \
+                             those, as on Ubuntu, load the profile share/smrcloud/apparmor/smrcloud-bwrap";
+
+const LIMITS_NEED: &str =
+    "Limits need the right to create control groups with the controllers cpu, memory and pids";
+
 #[derive(Debug, thiserror::Error)]
 pub enum CannotConfine {
-    #[error(
-        "the machine cannot confine an application: {0}. Install bubblewrap 0.8 or later, and allow user \
-         namespaces"
-    )]
+    #[error("the machine cannot confine an application: {0}. {SANDBOX_NEEDS}")]
     Sandbox(String),
-    #[error(
-        "the machine cannot confine an application: {0}. Its user needs the right to create control groups \
-         with the controllers cpu, memory and pids"
-    )]
+    #[error("the machine cannot confine an application: {0}. {LIMITS_NEED}")]
     Limits(#[from] io::Error),
+    #[error(
+        "the machine cannot confine an application: {limits}. {LIMITS_NEED}. Also, {sandbox}. {SANDBOX_NEEDS}"
+    )]
+    Both { limits: io::Error, sandbox: String },
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> io::Error {

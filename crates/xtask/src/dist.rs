@@ -102,5 +102,8 @@ fn fill(tree: &Path, program: &Path) -> Result<(), Trouble> {
         let copy = tree.join("share/smrcloud").join(language);
         output(Command::new(crate::root().join("sdk/copy")).arg(language).arg(copy))?;
     }
+    output(
+        Command::new("cp").arg("-R").arg(crate::root().join("apparmor")).arg(tree.join("share/smrcloud")),
+    )?;
     output(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(tree)).map(drop)
 }

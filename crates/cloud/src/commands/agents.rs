@@ -10,7 +10,7 @@ use smr_wire::ReplicaId;
 
 use crate::confinement::Limits;
 use crate::planner::news::Progress;
-use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot};
+use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot, ssh};
 use crate::reconciler::asking::{check_image, check_pod_image};
 use crate::state::error::DeployError;
 use crate::state::programs::Programs;
@@ -48,7 +48,7 @@ pub(super) async fn prepare(
             places: spots.iter().map(|spot| spot.place.name.clone()).collect(),
         });
     }
-    let check = |spot| async move { (spot, provider.check(spot).await) };
+    let check = |spot| async move { (spot, check_spot(blueprint, spot, provider).await) };
     let (mut checks, mut prepared) = (spots.iter().map(check).collect::<FuturesUnordered<_>>(), Ok(()));
     while let Some((spot, checked)) = checks.next().await {
         let place = spot.place.name.clone();
@@ -59,6 +59,17 @@ pub(super) async fn prepare(
         }
     }
     prepared
+}
+
+async fn check_spot(
+    blueprint: &Blueprint,
+    spot: &Spot,
+    provider: &dyn Provider,
+) -> Result<AfterReboot, ProviderError> {
+    if blueprint.is_confined {
+        ssh::check_lingering(&spot.place).await?;
+    }
+    provider.check(spot).await
 }
 
 /// The replicas whose agent is another build of this program, or has another image or other limits than those

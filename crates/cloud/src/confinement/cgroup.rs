@@ -1,6 +1,6 @@
 //! Creates, limits and removes control groups below that of this process.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, PipeWriter, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::time::UNIX_EPOCH;
 use smr_plan::Millicores;
 
 use super::at;
-use super::hierarchy::{Group, Membership, Version};
+use super::hierarchy::{Group, Membership, Version, missing_controllers};
 
 pub(super) const REPLICA: &str = "replica";
 
@@ -23,6 +23,12 @@ pub(super) const APPLICATION_TASKS_MAX: u32 = 512;
 const TASKS_MAX: u32 = 8192;
 
 const PREFIX: &str = "smrcloud-";
+
+/// Takes the processes of a group of version 2 that gets children with limits.
+const OTHERS: &str = "smrcloud.others";
+
+/// A process may fork while it is being moved.
+const MOVES_MAX: usize = 100;
 
 /// Removes the groups in its arguments at the end of its input. A process cannot remove its own group, and
 /// may be killed.
@@ -62,15 +68,44 @@ impl Group {
 
     /// Creates a group with the parts [`REPLICA`] and [`APPLICATION`].
     pub(super) fn create_child(&self) -> io::Result<Group> {
-        self.remove_abandoned();
+        let parent = if self.version == Version::V2 { self.divide()? } else { self.clone() };
+        parent.remove_abandoned();
         let time = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let group = self.child(&format!("{PREFIX}{}-{time:x}", std::process::id()));
+        let group = parent.child(&format!("{PREFIX}{}-{time:x}", std::process::id()));
         let create =
             |group: &Group| group.dirs().iter().try_for_each(|dir| fs::create_dir(dir).map_err(at(dir)));
         create(&group)?;
         write_if_present(&group.memory.join("memory.use_hierarchy"), "1")?;
         [REPLICA, APPLICATION].iter().try_for_each(|part| create(&group.child(part)))?;
         Ok(group)
+    }
+
+    /// Returns this group of version 2 with controllers for its children. Only the root of a machine may then
+    /// have processes, so those of a container move to [`OTHERS`], where their limits still hold.
+    fn divide(&self) -> io::Result<Group> {
+        let group = self.map(|dir| dir.parent().filter(|_| dir.ends_with(OTHERS)).unwrap_or(dir).to_owned());
+        let (dir, others) = (&group.pids, group.pids.join(OTHERS));
+        let read = |name| fs::read_to_string(dir.join(name)).map_err(at(dir));
+        if let Some(missing) = missing_controllers(&read("cgroup.controllers")?) {
+            return Err(io::Error::other(format!("the control group {} lacks {missing}", dir.display())));
+        }
+        // Otherwise a replica that has just joined its own group could be moved out of it.
+        let lock = File::open(dir).map_err(at(dir))?;
+        lock.lock()?;
+        for _ in 0..MOVES_MAX {
+            match group.pass_on_controllers() {
+                Err(error) if error.kind() == ErrorKind::ResourceBusy => {}
+                passed => return passed.map(|()| group.clone()),
+            }
+            fs::create_dir_all(&others).map_err(at(&others))?;
+            // A process may have exited meanwhile.
+            read("cgroup.procs")?.lines().for_each(|pid| drop(write(&others.join("cgroup.procs"), pid)));
+        }
+        Err(io::Error::other(format!("{} has processes that cannot be moved to a child", dir.display())))
+    }
+
+    fn pass_on_controllers(&self) -> io::Result<()> {
+        write(&self.pids.join("cgroup.subtree_control"), "+cpu +memory +pids")
     }
 
     /// Starts a process that removes the group when the returned pipe closes.
@@ -88,13 +123,10 @@ impl Group {
         self.dirs().iter().try_for_each(|dir| write(&dir.join("cgroup.procs"), "0"))
     }
 
-    /// Gives a new group its controllers, and limits its processes. In version 2, its parent must be the root
-    /// or have no process.
+    /// Gives a new group its controllers, and limits its processes.
     pub(super) fn enable(&self) -> io::Result<()> {
         if self.version == Version::V2 {
-            for file in ["../cgroup.subtree_control", "cgroup.subtree_control"] {
-                write(&self.pids.join(file), "+cpu +memory +pids")?;
-            }
+            self.pass_on_controllers()?;
         }
         write(&self.pids.join("pids.max"), &TASKS_MAX.to_string())?;
         write(&self.pids.join(APPLICATION).join("pids.max"), &APPLICATION_TASKS_MAX.to_string())

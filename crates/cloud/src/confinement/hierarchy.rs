@@ -96,6 +96,13 @@ impl Group {
     }
 }
 
+/// The needed controllers that a file `cgroup.controllers` does not list, in words.
+pub(super) fn missing_controllers(listed: &str) -> Option<String> {
+    let is_missing = |name: &&str| !listed.split_whitespace().any(|word| word == *name);
+    let missing = Vec::from_iter(["cpu", "memory", "pids"].into_iter().filter(is_missing));
+    (!missing.is_empty()).then(|| missing.join(", "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -108,6 +115,12 @@ mod tests {
 
     fn group(cgroup: &str) -> Option<Group> {
         Membership { cgroup, mountinfo: MOUNTS }.group()
+    }
+
+    #[test]
+    fn a_missing_controller_is_named() {
+        assert_eq!(missing_controllers("cpuset memory pids\n").unwrap(), "cpu");
+        assert_eq!(missing_controllers("cpu io memory pids\n"), None);
     }
 
     #[test]

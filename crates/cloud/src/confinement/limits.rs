@@ -10,6 +10,7 @@ use std::{fs, thread};
 use serde::{Deserialize, Serialize};
 use smr_node::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_plan::{Cores, Millicores, Place};
+use smr_transport::untrusted::one_line;
 use tracing::warn;
 
 use super::cgroup::{APPLICATION, APPLICATION_TASKS_MAX, REPLICA};
@@ -115,6 +116,17 @@ pub fn limit_this_process(dir: &Path, purpose: Purpose) -> Result<(), CannotConf
     Ok(())
 }
 
+/// Tries a process within limits, without a sandbox.
+///
+/// # Errors
+/// What this machine lacks.
+pub fn check_limits() -> io::Result<()> {
+    let (mut command, _group) = limited_command()?;
+    let tried = command.arg("true").current_dir("/").output()?;
+    let said = || io::Error::other(one_line(String::from_utf8_lossy(&tried.stderr).trim()));
+    tried.status.success().then_some(()).ok_or_else(said)
+}
+
 /// The processor time of a confined replica and its application. `None` for any other process.
 pub(crate) fn processor_time(pid: u32) -> Option<Duration> {
     let group = Group::of(&pid.to_string()).ok()?.around_replica()?;
@@ -127,6 +139,7 @@ pub(super) fn limited_command() -> io::Result<(Command, Option<PipeWriter>)> {
     let (own, mut command, mut remover) = (Group::own()?, Command::new("/bin/sh"), None);
     let mut application = own.application();
     if application.is_none() && systemd::manages(&own) {
+        systemd::check()?;
         command = systemd::scope(&[
             format!("CPUQuota={}%", SHORT_CORES.0 / 10),
             format!("MemoryMax={DEFAULT_BYTES_MIN}"),

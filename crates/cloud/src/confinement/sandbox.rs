@@ -1,7 +1,8 @@
 //! A process under bubblewrap; see bwrap(1).
 //!
 //! A user namespace only renames the user who made it, so root would stay root for the kernel. Root therefore
-//! runs `bwrap` twice: the first mounts the files where [`USER`] reaches them, and that user runs the second.
+//! mounts the files where [`USER`] reaches them, and that user runs `bwrap`. Another `bwrap` cannot make
+//! these mounts: Ubuntu's AppArmor profile leaves its children no capability, not even to change their user.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,7 +17,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::geteuid;
 use smr_transport::untrusted::one_line;
 
-use super::limits::limited_command;
+use super::limits::{check_limits, limited_command};
 use super::{CannotConfine, View, system_calls};
 
 /// The user and group without rights.
@@ -40,6 +41,17 @@ const VARIABLES: [(&str, &str); 5] = [
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
 const ANSWER_TIMEOUT: [&str; 4] = ["timeout", "-s", "KILL", "30"];
+
+/// Every machine has this directory, and no file of a view is below it.
+const STAGE: &str = "/sys/fs";
+
+/// Covers its first argument with an empty directory. Then mounts each pair of source and target before `--`,
+/// and executes the rest. systemd expands none of these variables, since they have no braces.
+const MOUNT: &str = r#"mount -n -t tmpfs -o mode=755 stage "$1"; shift
+while test "$1" != --; do
+    if test -d "$1"; then mkdir "$2"; else : >"$2"; fi
+    mount -n --rbind "$1" "$2"; shift 2
+done; shift; exec "$@""#;
 
 pub struct Sandbox {
     view: View,
@@ -71,14 +83,20 @@ impl Sandbox {
 
     /// What a short command prints.
     pub(crate) fn answer(self) -> Result<String, CannotConfine> {
-        let ((mut command, _group), mut text) = (limited_command()?, String::new());
+        let (command, _group) = limited_command()?;
+        self.answer_under(command).map_err(CannotConfine::Sandbox)
+    }
+
+    /// `command` executes its further arguments.
+    fn answer_under(self, mut command: Command) -> Result<String, String> {
+        let mut text = String::new();
         command.args(ANSWER_TIMEOUT).stdin(Stdio::null());
         match self.run(command, |printed| printed.take(ANSWER_BYTES_MAX).read_to_string(&mut text).map(drop))
         {
             Ok(status) if status.success() => Ok(text),
-            Ok(status) if text.is_empty() => Err(CannotConfine::Sandbox(status.to_string())),
-            Ok(_) => Err(CannotConfine::Sandbox(one_line(text.trim()))),
-            Err(error) => Err(CannotConfine::Sandbox(error.to_string())),
+            Ok(status) if text.is_empty() => Err(status.to_string()),
+            Ok(_) => Err(one_line(text.trim())),
+            Err(error) => Err(error.to_string()),
         }
     }
 
@@ -87,11 +105,11 @@ impl Sandbox {
         mut command: Command,
         read: impl FnOnce(PipeReader) -> io::Result<()>,
     ) -> io::Result<ExitStatus> {
+        let mut bwrap = installed("bwrap")?;
         if geteuid().is_root() {
-            self.leave_root(&mut command)?;
-        } else {
-            command.arg("bwrap");
+            self.leave_root(&mut command, &mut bwrap)?;
         }
+        command.arg(bwrap);
         // Other users can read a command line, and `bwrap` itself would obey a variable like `LD_PRELOAD`.
         let options = inherited(&self.options()?)?;
         let filter = inherited(&system_calls::filter().map_err(io::Error::other)?)?;
@@ -106,23 +124,20 @@ impl Sandbox {
         read(reader).and(child.wait())
     }
 
-    /// Adds the words that run `bwrap` as [`USER`], and moves the view to where that user finds it.
-    fn leave_root(&mut self, command: &mut Command) -> io::Result<()> {
-        let mut outer = View::system();
-        let [bwrap, setpriv] = ["bwrap", "setpriv"].map(|name| {
-            let found = View::default().install(Path::new(name));
-            let found = found.ok_or_else(|| io::Error::other(format!("there is no `{name}` in PATH")))?;
-            outer.0.insert(Path::new("/").join(name), found.clone());
-            Ok::<_, io::Error>(found)
-        });
-        command.arg(setpriv.and(bwrap)?);
-        for (index, path) in self.view.0.values_mut().enumerate() {
-            let staged = PathBuf::from(format!("/{index}"));
-            outer.0.insert(staged.clone(), std::mem::replace(path, staged));
+    /// Adds the words that change to [`USER`], and moves files to where that user finds them. Installed
+    /// software stays, since AppArmor knows `bwrap` by its path.
+    fn leave_root(&mut self, command: &mut Command, bwrap: &mut PathBuf) -> io::Result<()> {
+        command.arg(installed("unshare")?).args(["--mount", "--propagation", "slave"]);
+        command.args(["/bin/sh", "-ec", MOUNT, "sh", STAGE]);
+        let system = View::system();
+        let bwrap = Some(bwrap).filter(|path| !system.shows(path));
+        let private = self.view.0.values_mut().filter(|path| !system.0.contains_key(&**path));
+        for (index, path) in private.chain(bwrap).enumerate() {
+            let source = std::mem::replace(path, format!("{STAGE}/{index}").into());
+            command.arg(source).arg(path);
         }
-        command.args("--die-with-parent --bind /proc /proc --dev /dev --dir /tmp --dir /etc".split(' '));
-        command.args(outer.0.iter().flat_map(mount));
-        command.args(format!("/setpriv --reuid {USER} --regid {USER} --clear-groups /bwrap").split(' '));
+        command.arg("--").arg(installed("setpriv")?);
+        command.args(format!("--reuid {USER} --regid {USER} --clear-groups").split(' '));
         Ok(())
     }
 
@@ -147,12 +162,22 @@ impl Sandbox {
     }
 }
 
-/// Tries a sandbox with limits.
+/// Tries a sandbox, and limits.
 ///
 /// # Errors
 /// What this machine lacks.
 pub fn check() -> Result<(), CannotConfine> {
-    Sandbox::new(View::system(), ["true"]).answer().map(drop)
+    let sandbox = Sandbox::new(View::system(), ["true"]).answer_under(Command::new("/usr/bin/env"));
+    match (check_limits(), sandbox) {
+        (Err(limits), Err(sandbox)) => Err(CannotConfine::Both { limits, sandbox }),
+        (Ok(()), Err(sandbox)) => Err(CannotConfine::Sandbox(sandbox)),
+        (limits, Ok(_)) => Ok(limits?),
+    }
+}
+
+fn installed(name: &str) -> io::Result<PathBuf> {
+    let found = View::default().install(Path::new(name));
+    found.ok_or_else(|| io::Error::other(format!("there is no `{name}` in PATH")))
 }
 
 /// Lets the user of a sandbox read these private files. Links are not followed.

@@ -7,14 +7,18 @@ use std::process::Command;
 use std::{env, io};
 
 use rustix::process::geteuid;
+use smr_transport::untrusted::one_line;
 
 use super::at;
-use super::hierarchy::{Group, Version};
+use super::hierarchy::{Group, Version, missing_controllers};
 
 const RUN: &str = "systemd-run";
 
 /// Has the id of the process for which a scope was made.
 const SCOPE_VARIABLE: &str = "SMRCLOUD_SCOPE";
+
+const LIST_CONTROLLERS: &str =
+    r#"cat "/sys/fs/cgroup`sed -n s/^0:://p /proc/self/cgroup`/cgroup.controllers""#;
 
 pub(super) fn manages(group: &Group) -> bool {
     group.version == Version::V2 && Path::new("/run/systemd/system").exists()
@@ -30,6 +34,24 @@ pub(super) fn scope(properties: &[String]) -> Command {
     command.args(["--scope", "--quiet", "--collect"]);
     command.args(properties.iter().map(|property| format!("--property={property}"))).arg("--");
     command
+}
+
+/// Checks that a scope gets all controllers. systemd silently ignores a limit whose controller it lacks.
+pub(super) fn check() -> io::Result<()> {
+    let mut command = scope(&["Delegate=yes".to_owned()]);
+    let listed = command.args(["/bin/sh", "-c", LIST_CONTROLLERS]).output().map_err(at(Path::new(RUN)))?;
+    let (what, remedy) = match missing_controllers(&String::from_utf8_lossy(&listed.stdout)) {
+        None => return Ok(()),
+        Some(missing) if listed.status.success() => (
+            format!("systemd does not delegate {missing}"),
+            "set `Delegate=cpu memory pids` with `systemctl edit user@.service`",
+        ),
+        Some(_) => (
+            format!("`{RUN}` fails: {}", one_line(String::from_utf8_lossy(&listed.stderr).trim())),
+            "`loginctl enable-linger` starts the systemd of this user",
+        ),
+    };
+    Err(io::Error::other(if geteuid().is_root() { what } else { format!("{what}; {remedy}") }))
 }
 
 /// Executes this program again in a scope that it may divide, unless it is in one.

@@ -25,6 +25,11 @@ lingers() {
     test "$(loginctl show-user "$(id -u)" --property=Linger 2>/dev/null)" = Linger=yes
 }
 
+# Under cgroup v2, a confined replica of an ordinary user runs in a scope of that user's systemd.
+needs_own_systemd() {
+    test "$(id -u)" != 0 && test -d /run/systemd/system && test -e /sys/fs/cgroup/cgroup.controllers
+}
+
 # Replaces the agent's line of the crontab by the second argument, which may be empty. It comes first, so that
 # no variable of the user's applies to it.
 set_entry() (

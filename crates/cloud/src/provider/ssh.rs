@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use smr_node::program;
 use smr_plan::place::SshTarget;
-use smr_plan::{Place, PlaceName, ServiceName};
+use smr_plan::{Place, PlaceKind, PlaceName, ServiceName};
 use smr_transport::untrusted::one_line;
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt, copy};
@@ -56,6 +56,9 @@ const BASE: &str = "set -eu; umask 077; cd; mkdir -p .local/state/smrcloud/bin .
 
 /// Functions that have the machine start agents after a reboot.
 const BOOT: &str = include_str!("boot.sh");
+
+/// Succeeds if a confined replica outlasts the login. cron does not help with that.
+const KEEPS_SCOPES: &str = "! needs_own_systemd || lingers";
 
 /// Runs the pack that arrives as input. `/tmp` may forbid executables.
 const ASK_NAME: &str = "dir=$PWD/bin/try.$$; trap \"rm -rf \\\"\\$dir\\\"\" EXIT; mkdir -p \"$dir\"; cat >\"$dir/pack\"; \
@@ -246,6 +249,19 @@ impl Machine {
     }
 }
 
+/// Checks that a confined replica can run at an `ssh` place while its user is not logged in.
+pub(crate) async fn check_lingering(place: &Place) -> Result<(), ProviderError> {
+    let PlaceKind::Ssh(target) = &place.kind else { return Ok(()) };
+    if Machine::new(place, target.clone()).run(&format!("{BOOT}{KEEPS_SCOPES}")).await?.status.success() {
+        return Ok(());
+    }
+    let why = format!(
+        "a confined replica needs the systemd of its user, which runs only during a login at {target}; type \
+         `loginctl enable-linger` there"
+    );
+    Err(ProviderError::Site { place: place.name.clone(), why })
+}
+
 /// Has a temporary copy of a pack start its application at a place, and print its name.
 pub(crate) async fn ask_name(
     place: &Place,
@@ -322,6 +338,16 @@ mod tests {
         let unit = fs::read_to_string(units.join("default.target.wants/a.service")).unwrap();
         assert!(unit.ends_with("ExecStart=/bin/sh %h/.local/state/smrcloud/agents/a/start\n"), "{unit}");
         run(&home, "unregister a; test -z \"$(find .config ! -type d)\"");
+    }
+
+    #[test]
+    fn cron_does_not_replace_lingering_for_a_confined_replica() {
+        let home = tempfile::tempdir().unwrap();
+        for (needs, linger, code) in [(true, "no", 1), (true, "yes", 0), (false, "no", 0)] {
+            let machine =
+                format!("needs_own_systemd() {{ {needs}; }}; touch cron; echo Linger={linger} >linger");
+            run(&home, &format!("{machine}; set +e; {KEEPS_SCOPES}; test $? = {code}"));
+        }
     }
 
     #[test]

@@ -70,6 +70,7 @@ pub(super) async fn check_confinement(
     }
     let check = async |place: &Place| {
         let PlaceKind::Ssh(target) = &place.kind else { return Ok(()) };
+        ssh::check_lingering(place).await?;
         answer_of(&ssh::ask_name(place, target, pack).await?).map(drop).map_err(|why| DeployError::NotStarted {
             application: format!("the confined application at the place `{}`", place.name),
             why,

@@ -19,7 +19,7 @@ use crate::confinement::Limits;
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;
 use crate::provider::machine::Request;
-use crate::provider::{Handle, Launch, Remains, Spot};
+use crate::provider::{Handle, Launch, Remains, Spot, ssh};
 use crate::state::endpoints::{port_for, split};
 use crate::state::error::DeployError;
 use crate::state::local::local;
@@ -117,6 +117,9 @@ impl Administrator<'_> {
         }
         let Some(spot) = &launch.spot else { return Ok(()) };
         self.provider.check(spot).await?;
+        if record.blueprint.is_confined {
+            ssh::check_lingering(&spot.place).await?;
+        }
         if spot.place.image.is_some() {
             check_image(&record.blueprint, &spot.place, &launch.program).await?;
         }

@@ -101,6 +101,7 @@ fn extended_the_debian_package_has_completions_and_begins_projects_in_go_and_jav
     for (language, source) in [("go", "main.go"), ("java", "src/main/java/App.java")] {
         let (began, project) =
             (Instant::now(), installed("../deb/usr/bin", r#"dpkg-deb -x "$from"/*.deb ../deb"#));
+        project.run("test -s ../deb/usr/share/smrcloud/apparmor/smrcloud-bwrap");
         project.run("source ../deb/usr/share/bash-completion/completions/smrcloud; complete -p smrcloud");
         project.run(&init(&project, "smrcloud", language));
         develop(&project, source, began);

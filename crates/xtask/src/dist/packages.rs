@@ -56,12 +56,14 @@ impl Tree {
         write(&share.join("doc/smrcloud/copyright"), &copyright)?;
         let size = output(Command::new("du").args(["--summarize", "--apparent-size", "-k"]).arg(&root))?;
         let control = format!(
-            "Package: smrcloud\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: SMRCloud\nInstalled-Size: {}\n{}\
+            "Package: smrcloud\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: {}\nInstalled-Size: {}\n{}\
+             Recommends: bubblewrap (>= 0.8), ca-certificates, mount\n\
              Suggests: openssh-client\nSection: net\nPriority: optional\n\
              Description: run a service as a replicated state machine\n \
              The command that plans, deploys and supervises services, with the SDKs for\n \
              Python, TypeScript, Go, Java and Rust.\n",
             self.platform.debian,
+            maintainer(),
             size.split_whitespace().next().unwrap_or_default(),
             if self.platform.is_static { "" } else { "Depends: libc6, libgcc-s1\n" },
         );
@@ -145,4 +147,11 @@ impl Tree {
         output(tar.arg(self.out.join(&name)).arg(folder).current_dir(&self.work))?;
         Ok(name)
     }
+}
+
+/// Debian demands an address. The project has none, so the default is in a domain that cannot exist.
+fn maintainer() -> String {
+    let stated = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let name = stated("DEBFULLNAME").unwrap_or("SMRCloud".to_owned());
+    format!("{name} <{}>", stated("DEBEMAIL").unwrap_or("packages@smrcloud.invalid".to_owned()))
 }
