@@ -22,6 +22,7 @@ mod founding;
 mod key;
 mod leadership;
 mod ledger;
+mod machine;
 mod peers;
 mod planning;
 mod redaction;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use smr_cloud::{Home, confinement};
+use smr_cloud::Home;
 use smr_ledger::commands::{AddToken, Found, ListPlaces, SetPlaces};
 use smr_ledger::{DAY_MS, Name, Role};
 use smr_node::files::{Secrecy, private_dir, write_atomically};
@@ -26,7 +26,7 @@ use crate::leadership::Leadership;
 use crate::ledger::Ledger;
 use crate::peers::Peers;
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
-use crate::{api, planning, upkeep};
+use crate::{api, machine, planning, upkeep};
 
 const TOKEN_VALID_MS: u64 = 365 * DAY_MS;
 
@@ -55,6 +55,8 @@ pub struct Started {
     pub url: String,
     /// A new token of the provider.
     pub token: Option<String>,
+    /// What this machine lacks, and what follows from that.
+    pub warnings: Vec<String>,
     server: Arc<Server>,
     listener: Listener,
     leadership: Leadership,
@@ -91,10 +93,7 @@ async fn start(config: Config) -> Result<Started, Failure> {
     let places = config.places.as_ref().unwrap_or(&this_machine);
     let KeyFile { secret: key, ledger } = match key_file(&home, config.join.as_deref())? {
         Some(file) if file.ledger.is_some() => file,
-        begun => {
-            check_confinement(places)?;
-            founding::found(&home, begun.map(|file| file.secret), places).await?
-        }
+        begun => founding::found(&home, begun.map(|file| file.secret), places).await?,
     };
     let descriptor = ledger.ok_or_else(|| Failure::of("the ledger has no key"))?;
     let peer_address = config.peer_address.unwrap_or((own_address(&descriptor), 0).into());
@@ -114,11 +113,13 @@ async fn start(config: Config) -> Result<Started, Failure> {
         blobs,
     });
     let token = register(&server, places, config.places.is_some(), config.adds_token).await?;
+    let known = server.ledger.call(ListPlaces { except: None }).await?;
+    let warnings = machine::warnings(&Vec::from_iter(known.iter().filter_map(planning::definition)));
     tokio::spawn(server.peers.clone().serve(peer_listener));
     let name = format!("{}:{}:{}", id(server.home.path())?, peer_address.ip(), server.home.path().display());
     let mut leadership = Leadership::new(server.clone(), name, peer_address.to_string());
     leadership.beat().await;
-    Ok(Started { url: listener.url(), token, server, listener, leadership, _lock: lock })
+    Ok(Started { url: listener.url(), token, warnings, server, listener, leadership, _lock: lock })
 }
 
 /// Brings the provider and its places into the ledger. Returns a new token.
@@ -165,7 +166,6 @@ async fn register(
             "an offer keeps its kind of places for good: `ssh`, `kubernetes`, or this machine",
         ));
     }
-    check_confinement(&before)?;
     if are_stated || known.is_empty() {
         let places =
             places.iter().map(founding::empty).map(|it| (it.name, (it.place.capacity, it.place.definition)));
@@ -177,15 +177,6 @@ async fn register(
         secret = Some(text);
     }
     Ok(secret)
-}
-
-/// A server fuzzes the programs of customers. An offer in pods takes none that needs confinement.
-fn check_confinement(places: &[Place]) -> Result<(), Failure> {
-    if places.iter().all(|place| place.cluster().is_some()) {
-        Ok(())
-    } else {
-        confinement::check().map_err(Failure::of)
-    }
 }
 
 fn check_places(places: &[Place]) -> Result<(), Failure> {

@@ -41,7 +41,9 @@ impl Usage {
             let (status, kept) = (health.status()?, record.replicas.get(health.replica.index())?);
             let time = match provider.ask(&kept.handle, Request::ProcessorTime).await.ok()? {
                 Reply::ProcessorTime(Some(time)) => time,
-                _ if record.blueprint.is_confined => return None,
+                _ if record.blueprint.is_confined && record.blueprint.application.is_separate() => {
+                    return None;
+                }
                 // The application is a part of the replica.
                 _ => Duration::from_micros(status.cpu_us),
             };

@@ -33,7 +33,9 @@ impl Source {
         options: &DeployOptions,
     ) -> Result<Vec<Source>, PackError> {
         if blueprint.is_confined {
-            confinement::check()?;
+            if blueprint.application.is_separate() {
+                confinement::check()?;
+            }
             if !options.packs.iter().all(|pack| is_confined(pack)) {
                 return Err(PackError::Unconfined);
             }

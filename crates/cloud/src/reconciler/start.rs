@@ -15,7 +15,7 @@ use super::administrator::Administrator;
 use super::asking::{check_image, check_machine};
 use super::delivery::unrecorded_at;
 use super::ports::{listen, metrics};
-use crate::confinement::Limits;
+use crate::confinement::{Limits, check_limits};
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;
 use crate::provider::machine::Request;
@@ -177,7 +177,8 @@ impl Administrator<'_> {
         let runs = programs.runs()?.ok_or_else(|| DeployError::NoProgram { name: blueprint.name.clone() })?;
         let cores = cores_here();
         let kind = record.needed_core();
-        let bind_builtin = blueprint.is_confined && !blueprint.application.is_separate();
+        let bind_builtin =
+            blueprint.is_confined && !blueprint.application.is_separate() && limits_builtin(place);
         Ok(Launch {
             program: programs.file_for(index, &runs, ended.and_then(|ended| needed_program(ended.cause)))?,
             dir: self.service.replica(index),
@@ -231,6 +232,14 @@ pub(super) fn command_threads(
         Application::Program(_) => cores,
         Application::Builtin(_) | Application::Command(_) | Application::Image(_) => share(blueprint, cores),
     })
+}
+
+/// A built-in application is trusted code, so it also runs if this machine has no control groups for it. The
+/// other machines of an offer must have them.
+fn limits_builtin(place: Option<&Place>) -> bool {
+    let warn =
+        |error: &std::io::Error| tracing::warn!(%error, "a built-in application starts without limits");
+    place.is_some_and(|place| place.kind != PlaceKind::Here) || check_limits().inspect_err(warn).is_ok()
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use super::call::Call;
 use super::input::{malformed, within};
 use super::reply::{Accepted, Json, Versioned};
 use crate::documents::{Error, MEMORY_BYTES, MILLICORES, Plan, Submission};
+use crate::machine;
 use crate::planning::{self, Planned, Wanted};
 use crate::server::builtins;
 
@@ -105,7 +106,8 @@ async fn planned(
         };
         wanted.file_name = file_name.as_deref().unwrap_or(wanted.file_name);
         let planned = planning::plan(&wanted, record.as_ref().map(Record::wanted_blueprint), &places)?;
-        let plan = shown(&planned, record)?;
+        let mut plan = shown(&planned, record)?;
+        plan.warnings.extend(machine::admit(&planned.blueprint)?);
         Ok((planned.blueprint, plan))
     };
     call.server.in_turn(plan).await?

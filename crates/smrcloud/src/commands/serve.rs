@@ -87,6 +87,7 @@ impl Serve {
         let served = runtime.block_on(async {
             let started = Started::start(config).await.map_err(Trouble::new)?;
             let stop = Stop::listen();
+            started.warnings.iter().for_each(|warning| output.warning(warning));
             output.event(&Serving { url: &started.url, token: started.token.as_deref() }, words)?;
             started.run(async move { stop.asked().await }).await;
             output.note("The server has ended. The ledger and the services continue.");

@@ -5,3 +5,4 @@ mod greedy;
 mod routes;
 mod scale;
 pub(super) mod scene;
+mod unconfinable;
