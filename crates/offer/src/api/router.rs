@@ -60,8 +60,10 @@ impl<B: Backend> Router<B> {
         let unknown =
             |_| Reason::NotFound.because(format!("there is no such route; {DOCUMENT_PATH} lists all"));
         let found = self.paths.at(head.uri.path()).map_err(unknown)?;
-        let Some(route) = found.value.iter().find(|route| route.method == head.method) else {
-            return match (head.uri.path(), &head.method) {
+        // hyper leaves out the body.
+        let method = if head.method == Method::HEAD { &Method::GET } else { &head.method };
+        let Some(route) = found.value.iter().find(|route| route.method == method) else {
+            return match (head.uri.path(), method) {
                 (DOCUMENT_PATH, &Method::GET) => Ok(Json(self.document.clone()).respond()),
                 (HEALTH_PATH, &Method::GET) => Ok(Json(self.server.health()?).respond()),
                 _ => Ok(not_allowed(found.value)),
@@ -105,6 +107,7 @@ impl<B: Backend> Router<B> {
 fn not_allowed<B>(routes: &[Route<B>]) -> Response {
     let methods: Vec<&str> = routes.iter().map(|route| route.method.as_str()).collect();
     let methods = if methods.is_empty() { "GET".to_owned() } else { methods.join(", ") };
+    let methods = methods.replace("GET", "GET, HEAD");
     let mut response =
         Error::from(Reason::Malformed.because(format!("this route takes {methods}"))).respond();
     *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;

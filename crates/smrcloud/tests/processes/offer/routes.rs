@@ -44,6 +44,16 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
     );
     let (ann, bob) = (scene.customer("ann", ""), scene.customer("bob", ""));
     scene.kv("ann", "secret", "faults = 0");
+    for (token, path, status) in [
+        ("", "health", 200),
+        ("", "openapi.json", 200),
+        ("", "services", 401),
+        (&ann, "services/secret", 200),
+        (&bob, "services/secret", 404),
+    ] {
+        assert_eq!(scene.ask(token, &format!("HEAD /v1/{path}"), "--head").status, status, "{path}");
+    }
+    assert!(scene.ask("", "POST /v1/health", "").head.contains("allow: GET, HEAD"));
     let backup = scene.json("ann", "backup secret secret.backup")["id"].clone();
     let token = |role| scene.json("ann", &format!("tokens add {role} --role {role}"));
     let tokens = ["view", "deploy", "own"].map(token);
