@@ -23,12 +23,15 @@
 set -euo pipefail
 
 SELF=$(realpath "$0")
+CONTROLLERS=${SELF%/*}/controllers.sh
 VERSION=${KUBE_VERSION:-1.34}
 TOOLS=${KUBE_TOOLS:-$HOME/.cache/smrcloud-kube/$VERSION}
 VOLUMES_PER_NODE=16
 TIMEOUT_S=300
 
 die() { echo "cluster.sh: $*" >&2; exit 1; }
+
+has_cgroup_v2() { [[ -f /sys/fs/cgroup/cgroup.controllers ]]; }
 
 # Repeats a command until it succeeds.
 await() {
@@ -144,7 +147,7 @@ certificates() {
 }
 
 # One subtree in each hierarchy, below the caller's own cgroup, so that the caller's limits still hold.
-make_cgroups() {
+make_cgroups_v1() {
     local name=smrcloud-kube-$$-$RANDOM controllers path top part
     while IFS=: read -r _ controllers path; do
         [[ -n $controllers && $controllers != name=* ]] || continue
@@ -160,6 +163,25 @@ make_cgroups() {
         [[ ! -f $top/cpu.shares ]] || echo 4096 >"$top/cpu.shares"
         echo "$top" >>"$DIR/cgroups"
     done </proc/self/cgroup
+}
+
+# One subtree at the top. The caller's own cgroup has processes, and may lack controllers that the kubelet needs.
+make_cgroups_v2() {
+    local top=/sys/fs/cgroup/smrcloud-kube-$$-$RANDOM
+    "$CONTROLLERS" /sys/fs/cgroup
+    mkdir "$top" "$top"/{init,hub}
+    echo "$top" >"$DIR/cgroups"
+    "$CONTROLLERS" "$top"
+    echo 400 >"$top/cpu.weight"
+}
+
+# Its last processes may still be exiting.
+remove_cgroup() {
+    for _ in $(seq 300); do
+        [[ -d $1 ]] || return 0
+        find "$1" -depth -type d -exec rmdir {} + 2>/dev/null || sleep 0.2
+    done
+    die "$1 is still in use"
 }
 
 join_cgroup() {
@@ -200,7 +222,7 @@ up() {
     [[ $count == [1-9] ]] || die "NODES is 1 to 9"
     [[ $net =~ ^[1-9][0-9]{0,2}$ && $net -lt 255 ]] || die "KUBE_NET is 1 to 254"
     [[ -f $TOOLS/busybox.tar ]] || die "run \`install\` first"
-    [[ -d /sys/fs/cgroup/memory ]] || die "only machines with cgroup v1 are supported"
+    has_cgroup_v2 || [[ -d /sys/fs/cgroup/memory ]] || die "no cgroups are mounted at /sys/fs/cgroup"
     mkdir -p "$1"
     [[ -z $(ls -A "$1") ]] || die "$1 is not empty"
     case $(realpath "$1")/:$(realpath "$TOOLS")/ in
@@ -211,7 +233,7 @@ up() {
     load "$1"
     mkdir "$DIR"/{pki,log,pid,off}
     certificates
-    make_cgroups
+    if has_cgroup_v2; then make_cgroups_v2; else make_cgroups_v1; fi
     # No variable of the caller comes along, so no proxy and no cloud account.
     env -i PATH="$PATH" HOME="$DIR" setsid -f unshare --net --mount --pid --uts --ipc --fork --mount-proc \
         "$SELF" _hub "$DIR" </dev/null >"$DIR/log/hub" 2>&1
@@ -233,13 +255,7 @@ down() {
     local pid top
     [[ -f $DIR/cgroups ]] || return 0
     if pid=$(hub_pid); then kill -KILL "$pid"; fi
-    while read -r top; do
-        for _ in $(seq 300); do
-            [[ -d $top ]] || break
-            find "$top" -depth -type d -exec rmdir {} + 2>/dev/null || sleep 0.2
-        done
-        [[ ! -d $top ]] || die "$top is still in use"
-    done <"$DIR/cgroups"
+    while read -r top; do remove_cgroup "$top"; done <"$DIR/cgroups"
     rm "$DIR/cgroups"
 }
 
@@ -279,12 +295,15 @@ guard_kernel() {
 
 hub() {
     [[ $$ == 1 && -z $(ip route) ]] || die "not in namespaces of its own"
-    local pki=$DIR/pki k
+    local pki=$DIR/pki k resolver
     join_cgroup hub
     guard_kernel
     # Also hides the sockets of this machine's Docker, containerd and systemd.
     mount -t tmpfs tmpfs /run
     printf 'nameserver %s\nsearch svc.cluster.local cluster.local\noptions ndots:3\n' "$HUB" >"$DIR/resolv.conf"
+    # With systemd-resolved, it is a link into /run.
+    resolver=$(realpath -m /etc/resolv.conf)
+    [[ $resolver != /run/* ]] || command install -D /dev/null "$resolver"
     mount --bind "$DIR/resolv.conf" /etc/resolv.conf || die "/etc/resolv.conf has to be a file"
     # There is no default route, here or on a node.
     ip link set lo up
@@ -329,14 +348,40 @@ boot() {
     ip netns add "$name"
     ip link add "$name" master hub up type veth peer eth0 address "02:00:00:00:00:1$1" netns "$name"
     rm -rf "/run/nodes/$name" && mkdir -p "/run/nodes/$name"
+    if has_cgroup_v2; then
+        # The cgroup of an earlier boot has passed on its controllers, so it takes no process.
+        remove_cgroup "$(<"$DIR/cgroups")/$name"
+        mkdir "$(<"$DIR/cgroups")/$name"
+    fi
     join_cgroup "$name"
-    exec nsenter --net="/run/netns/$name" unshare --mount --pid --uts --ipc --cgroup --kill-child --mount-proc \
+    exec unshare --cgroup "$SELF" _isolate "$DIR" "$1"
+}
+
+# This process has to leave the node's root cgroup now, because the node will not see it.
+isolate() {
+    "$CONTROLLERS" "$(head -n1 "$DIR/cgroups")/node$1"
+    exec nsenter --net="/run/netns/node$1" unshare --mount --pid --uts --ipc --kill-child --mount-proc \
         "$SELF" _node "$DIR" "$1"
+}
+
+# The node's own cgroup is the root of all that it sees.
+mount_cgroups() {
+    local kind=tmpfs controllers
+    if has_cgroup_v2; then kind=cgroup2; fi
+    umount --recursive --lazy /sys
+    mount -t sysfs -o ro sysfs /sys
+    mount -t "$kind" "$kind" /sys/fs/cgroup
+    [[ $kind == tmpfs ]] || return 0
+    while IFS=: read -r _ controllers _; do
+        [[ -n $controllers && $controllers != name=* ]] || continue
+        mkdir "/sys/fs/cgroup/$controllers"
+        mount -t cgroup -o "$controllers" cgroup "/sys/fs/cgroup/$controllers"
+    done </proc/self/cgroup
 }
 
 node() {
     [[ $$ == 1 && -z $(ip route) ]] || die "not in namespaces of its own"
-    local k=$1 name=node$1 at=$DIR/node$1 address=$NET.0.1$1 other controllers setting
+    local k=$1 name=node$1 at=$DIR/node$1 address=$NET.0.1$1 other setting
     hostname "$name"
     ip link set lo up
     ip address add "$address/24" dev eth0
@@ -350,15 +395,7 @@ node() {
     mount --bind "$at/lib" /var/lib
     mount --bind "$at/log" /var/log
     mount --bind "/run/nodes/$name" /run
-    # The node's own cgroup is the root of all that it sees.
-    umount --recursive --lazy /sys
-    mount -t sysfs -o ro sysfs /sys
-    mount -t tmpfs tmpfs /sys/fs/cgroup
-    while IFS=: read -r _ controllers _; do
-        [[ -n $controllers && $controllers != name=* ]] || continue
-        mkdir "/sys/fs/cgroup/$controllers"
-        mount -t cgroup -o "$controllers" cgroup "/sys/fs/cgroup/$controllers"
-    done </proc/self/cgroup
+    mount_cgroups
     # The kubelet insists on these values. It is shown files that have them.
     guard_kernel
     for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
@@ -433,6 +470,7 @@ start:3) load "$2"; part "$3"; rm -f "$DIR/off/$3" ;;
 link:3) load "$2"; link "$3" ;;
 down:2) load "$2"; down ;;
 _hub:2) load "$2"; join_cgroup init; (hub) ;;
+_isolate:3) load "$2"; isolate "$3" ;;
 _node:3) load "$2"; node "$3" ;;
 *) sed -n '2,/^set /s/^# \?//p' "$SELF" >&2; exit 2 ;;
 esac

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -33,6 +33,8 @@ impl Dockerd {
     pub(super) fn start(host: Arc<Namespace>, names: Names, dir: &Path, options: &[&str]) -> Dockerd {
         let dir = dir.join("docker");
         fs::create_dir_all(&dir).expect("a directory");
+        let enabled = Command::new("sh").args(["-c", include_str!("controllers.sh"), "sh", CGROUPS]).status();
+        assert!(enabled.expect("a shell").success(), "containers cannot have limits");
         let options = Vec::from_iter(options.iter().map(|option| (*option).to_owned()));
         let process = spawn(&host, &dir, &options);
         let mut engine = Dockerd { process, host, dir, options, _names: names };

@@ -321,7 +321,12 @@ fn serve(host: &Host, dir: &Path, key: &Path) -> Child {
     let log = File::create(path("log")).expect("a file");
     let mut command = host.command("sh");
     command.args(["-c", &script]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-    command.spawn().expect("it starts")
+    let server = command.spawn().expect("it starts");
+    // Under cgroup v2, systemd may give this test too few controllers, and the host cannot ask it for more.
+    if Path::new("/run/systemd/system").exists() && Path::new("/sys/fs/cgroup/cgroup.procs").exists() {
+        fs::write("/sys/fs/cgroup/cgroup.procs", server.id().to_string()).expect("the root group");
+    }
+    server
 }
 
 /// Runs a script on a host, and returns its output.
