@@ -162,8 +162,6 @@ pub struct Replica {
     accused: BTreeSet<ReplicaId>,
     /// Whether the signature that is being combined is checked here.
     combines_checked: bool,
-    /// The last executed slot at the end of the last period.
-    signed_before: Slot,
     /// Clients that do not report a wrong signature.
     relying: BTreeSet<ConnectionId>,
     endpoints: Option<EndpointCertificate>,
@@ -305,7 +303,6 @@ impl Replica {
             signers: Signers::default(),
             accused: BTreeSet::new(),
             combines_checked: false,
-            signed_before: Slot(0),
             relying: BTreeSet::new(),
             endpoints: None,
             renewal_asked: Timestamp(0),

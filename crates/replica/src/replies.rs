@@ -1,5 +1,5 @@
-//! Blocks of replies. A Merkle tree covers all replies of a slot. Each replica signs one share per block. The
-//! contact combines f+1 shares into the signature that clients verify.
+//! Blocks of replies. A Merkle tree covers all replies of a slot. The [`signers`] of a block sign its root.
+//! The contact combines f+1 shares into the signature that clients verify.
 //!
 //! ```text
 //!   decided -> executed: leaves, root, statement -> own share, others' shares -> combined -> replies sent
@@ -418,6 +418,17 @@ impl Shares {
         said.is_some_and(|said| said.digest.is_none_or(|covered| covered == digest))
     }
 
+    /// The replicas that agree on this digest of a statement, each with its share if it has signed.
+    pub fn agreeing(
+        &self,
+        statement: Statement,
+        digest: Digest,
+    ) -> impl Iterator<Item = (ReplicaId, Option<&SignatureShare>)> {
+        let all = self.shares.get(&statement).into_iter().flatten();
+        all.filter(move |(_, said)| said.digest.is_none_or(|covered| covered == digest))
+            .map(|(author, said)| (*author, said.share.as_ref()))
+    }
+
     /// The share of `author` on a statement with this digest.
     pub fn of(&self, statement: Statement, author: ReplicaId, digest: Digest) -> Option<SignatureShare> {
         let share = self.shares.get(&statement)?.get(&author)?;
@@ -436,10 +447,8 @@ impl Shares {
         if self.combining.is_some() {
             return None;
         }
-        let all = self.shares.get(&statement)?;
-        let covers = |share: &&Share| share.digest.is_none_or(|covered| covered == digest);
-        let equal = || all.iter().filter(|(_, share)| covers(share));
-        let shares: Vec<_> = equal().filter_map(|(author, share)| Some((author.0, share.share?))).collect();
+        let equal = || self.agreeing(statement, digest);
+        let shares: Vec<_> = equal().filter_map(|(author, share)| Some((author.0, *share?))).collect();
         if equal().count() < enough.agree || shares.len() < enough.shares {
             return None;
         }

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use smr_consensus::ProtocolName;
 use smr_consensus::registry::PROTOCOLS;
-use smr_replica::{Config, Scheduling, Version};
+use smr_replica::{Config, Scheduling, Settings, Version};
 use smr_sim::observe::Violation;
 use smr_sim::regions::Regions;
 use smr_sim::times::Times;
@@ -139,6 +139,8 @@ impl Distance {
         let rest: Rest =
             World::new(Setting { clients: 0, ..self.setting() }, seed, Trace::off()).into_rest()?;
         let mut world = rest.wake(Awakening { setting: self.setting(), seed, rounds: None }, Trace::off());
+        // As on a node, the local settings start the measurement of distances.
+        world.survivors().into_iter().for_each(|machine| world.adapt(machine, Settings::new()));
         let before = world.observer().slots();
         while !world.clients().are_done() {
             if world.now_us() >= DEADLINE_US {

@@ -22,6 +22,7 @@ mod rights;
 mod scenarios;
 mod set_back;
 mod settling;
+mod slow_backup;
 mod slow_primary;
 mod state_limit;
 mod stopped;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use smr_consensus::{Protocol as _, ProtocolName};
-use smr_replica::{Config, Version};
+use smr_replica::Config;
 use smr_sim::Misdeed;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
@@ -20,24 +20,19 @@ const PAUSE_US: u64 = 90_000;
 /// The protocols with a stable primary.
 const STABLE: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::Minbft, ProtocolName::Paxos];
 
-/// A service with the default settings, after its first second.
-fn world(protocol: ProtocolName, version: Version, misdeeds: BTreeMap<u16, Misdeed>) -> World {
+/// A service with the default settings, after its first second. Each client has the replica with its number
+/// as contact.
+fn world(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>) -> World {
     let (commands, pause_us_max) = (100_000, 10_000);
-    let setting = Setting {
-        version,
-        config: Config::default(),
-        misdeeds,
-        commands,
-        pause_us_max,
-        ..Setting::calm(protocol)
-    };
+    let setting =
+        Setting { config: Config::default(), misdeeds, commands, pause_us_max, ..Setting::calm(protocol) };
     let mut world = World::new(setting, 1, Trace::off());
+    (0..world.setting().clients).for_each(|client| world.connect(client, &[client]));
     answered_in(&mut world, 1);
     world
 }
 
-/// The number of answers in the next `seconds` to the client with the most answers. The contact of this
-/// client is not slow.
+/// The number of answers in the next `seconds` to the clients of the first backups.
 fn answered_in(world: &mut World, seconds: u64) -> usize {
     let (began_us, until_us) = (world.now_us(), world.now_us() + seconds * SECOND_US);
     world.run(until_us, u64::MAX).unwrap_or_else(|violation| panic!("{violation}"));
@@ -46,7 +41,7 @@ fn answered_in(world: &mut World, seconds: u64) -> usize {
         let is_new = record.answer.as_ref().is_some_and(|(at_us, _)| *at_us > began_us);
         answers[record.client] += usize::from(is_new);
     }
-    answers.into_iter().max().unwrap_or_default()
+    answers[1..].iter().sum()
 }
 
 /// Lets `machine` run a tenth of the time, for this number of seconds.
@@ -64,10 +59,7 @@ fn view(world: &World, machine: usize) -> u64 {
 #[test]
 fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
     for protocol in STABLE {
-        // Since release 0.2.0, replicas sign replies in turn. The slow one keeps its turns, so the rate of
-        // signed replies recovers only in part there.
-        let version = if protocol == ProtocolName::Paxos { Version::LATEST } else { Version::V0_1_0 };
-        let mut world = world(protocol, version, BTreeMap::new());
+        let mut world = world(protocol, BTreeMap::new());
         let calm = answered_in(&mut world, 2);
         let primary = world.replica(1).engine().status().primary.index();
         slow_down(&mut world, primary, 14);
@@ -76,7 +68,7 @@ fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
         let after = answered_in(&mut world, 2);
         println!("{protocol}: {calm} answers in two seconds, {slow} with a slow primary, {after} later");
         assert!(view(&world, 1) > 0, "{protocol}: the slow primary stays");
-        assert!(3 * slow < calm && 4 * after > 3 * calm, "{protocol}: {calm}, {slow}, {after}");
+        assert!(3 * slow < calm && 10 * after >= 9 * calm, "{protocol}: {calm}, {slow}, {after}");
     }
 }
 
@@ -85,7 +77,7 @@ fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
 fn a_faulty_replica_cannot_have_a_quick_primary_replaced() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft] {
         for misdeed in [Misdeed::BlamePrimaries, Misdeed::FloodForwards, Misdeed::ReplayRequests] {
-            let mut world = world(protocol, Version::LATEST, BTreeMap::from([(2, misdeed)]));
+            let mut world = world(protocol, BTreeMap::from([(2, misdeed)]));
             answered_in(&mut world, 8);
             assert_eq!(view(&world, 1), 0, "{protocol}, {}", misdeed.name());
         }
@@ -95,7 +87,7 @@ fn a_faulty_replica_cannot_have_a_quick_primary_replaced() {
 #[test]
 fn a_primary_that_is_as_slow_as_all_others_stays() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos] {
-        let mut world = world(protocol, Version::LATEST, BTreeMap::new());
+        let mut world = world(protocol, BTreeMap::new());
         world.survivors().into_iter().for_each(|machine| slow_down(&mut world, machine, 20));
         answered_in(&mut world, 20);
         assert_eq!(view(&world, 1), 0, "{protocol}");

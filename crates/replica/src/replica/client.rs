@@ -14,7 +14,7 @@ use super::{Offering, Replica};
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::message::PeerMessage;
 use crate::parameters::version::Version;
-use crate::replies::signers::BLOCKS_CHECKED;
+use crate::replies::signers::Turn;
 use crate::replies::waiting::ConnectionId;
 use crate::replies::{BlockProof, Enough, Statement};
 use crate::state::sessions::Key;
@@ -145,55 +145,47 @@ impl Replica {
             let share = self.shares.of(statement, self.local.me, digest);
             let agrees = PeerMessage::Agrees { statement, digest };
             self.send(from, share.map_or(agrees, |share| self.share_message(statement, digest, share)));
-            if let Statement::Block(slot) = statement {
-                self.sign_out_of_turn(slot);
+            if let Statement::Block(slot) = statement
+                && self.sign_out_of_turn(slot)
+            {
+                self.signers.note_query(from);
             }
         }
     }
 
     /// Signs the block of `slot` although it is the turn of others, since their shares have not come
-    /// everywhere.
-    fn sign_out_of_turn(&mut self, slot: Slot) {
+    /// everywhere. Returns whether this begins a signature.
+    pub(super) fn sign_out_of_turn(&mut self, slot: Slot) -> bool {
         let statement = Statement::Block(slot);
-        if let Some(digest) = self.statement_digest(statement)
-            && self.shares.agrees(statement, self.local.me, digest)
+        let Some(digest) = self.statement_digest(statement) else { return false };
+        let signs = self.shares.agrees(statement, self.local.me, digest)
             && self.shares.of(statement, self.local.me, digest).is_none()
-            && self.keys.of(statement).is_some_and(|held| held.share.is_some())
-            && self.signers.signs_when_asked(slot, digest)
-        {
+            && self.has_share_for(slot)
+            && self.signers.signs_later(slot, digest);
+        if signs {
             self.sign(statement);
         }
+        signs
     }
 
-    /// The replicas whose turn it is to sign the block of `slot`.
-    pub(super) fn signers_of(&self, slot: Slot) -> Vec<ReplicaId> {
-        let all = self.local.group.size();
-        let count = self.keys.of(Statement::Block(slot)).map_or(all, |held| held.key.threshold.into());
-        self.signers.of(slot, all, count)
+    pub(super) fn turn(&self, slot: Slot) -> Turn {
+        let size = self.local.group.size();
+        let shares = self.keys.of(Statement::Block(slot)).map_or(size, |held| held.key.threshold.into());
+        Turn { slot, size, shares }
     }
 
-    /// Signs the block of `slot` if it is this replica's turn. Otherwise it only agrees on the block.
+    /// Signs the block of `slot` if this replica's share is needed. Otherwise it only agrees on the block.
     pub(super) fn sign_or_agree(&mut self, slot: Slot) {
         let statement = Statement::Block(slot);
-        if self.system.version < Version::V0_2_0 || self.signers_of(slot).contains(&self.local.me) {
+        let Some(digest) = self.statement_digest(statement) else { return };
+        let signs_all =
+            self.system.version < Version::V0_2_0 || self.is_distant() || self.signers.is_needed();
+        let is_signer = self.signers.of(self.turn(slot)).any(|signer| signer == self.local.me);
+        if signs_all || (is_signer && self.lacks_shares(slot, digest)) {
             self.sign(statement);
-        } else if let Some(digest) = self.statement_digest(statement).filter(|_| !self.is_silent()) {
+        } else if !self.is_silent() {
             self.agree(statement, digest);
         }
-    }
-
-    /// Notes who has signed the last blocks of the period in turn.
-    fn tick_signers(&mut self) {
-        let before = std::mem::replace(&mut self.signed_before, self.executed);
-        for slot in before.minus(BLOCKS_CHECKED).0 + 1..=before.0 {
-            let slot = Slot(slot);
-            if self.blocks.get(slot).is_some_and(|block| !block.members().is_empty()) {
-                for signer in self.signers_of(slot).into_iter().filter(|signer| *signer != self.local.me) {
-                    self.signers.note(signer, self.shares.has(Statement::Block(slot), signer));
-                }
-            }
-        }
-        self.signers.period_passed(self.blocks.oldest());
     }
 
     /// Handles the word of a client that the signature of its reply is wrong. The client gets the reply
@@ -271,6 +263,7 @@ impl Replica {
     pub(super) fn on_agreed(&mut self, statement: Statement) {
         self.try_combine(statement);
         if let Statement::Block(slot) = statement {
+            self.note_shares(slot);
             self.settle(slot);
         }
     }
@@ -283,7 +276,6 @@ impl Replica {
         let agrees = digest.is_some_and(|digest| self.shares.agrees(statement, self.local.me, digest));
         let are_there = self.has_shares(slot) && !self.is_awaited(slot);
         if agrees && (self.blocks.is_proven(slot) || are_there) && self.unsettled.remove(&slot) {
-            self.note_shares(slot);
             self.report_settled();
         }
     }
@@ -315,7 +307,6 @@ impl Replica {
         };
         let is_checked = match statement {
             Statement::Block(slot) => {
-                self.note_shares(slot);
                 let relies = |key: Key| {
                     self.waiting.connection(&key).is_some_and(|connection| self.relying.contains(&connection))
                 };
@@ -335,7 +326,7 @@ impl Replica {
 
     /// The replicas that must agree before a signature is made. f+1 can make one. But if an application is
     /// not deterministic, two groups of f+1 replicas could give two replies.
-    fn enough(&self, statement: Statement, key: &GroupKey) -> Enough {
+    pub(super) fn enough(&self, statement: Statement, key: &GroupKey) -> Enough {
         let shares = key.threshold.into();
         match statement {
             Statement::Block(_) if self.system.version >= Version::V0_2_0 => {
@@ -440,7 +431,7 @@ impl Replica {
         self.tick_reads();
         self.tick_program();
         self.tick_rollback_detection();
-        self.tick_signers();
+        self.signers.period_passed(self.blocks.oldest());
         self.tick_replay();
         self.tick_idling();
         self.tick_state_size();

@@ -1,118 +1,253 @@
-//! How long a replica waits for signature shares. Only f+1 replicas sign a block of replies. If one of them
-//! is gone, a contact that needs the signature asks all, and a proposer no longer gathers commands meanwhile.
+//! How long a replica waits for signature shares. Only f+1 replicas [sign](crate::replies::signers) a block
+//! of replies, but no reply may depend on a particular one.
+//!
+//! ```text
+//!   executed --> n-f replicas agree --grace--> a share is late --2 graces--> stand-ins sign --4--> asks all
+//!       '-- no agreement in time: a contact asks all
+//! ```
+//!
+//! All timeouts follow the usual time until n-f replicas agree. It grows on busy machines, which further
+//! signatures would make busier. f slow replicas cannot raise it above the time of a quick one.
 //!
 //! A contact that has just started also needs the certificate that it shows to clients. It has missed the
 //! shares that were sent before it was connected.
 
 use std::collections::BTreeMap;
 
-use smr_wire::{Slot, Timestamp};
+use smr_crypto::Digest;
+use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::Replica;
 use crate::interface::effect::{Effect, Timer};
 use crate::replies::Statement;
 
-/// Time between two looks at what is missing, in ms.
+/// Longest time between two looks at what is missing, in ms.
 const LOOK_MS: u64 = 30;
+
+/// Bounds of the grace for the signers in turn, in ms. The clock counts whole ms.
+const GRACE_MS_MIN: u64 = 2;
+const GRACE_MS_MAX: u64 = 15;
+
+/// The grace, in usual times until agreement.
+const GRACE_TIMES: u64 = 2;
+
+/// Further graces until stand-ins sign in place of a late replica that is usually punctual.
+const LATE_GRACES: u64 = 2;
+
+/// A replica asks all after this many times the expected wait.
+const ASK_TIMES: u64 = 4;
 
 /// Looks after which only the periodic repetition asks for shares on the contacts' certificate.
 const LOOKS_AT_ENDPOINTS: u32 = 8;
 
-/// The blocks whose shares are missing.
+/// The statements whose shares are missing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Awaiting {
-    blocks: BTreeMap<Slot, Missing>,
-    /// Smoothed time until the shares on a block are there, in ms. Those of replicas that had to be asked do
-    /// not count.
-    usual_ms: u64,
-    /// Looks since this replica began to wait for its first certificate of the contacts.
-    looks: Option<u32>,
-    is_armed: bool,
+    blocks: BTreeMap<Slot, Wait>,
+    /// Smoothed time from the execution of a slot until n-f replicas agree on its block, in microseconds.
+    usual_us: u64,
+    /// Looks since this replica began to wait for its first certificate of the contacts, and the time of the
+    /// next one.
+    looks: Option<(u32, Timestamp)>,
+    /// When the timer expires.
+    armed: Option<Timestamp>,
+}
+
+impl Awaiting {
+    fn timeout_ms(&self, stage: Stage) -> u64 {
+        let grace_ms = (GRACE_TIMES * self.usual_us / 1000).clamp(GRACE_MS_MIN, GRACE_MS_MAX);
+        match stage {
+            Stage::Agreement => LOOK_MS,
+            Stage::LateAgreement => LOOK_MS.max(ASK_TIMES * self.usual_us / 1000),
+            Stage::Signers => grace_ms,
+            Stage::LateSigners => LATE_GRACES * grace_ms,
+            Stage::StandIns => ASK_TIMES * grace_ms,
+        }
+    }
+
+    fn due(&self, wait: Wait) -> Timestamp {
+        wait.since.plus_ms(self.timeout_ms(wait.stage))
+    }
+
+    /// A single pause counts only up to the timeout.
+    fn note_agreement(&mut self, waited_ms: u64) {
+        let waited_ms = waited_ms.min(self.timeout_ms(Stage::LateAgreement));
+        self.usual_us = (7 * self.usual_us + 1000 * waited_ms) / 8;
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Missing {
+struct Wait {
+    stage: Stage,
     since: Timestamp,
-    is_asked: bool,
+}
+
+/// What a block waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    /// The same block on n-f replicas.
+    Agreement,
+    /// The same, if a client waits here.
+    LateAgreement,
+    /// The shares of the signers in turn. They are judged even if other shares are there.
+    Signers,
+    /// Any f+1 shares.
+    LateSigners,
+    /// The same, after the stand-ins have begun to sign.
+    StandIns,
 }
 
 impl Replica {
     /// Waits for the shares on the block of `slot`, unless they are there.
     pub(super) fn await_shares(&mut self, slot: Slot) {
-        let is_needed = self.unsettled.contains(&slot) || self.is_awaited(slot);
-        if is_needed && !self.blocks.is_proven(slot) && !self.has_shares(slot) {
-            let missing = Missing { since: self.clock, is_asked: false };
-            self.awaiting.blocks.entry(slot).or_insert(missing);
-            self.look_later();
+        if !self.blocks.is_proven(slot) && !self.awaiting.blocks.contains_key(&slot) {
+            self.wait(slot, Wait { stage: Stage::Agreement, since: self.clock });
+            self.note_shares(slot);
         }
     }
 
     /// Waits for the shares on the first certificate of the contacts.
     pub(super) fn await_endpoints(&mut self) {
         if self.endpoints.is_none() {
-            self.awaiting.looks = Some(0);
-            self.look_later();
+            let due = self.clock.plus_ms(LOOK_MS);
+            self.awaiting.looks = Some((0, due));
+            self.look_by(due);
         }
     }
 
-    /// Notes that the shares on the block of `slot` are there.
+    /// Advances the wait for the block of `slot`, after a replica has signed it or agreed on it.
     pub(super) fn note_shares(&mut self, slot: Slot) {
-        let Some(Missing { since, .. }) = self.awaiting.blocks.remove(&slot) else { return };
+        let Some(Wait { stage, since }) = self.awaiting.blocks.get(&slot).copied() else { return };
         let statement = Statement::Block(slot);
-        if self.signers_of(slot).iter().all(|signer| self.shares.has(statement, *signer)) {
-            self.awaiting.usual_ms = (7 * self.awaiting.usual_ms + self.clock.since(since)).div_ceil(8);
+        let Some(digest) = self.statement_digest(statement) else { return };
+        let is_early = matches!(stage, Stage::Agreement | Stage::LateAgreement);
+        if is_early {
+            let needed = self.keys.of(statement).map_or(0, |held| self.enough(statement, &held.key).agree);
+            if self.shares.agreeing(statement, digest).count() < needed {
+                return;
+            }
+            self.awaiting.note_agreement(self.clock.since(since));
         }
-        if self.awaiting.blocks.is_empty() && self.awaiting.looks.is_none() && self.awaiting.is_armed {
-            self.awaiting.is_armed = false;
+        if matches!(stage, Stage::LateSigners | Stage::StandIns) {
+            if !self.lacks_shares(slot, digest) {
+                self.stop_waiting(slot);
+            }
+        } else if self.turn(slot).signers().all(|id| self.shares.of(statement, id, digest).is_some()) {
+            self.judge_signers(slot, digest);
+            self.stop_waiting(slot);
+        } else if is_early {
+            self.wait(slot, Wait { stage: Stage::Signers, since: self.clock });
+        }
+    }
+
+    fn wait(&mut self, slot: Slot, wait: Wait) {
+        self.awaiting.blocks.insert(slot, wait);
+        self.look_by(self.awaiting.due(wait));
+    }
+
+    fn stop_waiting(&mut self, slot: Slot) {
+        self.awaiting.blocks.remove(&slot);
+        let is_idle = self.awaiting.blocks.is_empty() && self.awaiting.looks.is_none();
+        if is_idle && self.awaiting.armed.take().is_some() {
             self.effects.push(Effect::Disarm(Timer::Shares));
         }
     }
 
-    fn look_later(&mut self) {
-        if !self.awaiting.is_armed {
-            self.awaiting.is_armed = true;
-            self.arm(Timer::Shares, LOOK_MS);
+    /// Lets the timer expire at `due` or earlier. The clock may have jumped, so the time is bounded.
+    fn look_by(&mut self, due: Timestamp) {
+        let after_ms = due.since(self.clock).clamp(1, LOOK_MS);
+        let due = self.clock.plus_ms(after_ms);
+        if self.awaiting.armed.is_none_or(|armed| due < armed) {
+            self.awaiting.armed = Some(due);
+            self.arm(Timer::Shares, after_ms);
         }
     }
 
-    /// Asks for shares that are late.
     pub(super) fn on_shares_timer(&mut self) {
-        self.awaiting.is_armed = false;
+        self.awaiting.armed = None;
         self.look_at_endpoints();
-        let oldest = self.blocks.oldest();
-        self.awaiting.blocks.retain(|slot, _| *slot > oldest);
-        let late: Vec<(Slot, Missing)> =
-            self.awaiting.blocks.iter().map(|(slot, missing)| (*slot, *missing)).collect();
-        // Four times the usual wait, since a busy service would be busier if all replicas signed.
-        let timeout_ms = LOOK_MS.max(4 * self.awaiting.usual_ms);
-        for (slot, Missing { since, is_asked }) in late {
-            let waited_ms = self.clock.since(since);
-            if !self.is_awaited(slot) {
-                if waited_ms >= LOOK_MS {
-                    self.awaiting.blocks.remove(&slot);
-                    self.unsettled.remove(&slot);
-                    self.report_settled();
-                }
-            } else if waited_ms >= timeout_ms && !is_asked && !self.has_shares(slot) {
-                self.awaiting.blocks.insert(slot, Missing { since, is_asked: true });
-                self.ask_shares(slot);
+        for (slot, wait) in std::mem::take(&mut self.awaiting.blocks) {
+            let is_running = (wait.since..self.awaiting.due(wait)).contains(&self.clock);
+            let next = if is_running { Some(wait) } else { self.on_wait_expired(slot, wait) };
+            if let Some(next) = next {
+                self.wait(slot, next);
             }
         }
-        if !self.awaiting.blocks.is_empty() || self.awaiting.looks.is_some() {
-            self.look_later();
+    }
+
+    /// Returns the wait that follows. After the last one, only the periodic repetition asks.
+    fn on_wait_expired(&mut self, slot: Slot, Wait { stage, since }: Wait) -> Option<Wait> {
+        let is_awaited = self.is_awaited(slot);
+        // A proposer gathers commands for no longer.
+        if !is_awaited && stage != Stage::Signers && self.unsettled.remove(&slot) {
+            self.report_settled();
+        }
+        let digest = self.statement_digest(Statement::Block(slot))?;
+        match stage {
+            Stage::Agreement => return is_awaited.then_some(Wait { stage: Stage::LateAgreement, since }),
+            Stage::LateAgreement => {
+                self.awaiting.note_agreement(self.clock.since(since));
+                self.ask_shares(slot);
+            }
+            Stage::Signers => {
+                self.judge_signers(slot, digest);
+                if self.lacks_shares(slot, digest) {
+                    return Some(Wait { stage: Stage::LateSigners, since: self.clock });
+                }
+            }
+            Stage::LateSigners => {
+                self.stand_in(slot, digest);
+                return Some(Wait { stage: Stage::StandIns, since: self.clock });
+            }
+            Stage::StandIns => self.ask_shares(slot),
+        }
+        None
+    }
+
+    fn judge_signers(&mut self, slot: Slot, digest: Digest) {
+        for signer in self.turn(slot).signers().filter(|signer| *signer != self.local.me) {
+            match self.shares.of(Statement::Block(slot), signer, digest) {
+                Some(_) => self.signers.note_punctual(signer),
+                None => self.signers.note_late(signer),
+            }
+        }
+    }
+
+    /// Signs in place of an absent signer, unless enough earlier stand-ins have the block.
+    fn stand_in(&mut self, slot: Slot, digest: Digest) {
+        let (turn, statement) = (self.turn(slot), Statement::Block(slot));
+        let is_absent =
+            |id: &ReplicaId| *id != self.local.me && self.shares.of(statement, *id, digest).is_none();
+        let absent: Vec<ReplicaId> = turn.signers().filter(is_absent).collect();
+        absent.iter().for_each(|signer| self.signers.note_absent(*signer));
+        let ready = turn.stand_ins().filter(|id| self.shares.agrees(statement, *id, digest));
+        if ready.take(absent.len()).any(|id| id == self.local.me) {
+            self.sign_out_of_turn(slot);
         }
     }
 
     fn look_at_endpoints(&mut self) {
-        let Some(looks) = self.awaiting.looks.take().filter(|_| self.endpoints.is_none()) else { return };
-        let looks = looks + 1;
-        if looks.is_power_of_two() {
-            self.ask_for_endpoints();
+        let waiting = self.awaiting.looks.take().filter(|_| self.endpoints.is_none());
+        let Some((mut looks, mut due)) = waiting else { return };
+        if !(1..=LOOK_MS).contains(&due.since(self.clock)) {
+            (looks, due) = (looks + 1, self.clock.plus_ms(LOOK_MS));
+            if looks.is_power_of_two() {
+                self.ask_for_endpoints();
+            }
         }
-        self.awaiting.looks = Some(looks).filter(|looks| *looks < LOOKS_AT_ENDPOINTS);
+        if looks < LOOKS_AT_ENDPOINTS {
+            self.awaiting.looks = Some((looks, due));
+            self.look_by(due);
+        }
     }
 
-    /// Whether enough shares on the block of `slot` are there.
+    /// Whether too few shares cover this digest of the block of `slot`.
+    pub(super) fn lacks_shares(&self, slot: Slot, digest: Digest) -> bool {
+        let shares = self.shares.agreeing(Statement::Block(slot), digest).filter_map(|(_, share)| share);
+        shares.count() < self.turn(slot).shares
+    }
+
+    /// Whether enough shares on the block of `slot` are there, whatever they cover.
     pub(super) fn has_shares(&self, slot: Slot) -> bool {
         let statement = Statement::Block(slot);
         let needed = self.keys.of(statement).map_or(0, |held| held.key.threshold.into());

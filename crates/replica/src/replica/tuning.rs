@@ -9,11 +9,14 @@ use crate::parameters::settings;
 use crate::parameters::tuning::{self, Tuned};
 use crate::parameters::version::Version;
 
+/// From this round trip to a quorum on, a share costs little beside the time of a slot, in ms.
+const DISTANT_MS: u64 = 10;
+
 impl Replica {
     /// Ends a period. The ordering gets the values in each one, since a new configuration or other local
     /// settings reset them.
     pub(super) fn tick_tuning(&mut self) {
-        if !self.tunes() {
+        if !self.probes() {
             return;
         }
         let (group, me) = (self.local.group.clone(), self.local.me);
@@ -21,6 +24,9 @@ impl Replica {
             if self.round_trips.tick(peer, self.clock) {
                 self.send(peer, PeerMessage::Probe { sent: self.clock });
             }
+        }
+        if !self.tunes() {
+            return;
         }
         let mut config = self.config.clone();
         self.tuned().iter().for_each(|tuned| settings::set(&mut config, tuned.setting, tuned.value));
@@ -38,17 +44,27 @@ impl Replica {
     }
 
     pub(super) fn tuned(&self) -> Vec<Tuned> {
-        let Some(fixed) = &self.settings else { return Vec::new() };
+        let Some(fixed) = self.settings.as_ref().filter(|_| self.tunes()) else { return Vec::new() };
+        self.round_trip_ms()
+            .map_or_else(Vec::new, |ms| tuning::tune(ms, &self.genesis.config.consensus, fixed))
+    }
+
+    /// Distant replicas sign every block, since each contact has other neighbours.
+    pub(super) fn is_distant(&self) -> bool {
+        self.round_trip_ms().is_some_and(|ms| ms >= DISTANT_MS)
+    }
+
+    fn round_trip_ms(&self) -> Option<u64> {
         let (group, me) = (&self.local.group, self.local.me);
-        let peers = group.members().filter(|peer| *peer != me);
-        let round_trip_ms = self.round_trips.to_quorum_ms(peers, group.quorum());
-        round_trip_ms.map_or_else(Vec::new, |ms| tuning::tune(ms, &self.genesis.config.consensus, fixed))
+        self.round_trips.to_quorum_ms(group.members().filter(|peer| *peer != me), group.quorum())
     }
 
     /// A replica must know which settings are fixed by hand, and its peers must know probes.
+    fn probes(&self) -> bool {
+        self.settings.is_some() && self.system.version >= Version::V0_3_0
+    }
+
     fn tunes(&self) -> bool {
-        self.settings.is_some()
-            && self.system.version >= Version::V0_3_0
-            && tuning::applies_to(&self.genesis.config.consensus)
+        tuning::applies_to(&self.genesis.config.consensus)
     }
 }
