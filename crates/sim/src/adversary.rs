@@ -40,7 +40,7 @@ use crate::rng::Rng;
 use mutation::{Audience, Mutation};
 use ordering::shows_decision;
 pub use replies::lie;
-use replies::{bad_chunks, bad_leaves, bad_share};
+use replies::{BAD_SHARE, bad_chunks, bad_leaves, bad_share};
 pub(crate) use script::Twist;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

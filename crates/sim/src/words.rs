@@ -27,7 +27,7 @@ use crate::event::{DiskWork, Letter, SimEvent};
 use crate::setting::START;
 
 /// The kinds of messages. The description of a message begins with its kind.
-pub const KINDS: [&str; 34] = [
+pub const KINDS: [&str; 50] = [
     "Forward",
     "Proposal",
     "Prepare",
@@ -35,6 +35,7 @@ pub const KINDS: [&str; 34] = [
     "Endorse",
     "Acknowledge",
     "Begun",
+    "Nudge",
     "Suspects",
     "ViewChange",
     "NewView",
@@ -46,9 +47,21 @@ pub const KINDS: [&str; 34] = [
     "Body",
     "Resigns",
     "Share",
+    "ShareOn",
+    "Agrees",
     "ShareQuery",
+    "Results",
+    "CommandResults",
+    "ReadQuery",
+    "ReadIndex",
+    "HistoryQuery",
+    "History",
+    "Probe",
+    "Echo",
     "CheckpointVote",
     "Stable",
+    "Moved",
+    "Reconfigured",
     "StateQuery",
     "StateOffer",
     "LeavesQuery",
@@ -58,8 +71,11 @@ pub const KINDS: [&str; 34] = [
     "ChunksQuery",
     "Chunks",
     "Hello",
+    "Identify",
     "Request",
+    "Refute",
     "Welcome",
+    "Addresses",
     "Reply",
     "Hint",
 ];

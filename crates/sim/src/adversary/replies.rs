@@ -4,6 +4,8 @@ use smr_wire::stream::Push;
 
 use super::*;
 
+pub(super) const BAD_SHARE: SignatureShare = SignatureShare([7; 96]);
+
 impl Adversary {
     /// The outcomes that its application reports.
     pub fn outcomes(&mut self, outcomes: Vec<Option<CommandOutcome>>) -> Vec<Option<CommandOutcome>> {
@@ -86,7 +88,7 @@ pub fn lie(reply: &mut Reply) {
 }
 
 pub(super) fn bad_share(statement: Statement) -> PeerMessage {
-    PeerMessage::Share { statement, share: SignatureShare([7; 96]) }
+    PeerMessage::Share { statement, share: BAD_SHARE }
 }
 
 pub(super) fn bad_chunks(slot: Slot, chunks: Vec<(u32, Chunk)>) -> PeerMessage {

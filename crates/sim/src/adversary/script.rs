@@ -55,6 +55,9 @@ impl Adversary {
             Message::Peer(PeerMessage::Share { statement, .. }) => {
                 Some(Message::Peer(bad_share(statement)).into())
             }
+            Message::Peer(PeerMessage::ShareOn { statement, digest, .. }) => {
+                Some(Message::Peer(PeerMessage::ShareOn { statement, digest, share: BAD_SHARE }).into())
+            }
             Message::Peer(PeerMessage::Chunks { slot, chunks }) => {
                 Some(Message::Peer(bad_chunks(slot, chunks)).into())
             }

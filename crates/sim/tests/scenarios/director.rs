@@ -310,8 +310,8 @@ fn quietly<'a, 'b>(words: &'b [&'a str]) -> (&'b [&'a str], bool) {
 
 /// Lets a timer of replicas expire, or the next one of clients.
 fn tick(world: &mut World, words: &[&str]) -> Done {
-    const HOW: &str =
-        "say `tick status r1` or `tick c0`; timers are status, request, new-view, repeat, ceremony, transfer";
+    const HOW: &str = "say `tick status r1` or `tick c0`; timers are status, request, new-view, repeat, shares, \
+         ceremony, transfer";
     let (words, quietly) = quietly(words);
     let (first, who) = words.split_first().ok_or(HOW)?;
     let timer = match *first {
@@ -319,6 +319,7 @@ fn tick(world: &mut World, words: &[&str]) -> Done {
         "request" => Timer::Consensus(EngineTimer::Request),
         "new-view" => Timer::Consensus(EngineTimer::NewView),
         "repeat" => Timer::Repeat,
+        "shares" => Timer::Shares,
         "ceremony" => Timer::Ceremony,
         "transfer" => Timer::Transfer,
         "at-hand" => Timer::AtHand,

@@ -18,6 +18,7 @@ const SEED: u64 = 1;
 pub(crate) struct Options {
     pub(crate) seed: u64,
     protocol: ProtocolName,
+    version: Version,
     faults: u16,
     clients: usize,
     application: String,
@@ -33,6 +34,7 @@ impl Default for Options {
         Options {
             seed: SEED,
             protocol: ProtocolName::Pbft,
+            version: Version::LATEST,
             faults: 1,
             clients: 1,
             application: "kv".into(),
@@ -62,6 +64,7 @@ impl Options {
         let ordering = &mut self.config.consensus;
         match name {
             "protocol" => self.protocol = value.parse().map_err(|why: UnknownProtocol| why.to_string())?,
+            "release" => self.version = release(value)?,
             "seed" => self.seed = number(name, value)?,
             "faults" => self.faults = number(name, value)?,
             "clients" => self.clients = number(name, value)?,
@@ -85,7 +88,7 @@ impl Options {
     pub(crate) fn setting(self) -> Setting {
         Setting {
             application: self.application,
-            version: Version::V0_1_0,
+            version: self.version,
             faults: self.faults,
             scheme: Scheme::Cheap(self.seed),
             misdeeds: self.misdeeds,
@@ -103,6 +106,12 @@ impl Options {
 
 fn number<N: std::str::FromStr>(name: &str, value: &str) -> Result<N, String> {
     value.parse().map_err(|_| format!("{name} is a number, not {value:?}"))
+}
+
+fn release(name: &str) -> Result<Version, String> {
+    let mut versions = (1..=Version::LATEST.0).map(Version);
+    let found = versions.find(|version| version.to_string() == format!("release {name}"));
+    found.ok_or_else(|| format!("there is no release {name:?}; name one such as 0.1.0"))
 }
 
 fn application(name: &str) -> Result<String, String> {
