@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from .model.facts import Audit, require
-from .model.health import Health
+from .model.health import Health, verify_no_masked_fault
 from .model.readers import verify_stream
 from .service import Service
 
@@ -23,6 +23,7 @@ def after_step(service: Service, random: Random) -> None:
     audit, timers = _audit(service)
     _events_arrive(service, audit)
     _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})
+    verify_no_masked_fault(service.status()[1], service.logs())
 
 
 def serves(service: Service, health: Health) -> Any:

@@ -57,3 +57,9 @@ class Service:
         code, output, errors = self.command.attempt("status", NAME, "--check")
         require(output, f"`status --check` exited with {code} and no report: {errors}")
         return code, json.loads(output)
+
+    def logs(self) -> str:
+        """The last lines of the current replicas."""
+        code, output, errors = self.command.attempt("logs", NAME, "--lines", "500")
+        require(code == 0, f"`logs` exited with {code}: {errors}")
+        return output

@@ -1,7 +1,7 @@
 import pytest
 
 from life.model.facts import Violation
-from life.model.health import Health
+from life.model.health import Health, verify_no_masked_fault
 
 
 def test_a_worse_report_is_awaited_to_pass() -> None:
@@ -17,3 +17,12 @@ def test_a_worse_report_is_awaited_to_pass() -> None:
 def test_a_better_report_or_a_split_is_a_violation(health: Health, code: int) -> None:
     with pytest.raises(Violation):
         health.disagrees(code)
+
+
+@pytest.mark.parametrize(
+    ("faults", "heals", "logs"), [(["slot 7"], 0, ""), ([], 1, ""), ([], 0, "a thread panicked")]
+)
+def test_a_fault_that_no_client_sees_is_a_violation(faults: list[str], heals: int, logs: str) -> None:
+    status = {"group": {"program_faults": faults}, "replicas": [{"id": 0, "heals": heals}]}
+    with pytest.raises(Violation):
+        verify_no_masked_fault(status, logs)

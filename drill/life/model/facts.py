@@ -18,7 +18,7 @@ class Version(NamedTuple):
     migrations: int
 
     def __str__(self) -> str:
-        return f"build {self.build} with {self.migrations} migrations"
+        return f"build {self.build} at migration {self.migrations}"
 
 
 class Write(NamedTuple):

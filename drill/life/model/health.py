@@ -1,6 +1,7 @@
-"""Compares the exit code of `status --check` with the service that clients see."""
+"""Judges the service's own reports: `status --check`, and the logs of its replicas."""
 
 from enum import Enum
+from typing import Any
 
 from .facts import require
 
@@ -22,3 +23,13 @@ class Health(Enum):
         is_worse = self is not Health.UNAVAILABLE and code in (_FORMING, _DEGRADED, _STALLED, _STOPPED)
         require(is_worse, problem)
         return problem
+
+
+def verify_no_masked_fault(status: Any, logs: str) -> None:
+    """Replication hides these faults from clients, and no step is a reason for one."""
+    faults = status["group"]["program_faults"]
+    require(not faults, f"`status` blames the correct program: {faults}")
+    for replica in status["replicas"]:
+        require(not replica["heals"], f"replica {replica['id']} had another state than the certified one")
+    for line in logs.splitlines():
+        require("panicked" not in line, f"a replica has panicked: {line}")

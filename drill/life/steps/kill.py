@@ -1,20 +1,15 @@
 """Kills the primary, a backup or all replicas. The supervisor has to bring them back."""
 
-import os
 import signal
 from random import Random
 
-from .. import checks
-from ..model.health import Health
+from .. import replicas
 from ..service import Service
 
 
 def run(service: Service, random: Random) -> None:
-    replicas = checks.reports(service, Health.HEALTHY)["replicas"]
-    primary, *backups = sorted(replicas, key=lambda replica: not replica["primary"])
-    name, victims = random.choice(
-        [("the primary", [primary]), ("a backup", backups[-1:]), ("all replicas", replicas)]
-    )
+    pids = replicas.pids(service)
+    name, victims = random.choice([("the primary", pids[:1]), ("a backup", pids[-1:]), ("all", pids)])
     service.note(name)
-    for victim in victims:
-        os.kill(victim["pid"], signal.SIGKILL)
+    for pid in victims:
+        replicas.send(pid, signal.SIGKILL)
