@@ -371,6 +371,8 @@ impl Replica {
                     .map(|endpoints| EndpointCertificate { endpoints, signature })
                     .or(self.endpoints.take());
             }
+            // Only f+1 replicas have signed, so no further share may be on its way.
+            (Statement::Block(slot), None) if self.system.version >= Version::V0_2_0 => self.ask_shares(slot),
             (_, None) => {}
         }
         self.combine_next();
