@@ -155,7 +155,7 @@ impl Replica {
 
     /// Compares hashes of a peer's results, from slot `first` on.
     pub(super) fn on_results(&mut self, from: ReplicaId, first: Slot, hashes: &[u64]) {
-        for (slot, hash) in (first.0..).map(Slot).zip(hashes.iter().take(COMPARED_MAX)) {
+        for (slot, hash) in (first.0..=u64::MAX).map(Slot).zip(hashes.iter().take(COMPARED_MAX)) {
             if slot > self.executed || self.cases.are_urgent() {
                 self.compare_later(from, slot, *hash);
             } else {
@@ -239,10 +239,22 @@ impl Replica {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use smr_consensus::ProtocolName;
+    use smr_crypto::Verifier;
 
     use super::*;
-    use crate::common::genesis;
+    use crate::common::{genesis, secrets};
+
+    #[test]
+    fn hashes_beyond_the_last_slot_are_ignored() {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
+        let (incarnation, verifier) = (genesis.members[0].incarnation, Arc::new(Verifier::new(8)));
+        let mut replica = Replica::new(genesis, ReplicaId(0), secrets(0), incarnation, verifier);
+        replica.on_results(ReplicaId(1), Slot(u64::MAX), &[1, 2]);
+        assert_eq!(replica.comparing.heard[&ReplicaId(1)], [(Slot(u64::MAX), 1)].into());
+    }
 
     #[test]
     fn a_slot_is_disputed_only_if_a_correct_peer_had_other_results() {
