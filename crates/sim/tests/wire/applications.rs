@@ -3,10 +3,12 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use smr_app::host::SlotRules;
 use smr_app::state::{Chunk, Section, Taken};
 use smr_app::{AnyHost, HostCommand, HostConfig, HostEvent, Rulings, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
 use smr_mutate::{Dice, runs, text};
+use smr_replica::Version;
 use smr_uds::Seeded;
 use smr_wire::{ClientId, Slot, Timestamp};
 
@@ -43,7 +45,9 @@ impl Bench {
         let (slot, time, seed) = (self.slot, Timestamp(self.slot.0), Digest::default());
         let work =
             SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings: Rulings::default() };
-        self.host.execute(work).expect("within the host's limits");
+        self.host
+            .execute_under(work, SlotRules::new(Version::LATEST.json_numbers()))
+            .expect("within the host's limits");
         let events = self.run();
         let ended =
             |event: &HostEvent| matches!(event, HostEvent::Executed { slot, .. } if *slot == self.slot);

@@ -46,8 +46,7 @@ impl BorshDeserialize for State {
     fn deserialize_reader<R: io::Read>(reader: &mut R) -> io::Result<State> {
         let mut bytes = Vec::new();
         reader.read_to_end(&mut bytes)?;
-        let genesis = Corpus::recorded().genesis.as_ref().expect("it was recorded");
-        SystemState::read(&bytes, genesis).map(State)
+        SystemState::read(&bytes, &Corpus::recorded().genesis).map(State)
     }
 }
 

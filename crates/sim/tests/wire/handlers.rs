@@ -1,9 +1,10 @@
 //! Changed messages that pass all checks, for running replicas. A replica must not panic, halt, send
 //! undecodable messages, or execute other commands than the others. One faulty replica signs the changed
 //! messages with its own key.
+//!
+//! Under crash faults, replicas believe each other. There a changed message may change what they execute.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Range;
 
 use smr_app::{CommandOutcome, SlotWork};
 use smr_consensus::ProtocolName;
@@ -15,10 +16,12 @@ use smr_replica::{Effect, Event, Halt, Incoming, Input, Message, Phase, Replica,
 use smr_sim::adversary::mutation::sign_again;
 use smr_sim::trace::Said;
 use smr_sim::world::World;
+use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::corpus::{SPOKEN, STEPS, asked_for_rarely, kind, world};
-use crate::{alone, measured};
+use crate::corpus::{self, Corpus, Run, STEPS, world};
+use crate::kinds::Kinds;
+use crate::{alone, measured, rare};
 
 /// Number of changed messages for each copied replica in a normal run.
 const EXECUTIONS: u64 = 2_000;
@@ -96,8 +99,8 @@ struct Tally {
 }
 
 impl Recorded {
-    fn new(protocol: ProtocolName, spoken: usize) -> Recorded {
-        let mut world = world(protocol);
+    fn new(run: Run) -> Recorded {
+        let (mut world, protocol) = (world(run), run.protocol);
         let faulty = usize::from(protocol.profile().replicas(1)) - 1;
         let mut stages: Vec<Stage> = Vec::new();
         while world.happened() < STEPS {
@@ -128,21 +131,10 @@ impl Recorded {
                 }
             }
         }
-        let mut kinds: BTreeMap<String, Vec<Encoding>> = BTreeMap::new();
-        for (_, _, message) in between(&world) {
-            let rare = asked_for_rarely(message).into_iter().flatten();
-            for message in rare.chain([message.clone()]) {
-                let known = kinds.entry(kind(&message)).or_default();
-                if known.len() < OF_KIND_MAX {
-                    known.push(Encoding::of(&message));
-                }
-            }
-        }
-        assert!(kinds.len() == spoken, "only these kinds of messages were sent: {:?}", kinds.keys());
         let phases: BTreeSet<String> = stages.iter().map(|stage| format!("{:?}", stage.phase)).collect();
         assert!(phases.len() >= phases_min(protocol), "only these phases occurred: {phases:?}");
         let said = between(&world).map(|(from, to, message)| (from, to, Encoding::of(message))).collect();
-        let kinds = kinds.into_values().collect();
+        let kinds = by_kind(&world, run);
         Recorded { world, said, kinds, stages, executed: BTreeMap::new(), faulty }
     }
 
@@ -152,6 +144,7 @@ impl Recorded {
         let mut copy = Copied { replica: replica.clone(), core: core.clone(), timers: Vec::new() };
         let mut next = before;
         let near = before.saturating_sub(NEAR)..(before + NEAR).min(self.said.len());
+        let near: Vec<Encoding> = self.said[near].iter().map(|(.., encoding)| encoding.clone()).collect();
         for _ in 0..STREAK {
             let event = match dice.below(20) {
                 0 if !copy.timers.is_empty() => {
@@ -167,7 +160,7 @@ impl Recorded {
                 }
                 _ => {
                     tally.lies.one();
-                    let Some(lie) = self.lie(near.clone(), dice) else {
+                    let Some(lie) = self.lie(&near, dice) else {
                         tally.refused += 1;
                         continue;
                     };
@@ -195,13 +188,12 @@ impl Recorded {
     }
 
     /// A changed message of any replica, signed by the faulty one. `None` if the checks refuse it.
-    fn lie(&self, near: Range<usize>, dice: &mut Dice) -> Option<Event> {
-        let near: Vec<Encoding> = self.said[near].iter().map(|(.., encoding)| encoding.clone()).collect();
+    fn lie(&self, near: &[Encoding], dice: &mut Dice) -> Option<Event> {
         let encoding = match dice.below(3) {
-            0 => dice.pick(&near)?,
+            0 => dice.pick(near)?,
             _ => dice.pick(dice.clone().pick(&self.kinds)?)?,
         };
-        let changed = encoding.wild(&near, dice, |bytes| decode(bytes).is_some());
+        let changed = encoding.wild(near, dice, |bytes| decode(bytes).is_some());
         self.checked(self.faulty, Some(sign_again(self.world.local(self.faulty), decode(&changed)?)))
     }
 
@@ -250,9 +242,16 @@ impl Recorded {
             Effect::Execute(work, _) => {
                 let (slot, commands) = (work.slot, work.commands.len());
                 let known = self.executed.entry(slot).or_insert_with(|| work.clone());
-                assert!(known.seed == work.seed && known.commands == work.commands, "slot {slot} twice");
+                let is_same = known.seed == work.seed && known.commands == work.commands;
+                let believes = self.world.setting().protocol.profile().model == FaultModel::Crash;
+                assert!(is_same || believes, "slot {slot} twice");
                 let outcomes = vec![Some(CommandOutcome::Answer(b"x".to_vec())); commands];
-                return Some(Event::Executed { slot, outcomes, late: Vec::new(), results: Vec::new() });
+                return Some(Event::Executed {
+                    slot,
+                    outcomes,
+                    late: Vec::new(),
+                    results: vec![1; commands],
+                });
             }
             // `streak` checks this reason.
             Effect::Report(Observation::Halted(Halt::SetBack(_))) => {}
@@ -261,6 +260,24 @@ impl Recorded {
         }
         None
     }
+}
+
+/// Messages of each kind, except those of another engine. Those that the run lacks come from other runs.
+fn by_kind(world: &World, run: Run) -> Vec<Vec<Encoding>> {
+    let own = between(world).flat_map(|(.., message)| rare::messages(message, world.genesis()));
+    let others = Corpus::recorded().between.iter().filter_map(|encoding| decode(encoding.bytes()));
+    let mut kinds: BTreeMap<String, Vec<Encoding>> = BTreeMap::new();
+    for message in own.chain(others.filter(|message| run.lacks.contains(&message.kind().as_str()))) {
+        let known = kinds.entry(message.kind()).or_default();
+        if known.len() < OF_KIND_MAX {
+            known.push(Encoding::of(&message));
+        }
+    }
+    let other_engine = if run.protocol == ProtocolName::Pbft { "lanes" } else { "pbft" };
+    let mut missing = Message::kinds();
+    missing.retain(|kind| !kinds.contains_key(kind) && !kind.starts_with(other_engine));
+    assert!(missing.is_empty(), "the run of {} lacks {missing:?}", run.protocol);
+    kinds.into_values().collect()
 }
 
 fn between(world: &World) -> impl Iterator<Item = (usize, usize, &Message)> {
@@ -276,14 +293,17 @@ fn decode(bytes: &[u8]) -> Option<Message> {
 
 #[test]
 fn no_message_that_passes_the_checks_stops_a_replica_or_parts_it_from_others() {
-    let _alone = alone();
-    for (protocol, spoken) in SPOKEN {
-        lie_to(protocol, spoken);
-    }
+    [corpus::PBFT, corpus::MINBFT, corpus::EBAWA, corpus::FIRST_RELEASE].into_iter().for_each(lie_to);
 }
 
-fn lie_to(protocol: ProtocolName, spoken: usize) {
-    let mut recorded = Recorded::new(protocol, spoken);
+#[test]
+fn no_message_that_passes_the_checks_makes_a_replica_of_paxos_panic() {
+    lie_to(corpus::PAXOS);
+}
+
+fn lie_to(run: Run) {
+    let _alone = alone();
+    let (mut recorded, protocol) = (Recorded::new(run), format!("{} of {}", run.protocol, run.version));
     let mut dice = Dice::new(runs::seed());
     let mut all = 0;
     for stage in 0..recorded.stages.len() {

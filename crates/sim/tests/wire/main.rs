@@ -7,6 +7,8 @@ mod corpus;
 mod decoders;
 mod handlers;
 mod invocations;
+mod kinds;
+mod rare;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

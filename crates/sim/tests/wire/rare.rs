@@ -1,0 +1,164 @@
+//! Valid values of the kinds that a short run lacks. Where possible they take slots and certificates from a
+//! recorded message, so that they mean something to its receiver.
+
+use smr_app::{Place, Write};
+use smr_consensus::sync::SyncMessage;
+use smr_consensus::{Batch, Message as Ordering, lanes, pbft};
+use smr_crypto::IdentityKey;
+use smr_replica::erasure::NextKey;
+use smr_replica::message::PeerMessage;
+use smr_replica::programs::{Begins, Release};
+use smr_replica::settling::waits::{Overdue, Reason};
+use smr_replica::settling::{Account, CommandRun, Finding, Report};
+use smr_replica::system::SystemCommand;
+use smr_replica::{
+    AgreedSettings, CheckpointOrder, Configuration, Genesis, Message, NewAdministrator, NewRights,
+    NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration, Reversal, Right, Rights,
+    Scheduling, Statement, Upgrade, Version, ZoneGrant, ZoneReadmission,
+};
+use smr_wire::client::CommandId;
+use smr_wire::{
+    Call, Epoch, FromContact, Hint, Outcome, Refusal, ReplicaId, Reply, Request, SessionId, Slot, Timestamp,
+    ToContact, View,
+};
+
+/// `message`, and rare ones about the same slot.
+pub(crate) fn messages(message: &Message, genesis: &Genesis) -> Vec<Message> {
+    let mut all = vec![message.clone()];
+    match message {
+        Message::Consensus(Ordering::Pbft(pbft::Message::Proposal { view, slot, batch, .. })) => {
+            let rare = sync(*view, *slot, batch).map(pbft::Message::SyncMessage);
+            all.extend(rare.map(Ordering::Pbft).map(Message::Consensus));
+        }
+        Message::Consensus(Ordering::Lanes(lanes::Message::Endorse { endorsement, batches })) => {
+            if let Some((slot, batch)) = batches.first() {
+                let rare = sync(endorsement.view, *slot, batch).map(lanes::Message::SyncMessage);
+                let rare = rare.into_iter().chain([lanes::Message::Nudge { slot: *slot }]);
+                all.extend(rare.map(Ordering::Lanes).map(Message::Consensus));
+            }
+        }
+        Message::Peer(message) => all.extend(of_peers(message, genesis).into_iter().map(Message::Peer)),
+        Message::Consensus(_) => {}
+    }
+    all
+}
+
+fn sync<C>(view: View, slot: Slot, batch: &Batch) -> [SyncMessage<C>; 3] {
+    [
+        SyncMessage::FetchBody { slot, digest: batch.digest() },
+        SyncMessage::Body { slot, batch: batch.clone() },
+        SyncMessage::Resigns(view),
+    ]
+}
+
+fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
+    match message {
+        PeerMessage::StateOffer(offer) => vec![
+            PeerMessage::Moved(offer.certificate.clone()),
+            PeerMessage::Reconfigured(Box::new(reconfiguration(genesis))),
+        ],
+        PeerMessage::Results { first, hashes } => vec![
+            PeerMessage::ShareQuery { statement: Statement::Block(*first) },
+            PeerMessage::CommandResults { slot: *first, hashes: hashes.clone() },
+            PeerMessage::HistoryQuery {
+                first: *first,
+                digests: (first.0..).map(Slot).zip(hashes.clone()).collect(),
+            },
+            PeerMessage::History { first: *first, confirmed: first.next() },
+        ],
+        _ => Vec::new(),
+    }
+}
+
+/// `frame`, and rare ones of the same client.
+pub(crate) fn to_contact(frame: &ToContact) -> Vec<ToContact> {
+    let mut all = vec![frame.clone()];
+    if let ToContact::Request(request) = frame {
+        let refute = |about| ToContact::Refute { client: request.client, about };
+        all.extend(CommandId::all(&request.call).into_iter().map(refute));
+        let call = Call::Close { session: SessionId(1) };
+        all.push(ToContact::Request(Request { call, ..request.clone() }));
+    }
+    all
+}
+
+/// `frame`, and rare ones that the contact could have sent in its place.
+pub(crate) fn from_contact(frame: &FromContact) -> Vec<FromContact> {
+    let mut all = vec![frame.clone()];
+    match frame {
+        FromContact::Welcome { certificate: Some(certificate), .. } => {
+            all.push(FromContact::Addresses(certificate.endpoints.contacts.clone()));
+        }
+        FromContact::Reply(reply) => {
+            let outcomes = [Outcome::Refused(Refusal::Stale), Outcome::Fault("it failed".into())];
+            all.extend(outcomes.map(|outcome| FromContact::Reply(Reply { outcome, ..reply.clone() })));
+            let hints = [
+                Hint::Busy,
+                Hint::NotReady,
+                Hint::TooLarge { bytes_max: 9 },
+                Hint::Unacceptable("no".into()),
+            ];
+            all.extend(hints.map(|hint| FromContact::Hint { about: Some(reply.about), hint }));
+        }
+        _ => {}
+    }
+    all
+}
+
+pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
+    let (key, service, slot, at) = (&key(), genesis.service(), Slot(5), Timestamp(7));
+    let number = Configuration::first(genesis).number;
+    let readmission = ReadmissionCertificate::sign(key, service, ReplicaId(1), number, key.public());
+    let grant = ZoneGrant::sign(key, service, key.public(), [key.public()].into(), at);
+    let run =
+        CommandRun { block: slot, place: Place { slot, position: 2, path: vec![1], history: service.0 } };
+    let write = Write { table: "t".into(), key: vec![7], value: Some(vec![1]) };
+    let finding = Finding::Ended(Account::new(None, &Outcome::Answer(vec![1]), vec![write]));
+    vec![
+        SystemCommand::Fill { end: slot },
+        SystemCommand::Timers { end: slot },
+        SystemCommand::Resized { last: slot },
+        SystemCommand::Renew { issued: at },
+        SystemCommand::Rejoin(readmission),
+        SystemCommand::RejoinInZone(Box::new(ZoneReadmission { readmission, grant })),
+        SystemCommand::NextKey(NextKey { epoch: Epoch(2), key: genesis.members[0].encryption, at }),
+        SystemCommand::Overdue(Overdue {
+            end: slot,
+            reason: Reason::Witnessed { witness: ReplicaId(1), block: slot },
+        }),
+        SystemCommand::Report(Box::new(Report { run, word: "book".into(), finding, differs: true })),
+    ]
+}
+
+pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
+    let (key, service, number) = (&key(), genesis.service(), Configuration::first(genesis).number);
+    let agreed = AgreedSettings { order: 1, settings: [("checkpoint_slots".into(), 70)].into() };
+    let rights = Rights { order: 1, clients: Some([(key.public(), Right::Read)].into()) };
+    vec![
+        Upgrade::sign(key, service, Version::LATEST).into(),
+        Release::sign(key, service, 1, Begins::AtOnce, vec![service.0]).into(),
+        NewSettings::sign(key, service, agreed).into(),
+        NewRights::sign(key, service, rights).into(),
+        NewScheduling::sign(key, service, number, Scheduling::auto()).into(),
+        NewAdministrator::sign(key, key, service, number).into(),
+        CheckpointOrder::sign(key, service, Slot(8)).into(),
+        Reversal::sign(key, service, Slot(8), "cents".into()).into(),
+        reconfiguration(genesis).into(),
+    ]
+}
+
+fn reconfiguration(genesis: &Genesis) -> Reconfiguration {
+    let first = Configuration::first(genesis);
+    Reconfiguration::sign(
+        &key(),
+        genesis.service(),
+        first.number,
+        first.membership().voters(),
+        first.membership(),
+    )
+}
+
+/// Not the administrator's, which no faulty replica has.
+fn key() -> IdentityKey {
+    IdentityKey::from_seed(&[9; 32])
+}
