@@ -13,6 +13,7 @@ REPOSITORY=$HERE/../../../..
 PACKAGES=apparmor,apparmor-profiles,bubblewrap,dbus,dbus-user-session,docker-cli,docker.io,iproute2,iptables
 PACKAGES+=,linux-image-cloud-amd64,mount,openssl,systemd-sysv
 ROOT=${EMULATED_ROOT:-$HOME/.cache/smrcloud-debian}/$(cksum <<<"$PACKAGES" | cut -d' ' -f1)
+SYSTEMD="systemd.firstboot=off systemd.unit=checks.service"
 TIMEOUT_S=3600
 
 die() { echo "emulated.sh: $*" >&2; exit 1; }
@@ -75,6 +76,6 @@ make_disk "$@"
 timeout --foreground "$TIMEOUT_S" qemu-system-x86_64 -accel tcg -cpu Westmere -smp 1 -m 4G -nodefaults -nic none \
     -display none -serial stdio -no-reboot -drive "file=$WORK/disk,format=raw,if=virtio,cache=unsafe" \
     -kernel "$ROOT/vmlinuz" -initrd "$ROOT/initrd.img" \
-    -append "root=/dev/vda rw console=ttyS0 quiet panic=-1 mitigations=off systemd.unit=checks.service" \
+    -append "root=/dev/vda rw console=ttyS0 quiet panic=-1 mitigations=off $SYSTEMD" \
     </dev/null | tee "$WORK/console"
 grep -q '^all checks have passed' "$WORK/console" || die "a check has failed"

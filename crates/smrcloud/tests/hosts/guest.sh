@@ -25,9 +25,9 @@ has() {
 
 # ---------------------------------------------------------------------------------------------- steps of any user
 
-# With Ubuntu's umask, and a home from a plain `mkdir`.
+# With the umask of Ubuntu's ordinary users, and a home from a plain `mkdir`.
 project() {
-    umask 002
+    ((EUID == 0)) || umask 002
     cd "$(mktemp -d -p "$HOME")"
     mkdir home project
     export SMRCLOUD_HOME=$PWD/home
@@ -48,6 +48,7 @@ END
 confines() {
     local process group
     project
+    trap 'smrcloud down s --erase &>/dev/null || true' EXIT
     smrcloud up s.toml --detach --no-supervisor >/dev/null
     smrcloud call s count 1 >/dev/null
     process=$(dirname "$(grep -lsx stub /proc/[0-9]*/comm)")
@@ -162,9 +163,10 @@ fi
 echo "Linux $(uname -r), $(systemctl --version | sed -n 1p), $(apparmor_parser --version | sed -n 1p)"
 useradd --create-home --uid 1000 --user-group ann
 (($#)) || set -- "${CHECKS[@]}"
+verdict="all checks have passed"
 for check; do
-    SECONDS=0
-    "check_$check"
-    echo "ok: $check, $SECONDS s"
+    SECONDS=0 result=ok
+    "$0" step "check_$check" || result=FAILED verdict="a check has failed"
+    echo "$result: $check, $SECONDS s"
 done
-echo "all checks have passed"
+echo "$verdict"
