@@ -44,8 +44,12 @@ struct Bench {
 
 impl Bench {
     fn new(config: Config) -> Bench {
+        Bench::at(Version::LATEST, config)
+    }
+
+    fn at(version: Version, config: Config) -> Bench {
         let first = FirstConfiguration::clone(&crate::common::genesis(ProtocolName::Solo, 0));
-        let genesis = Genesis::new(FirstConfiguration { config, ..first }, Version::V0_1_0);
+        let genesis = Genesis::new(FirstConfiguration { config, ..first }, version);
         genesis.validate().expect("valid");
         let (incarnation, verifier) = (genesis.members[0].incarnation, Arc::new(Verifier::new(8)));
         let secrets = crate::common::secrets(0);
@@ -432,7 +436,7 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
 
 #[test]
 fn a_session_is_closed_without_an_answer_once_the_service_has_that_version() {
-    let mut bench = Bench::new(Config::default());
+    let mut bench = Bench::at(Version::V0_1_0, Config::default());
     let session = bench.open();
     let slot = bench.replica.status().decided;
     bench.ask(Call::Close { session });
@@ -450,7 +454,7 @@ fn a_session_is_closed_without_an_answer_once_the_service_has_that_version() {
 #[test]
 fn json_numbers_are_exact_from_version_10_on() {
     use smr_app::host::JsonNumbers::{Exact, Rounded};
-    let mut bench = Bench::new(Config::default());
+    let mut bench = Bench::at(Version::V0_1_0, Config::default());
     let session = bench.open();
     let versions = [(Version::V0_1_0, Rounded), (Version::V0_2_0, Rounded), (Version::V0_3_0, Exact)];
     for (number, (version, rule)) in (1..).zip(versions) {
@@ -463,7 +467,7 @@ fn json_numbers_are_exact_from_version_10_on() {
 #[test]
 fn a_replica_executes_nothing_behind_a_version_that_it_does_not_follow() {
     for next in [Version(2), Version(8), Version(Version::LATEST.0 + 1)] {
-        let mut bench = Bench::new(Config::default());
+        let mut bench = Bench::at(Version::V0_1_0, Config::default());
         let session = bench.open();
         bench.command(session, 1..=1);
         assert_eq!(bench.answered().len(), 1);
@@ -491,7 +495,6 @@ impl Bench {
 #[test]
 fn a_command_in_a_slot_after_its_deadline_is_not_executed_and_repeats_keep_their_outcomes() {
     let mut bench = Bench::new(Config::default());
-    bench.upgrade(Version::V0_2_0);
     bench.clock = Timestamp(10_000);
     let session = bench.open();
     let (expired, done) = (Outcome::Fault(EXPIRED.into()), Outcome::Answer(vec![7]));
@@ -511,7 +514,7 @@ fn a_command_in_a_slot_after_its_deadline_is_not_executed_and_repeats_keep_their
 
 #[test]
 fn deadlines_are_refused_before_their_version_and_have_passed_in_sessions_from_then() {
-    let mut bench = Bench::new(Config::default());
+    let mut bench = Bench::at(Version::V0_1_0, Config::default());
     let session = bench.open();
     let slot = bench.replica.status().decided;
     bench.timed(session, 1..=1, u64::from(u32::MAX));
@@ -539,14 +542,14 @@ impl Bench {
 
 #[test]
 fn a_revoked_client_gets_earlier_answers_again_and_none_of_its_new_commands_ever_runs() {
-    let mut bench = Bench::new(Config::default());
+    let mut bench = Bench::at(Version::V0_1_0, Config::default());
     let session = bench.open();
     bench.restrict(1, None);
     bench.command(session, 1..=1);
     let (one, refused) = (Outcome::Answer(vec![1]), Outcome::Fault(NO_RIGHTS.into()));
     assert_eq!(bench.outcomes(), std::slice::from_ref(&one), "the service has an earlier version");
 
-    bench.upgrade(Version::V0_2_0);
+    bench.upgrade(Version::LATEST);
     bench.handle(Event::Timer(Timer::Repeat));
     assert_eq!(bench.replica.status().rights.order, 1);
     bench.command(session, 1..=2);
@@ -566,7 +569,6 @@ fn a_revoked_client_gets_earlier_answers_again_and_none_of_its_new_commands_ever
 #[test]
 fn the_application_learns_which_commands_may_only_read() {
     let mut bench = Bench::new(Config::default());
-    bench.upgrade(Version::V0_2_0);
     let session = bench.open();
     for (order, right, readers) in [(1, Right::Read, vec![0, 1]), (2, Right::All, vec![])] {
         bench.restrict(order, Some(right));

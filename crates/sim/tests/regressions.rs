@@ -206,17 +206,24 @@ fn trusted_cores_are_restarted_while_a_silent_replica_lags_in_a_larger_group() {
 
 #[test]
 fn no_correct_member_leaves_while_a_faulty_dealer_has_left_another_without_a_share() {
-    // The primary's dealing is ordered first. It damages the share of replica 1, which complains too late.
-    let mut world = started(Setting { misdeeds: [(0, Misdeed::DealBadShares)].into(), ..setting(Pbft) });
+    let mut world =
+        (1..=20).find_map(with_a_member_without_a_share).expect("a run in which the bad dealing counts");
+    world.want(Pbft, 1, &[Present, Present, New, Present]);
+    finish(&mut world);
+}
+
+/// The primary's dealing damages the share of replica 1, which complains too late. `None` if the resharing
+/// takes other dealings.
+fn with_a_member_without_a_share(seed: u64) -> Option<World> {
+    let misdeeds = [(0, Misdeed::DealBadShares)].into();
+    let mut world = started_with(Setting { misdeeds, ..setting(Pbft) }, seed);
     let epoch = world.status(3).epoch;
     world.want(Pbft, 1, &[Present, New, Present, Present]);
     pause_new_member(&mut world, FIFTH);
     run_until(&mut world, "the resharing", |world| world.status(3).epoch > epoch);
     suffer(&mut world, [Fault::Thaw(FIFTH)]);
     run_until(&mut world, "its state", |world| world.is_as_wanted() && world.status(FIFTH).epoch > epoch);
-    assert!(!world.status(FIFTH).share, "the bad dealing does not count");
-    world.want(Pbft, 1, &[Present, Present, New, Present]);
-    finish(&mut world);
+    (!world.status(FIFTH).share).then_some(world)
 }
 
 #[test]

@@ -24,8 +24,6 @@ fn setting(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>) -> Setting 
     let config = Config { checkpoint_slots: 40, ..Config::default() };
     Setting {
         application: CARELESS.into(),
-        // Mistakes are made before the upgrade, too.
-        version: Version::V0_1_0,
         commands: 40,
         pause_us_max: 200_000,
         misdeeds,
@@ -36,8 +34,9 @@ fn setting(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>) -> Setting 
     }
 }
 
+/// Begins under the first release, so that mistakes are made before the upgrade to the latest one, too.
 fn started(setting: Setting, seed: u64) -> World {
-    let mut world = World::new(setting, seed, Trace::off());
+    let mut world = World::new(Setting { version: Version::V0_1_0, ..setting }, seed, Trace::off());
     world.upgrade(SECOND_US);
     world
 }
@@ -222,7 +221,7 @@ fn call(world: &mut World, command: &str) -> String {
 /// A `paxos` service in which replica 0 has written another value than replica 1. Replica 2 is cut off.
 fn with_an_odd_value(seed: u64, config: Config) -> World {
     let calm = setting(ProtocolName::Paxos, BTreeMap::new());
-    let setting = Setting { version: Version::LATEST, commands: 0, config, ..calm };
+    let setting = Setting { commands: 0, config, ..calm };
     let mut world = World::new(setting, seed, Trace::off());
     run_while(&mut world, "the key", |world| (0..3).any(|machine| !world.status(machine).share));
     call(&mut world, "put x first");
@@ -272,7 +271,7 @@ fn a_busy_service_does_not_fill_its_log_while_it_waits_for_a_report() {
 #[test]
 fn a_configuration_ends_though_many_cases_wait_for_a_replica_that_is_gone() {
     let calm = setting(ProtocolName::Paxos, BTreeMap::new());
-    let setting = Setting { version: Version::LATEST, commands: 0, config: Config::default(), ..calm };
+    let setting = Setting { commands: 0, config: Config::default(), ..calm };
     let mut world = World::new(setting, 1, Trace::off());
     run_while(&mut world, "the key", |world| (0..3).any(|machine| !world.status(machine).share));
     world.schedule(world.now_us(), Fault::Cut([2].into()));

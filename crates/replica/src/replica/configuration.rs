@@ -597,7 +597,7 @@ mod tests {
                 let seed = 50 + u8::try_from(configuration).expect("small");
                 let slot = 10 + 200 * u64::from(configuration);
                 let word = readmission(&genesis, 99, 1, configuration, seed);
-                let place = at(slot, Version::V0_1_0);
+                let place = at(slot, Version::LATEST);
                 assert!(system.configurations.readmit(ReplicaId(1), &word, place, &genesis));
                 if configuration < earlier {
                     let barrier = system.configurations.barrier().expect("just admitted");
@@ -780,7 +780,7 @@ mod tests {
                 Err(why) => assert!(has_left && matches!(why, crate::CannotResume::Left(_)), "{why}"),
             }
             let word = readmission(&genesis, 99, 1, configuration.into(), 50 + configuration);
-            let place = at(10 + 200 * u64::from(configuration), Version::V0_1_0);
+            let place = at(10 + 200 * u64::from(configuration), Version::LATEST);
             assert!(system.configurations.readmit(ReplicaId(1), &word, place, &genesis));
             let barrier = system.configurations.barrier().expect("just admitted");
             assert!(system.configurations.end_slot(barrier.slot));

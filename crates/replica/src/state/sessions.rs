@@ -356,14 +356,18 @@ pub(crate) mod tests {
     const CLIENT: ClientId = ClientId(PublicKey([1; 32]));
 
     fn with_session(window: u16) -> (Sessions, SessionId) {
+        with_session_at(at(0), window)
+    }
+
+    fn with_session_at(place: LogPosition, window: u16) -> (Sessions, SessionId) {
         let mut sessions = Sessions::default();
         let opening = Opening { nonce: 7, window, fresh: SessionId(100) };
-        let id = sessions.open(CLIENT, opening, at(0), &Config::default()).expect("room");
+        let id = sessions.open(CLIENT, opening, place, &Config::default()).expect("room");
         (sessions, id)
     }
 
     pub(super) fn at(now_ms: u64) -> LogPosition {
-        LogPosition { slot: Slot(1), now: Timestamp(now_ms), version: Version::V0_1_0 }
+        LogPosition { slot: Slot(1), now: Timestamp(now_ms), version: Version::LATEST }
     }
 
     fn client(number: u8) -> ClientId {
@@ -444,49 +448,6 @@ pub(crate) mod tests {
     /// Room for three sessions, two of each client; in use for 100 ms after a command.
     fn tight() -> Config {
         Config { sessions_max: 3, client_sessions_max: 2, session_idle_ms: 100, ..Config::default() }
-    }
-
-    #[test]
-    fn beyond_the_limits_sessions_without_commands_go_first_and_then_those_idle_for_long() {
-        let (mut sessions, first) = with_session(4);
-        assert_eq!(admit(&mut sessions, first, 1), Verdict::Run);
-        let second = sessions.open(CLIENT, opening(8, 101), at(0), &tight()).expect("room");
-        let third = sessions.open(CLIENT, opening(9, 102), at(0), &tight()).expect("the second goes");
-        assert_eq!(admit(&mut sessions, second, 1), GONE);
-        assert_eq!(admit(&mut sessions, third, 1), Verdict::Run);
-        let full = Err(Refusal::Full);
-        assert_eq!(sessions.open(CLIENT, opening(10, 103), at(100), &tight()), full, "both are in use");
-        assert!(sessions.open(client(2), opening(1, 104), at(100), &tight()).is_ok());
-        assert!(sessions.open(client(3), opening(1, 105), at(100), &tight()).is_ok(), "in place of client 2");
-        let first_of_3 = sessions.admit(client(3), SessionId(105), RequestNumber(1), at(100), &tight());
-        assert_eq!(first_of_3, Verdict::Run);
-        assert_eq!(sessions.open(client(4), opening(1, 106), at(100), &tight()), full);
-        assert!(sessions.open(client(4), opening(1, 106), at(101), &tight()).is_ok(), "the first was idle");
-        assert_eq!(admit(&mut sessions, first, 2), GONE);
-        assert_eq!((sessions.len(), sessions.by_use.len()), (3, 3));
-    }
-
-    #[test]
-    fn old_requests_that_come_again_neither_take_room_nor_keep_it() {
-        let (mut sessions, id) = with_session(4);
-        assert_eq!(admit(&mut sessions, id, 5), Verdict::Run);
-        // Old openings of the same client and of others, which have had their sessions long ago.
-        for nonce in 20..40 {
-            let _ = sessions.open(CLIENT, opening(nonce, 200 + nonce), at(50), &tight());
-            let _ = sessions.open(client(2), opening(nonce, 300 + nonce), at(50), &tight());
-        }
-        assert_eq!(sessions.len(), 3);
-        let late = at(90);
-        assert_eq!(sessions.admit(CLIENT, id, RequestNumber(5), late, &tight()), Verdict::Repeat);
-        assert_eq!(sessions.admit(CLIENT, id, RequestNumber(1), late, &tight()), STALE);
-        assert_eq!(sessions.open(CLIENT, opening(7, 500), at(90), &tight()), Ok(id));
-        for newcomer in [5, 6] {
-            let fresh = SessionId(600 + u64::from(newcomer));
-            sessions.open(client(newcomer), opening(1, fresh.0), at(90), &tight()).expect("room");
-            sessions.admit(client(newcomer), fresh, RequestNumber(1), late, &tight());
-        }
-        assert!(sessions.open(client(7), opening(1, 700), at(101), &tight()).is_ok());
-        assert_eq!(admit(&mut sessions, id, 6), GONE, "only what is executed keeps a session");
     }
 
     #[test]
@@ -575,32 +536,6 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_session_that_was_given_up_repeats_outcomes_until_that_slot_has_ended() {
-        let config = Config { client_sessions_max: 1, ..tight() };
-        let (mut sessions, id) = with_session(4);
-        assert_eq!(admit(&mut sessions, id, 1), Verdict::Run);
-        let place = LogPosition { slot: Slot(7), ..at(101) };
-        assert_eq!(sessions.open(CLIENT, opening(8, 200), place, &config), Ok(SessionId(200)));
-        assert_eq!(admit(&mut sessions, id, 1), GONE);
-        // Slots before it end later than it is admitted; repeats in them are owed an outcome.
-        sessions.ended(id, RequestNumber(1), &answer("x"), &config);
-        sessions.end_slot(Slot(6));
-        assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("x"));
-        sessions.end_slot(Slot(7));
-        assert_eq!(sessions.outcome(id, RequestNumber(1)), Outcome::Refused(Refusal::Stale));
-    }
-
-    #[test]
-    fn of_two_sessions_of_a_client_the_one_that_stays_is_found_by_its_nonce() {
-        let (mut sessions, first) = with_session(4);
-        let second = sessions.open(CLIENT, opening(8, 200), at(0), &tight()).expect("room");
-        assert_eq!(admit(&mut sessions, first, 1), Verdict::Run);
-        assert_eq!(sessions.open(CLIENT, opening(9, 300), at(0), &tight()), Ok(SessionId(300)));
-        assert_eq!(sessions.open(CLIENT, opening(7, 400), at(0), &tight()), Ok(first));
-        assert_eq!(admit(&mut sessions, second, 1), GONE, "it had no command, so it was the one to go");
-    }
-
-    #[test]
     fn replies_that_leave_the_window_make_room_for_later_ones() {
         let config = Config { session_reply_bytes_max: 4 * 6, ..Config::default() };
         let (mut sessions, id) = with_session(4);
@@ -613,5 +548,93 @@ pub(crate) mod tests {
             }
         }
         assert_eq!(sessions.outcome(id, RequestNumber(16)), Outcome::Refused(Refusal::Stale));
+    }
+
+    /// How sessions give way under that release. The tests of `room` have the later rule.
+    mod release_0_1_0 {
+        use super::*;
+
+        fn at(now_ms: u64) -> LogPosition {
+            LogPosition { version: Version::V0_1_0, ..super::at(now_ms) }
+        }
+
+        fn admit(sessions: &mut Sessions, id: SessionId, number: u64) -> Verdict {
+            sessions.admit(CLIENT, id, RequestNumber(number), at(0), &tight())
+        }
+
+        #[test]
+        fn beyond_the_limits_sessions_without_commands_go_first_and_then_those_idle_for_long() {
+            let (mut sessions, first) = with_session_at(at(0), 4);
+            assert_eq!(admit(&mut sessions, first, 1), Verdict::Run);
+            let second = sessions.open(CLIENT, opening(8, 101), at(0), &tight()).expect("room");
+            let third = sessions.open(CLIENT, opening(9, 102), at(0), &tight()).expect("the second goes");
+            assert_eq!(admit(&mut sessions, second, 1), GONE);
+            assert_eq!(admit(&mut sessions, third, 1), Verdict::Run);
+            let full = Err(Refusal::Full);
+            assert_eq!(sessions.open(CLIENT, opening(10, 103), at(100), &tight()), full, "both are in use");
+            assert!(sessions.open(client(2), opening(1, 104), at(100), &tight()).is_ok());
+            assert!(
+                sessions.open(client(3), opening(1, 105), at(100), &tight()).is_ok(),
+                "in place of client 2"
+            );
+            let first_of_3 = sessions.admit(client(3), SessionId(105), RequestNumber(1), at(100), &tight());
+            assert_eq!(first_of_3, Verdict::Run);
+            assert_eq!(sessions.open(client(4), opening(1, 106), at(100), &tight()), full);
+            assert!(
+                sessions.open(client(4), opening(1, 106), at(101), &tight()).is_ok(),
+                "the first was idle"
+            );
+            assert_eq!(admit(&mut sessions, first, 2), GONE);
+            assert_eq!((sessions.len(), sessions.by_use.len()), (3, 3));
+        }
+
+        #[test]
+        fn old_requests_that_come_again_neither_take_room_nor_keep_it() {
+            let (mut sessions, id) = with_session_at(at(0), 4);
+            assert_eq!(admit(&mut sessions, id, 5), Verdict::Run);
+            // Old openings of the same client and of others, which have had their sessions long ago.
+            for nonce in 20..40 {
+                let _ = sessions.open(CLIENT, opening(nonce, 200 + nonce), at(50), &tight());
+                let _ = sessions.open(client(2), opening(nonce, 300 + nonce), at(50), &tight());
+            }
+            assert_eq!(sessions.len(), 3);
+            let late = at(90);
+            assert_eq!(sessions.admit(CLIENT, id, RequestNumber(5), late, &tight()), Verdict::Repeat);
+            assert_eq!(sessions.admit(CLIENT, id, RequestNumber(1), late, &tight()), STALE);
+            assert_eq!(sessions.open(CLIENT, opening(7, 500), at(90), &tight()), Ok(id));
+            for newcomer in [5, 6] {
+                let fresh = SessionId(600 + u64::from(newcomer));
+                sessions.open(client(newcomer), opening(1, fresh.0), at(90), &tight()).expect("room");
+                sessions.admit(client(newcomer), fresh, RequestNumber(1), late, &tight());
+            }
+            assert!(sessions.open(client(7), opening(1, 700), at(101), &tight()).is_ok());
+            assert_eq!(admit(&mut sessions, id, 6), GONE, "only what is executed keeps a session");
+        }
+
+        #[test]
+        fn a_session_that_was_given_up_repeats_outcomes_until_that_slot_has_ended() {
+            let config = Config { client_sessions_max: 1, ..tight() };
+            let (mut sessions, id) = with_session_at(at(0), 4);
+            assert_eq!(admit(&mut sessions, id, 1), Verdict::Run);
+            let place = LogPosition { slot: Slot(7), ..at(101) };
+            assert_eq!(sessions.open(CLIENT, opening(8, 200), place, &config), Ok(SessionId(200)));
+            assert_eq!(admit(&mut sessions, id, 1), GONE);
+            // Slots before it end later than it is admitted; repeats in them are owed an outcome.
+            sessions.ended(id, RequestNumber(1), &answer("x"), &config);
+            sessions.end_slot(Slot(6));
+            assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("x"));
+            sessions.end_slot(Slot(7));
+            assert_eq!(sessions.outcome(id, RequestNumber(1)), Outcome::Refused(Refusal::Stale));
+        }
+
+        #[test]
+        fn of_two_sessions_of_a_client_the_one_that_stays_is_found_by_its_nonce() {
+            let (mut sessions, first) = with_session_at(at(0), 4);
+            let second = sessions.open(CLIENT, opening(8, 200), at(0), &tight()).expect("room");
+            assert_eq!(admit(&mut sessions, first, 1), Verdict::Run);
+            assert_eq!(sessions.open(CLIENT, opening(9, 300), at(0), &tight()), Ok(SessionId(300)));
+            assert_eq!(sessions.open(CLIENT, opening(7, 400), at(0), &tight()), Ok(first));
+            assert_eq!(admit(&mut sessions, second, 1), GONE, "it had no command, so it was the one to go");
+        }
     }
 }

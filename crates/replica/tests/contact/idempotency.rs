@@ -9,7 +9,6 @@ impl Bench {
     /// A service at the latest version, with two sessions of one client.
     fn with_sessions(config: Config) -> (Bench, [SessionId; 2]) {
         let mut bench = Bench::new(config);
-        bench.upgrade(Version::LATEST);
         let first = bench.open();
         bench.ask(Call::Open { nonce: 2, window: 64 });
         let Some(Outcome::Opened(second)) = bench.outcomes().pop() else { panic!("no session") };
@@ -35,8 +34,7 @@ impl Bench {
 
 #[test]
 fn under_the_rules_of_0_2_0_a_command_with_a_key_never_runs() {
-    let mut bench = Bench::new(Config::default());
-    bench.upgrade(Version::V0_2_0);
+    let mut bench = Bench::at(Version::V0_2_0, Config::default());
     let session = bench.open();
     bench.once(session, 1, "a");
     assert_eq!((bench.outcomes(), session.is_of_0_3()), (vec![Outcome::Fault(EXPIRED.into())], false));

@@ -300,13 +300,15 @@ mod tests {
             })
         };
         assert_eq!([1, 5, 50].map(|commands| lasts_ms(Version::V0_1_0, commands)), [Some(31_000); 3]);
-        let by_use = [1, 5, 50].map(|commands| lasts_ms(Version::V0_2_0, commands));
-        assert_eq!(by_use, [Some(12_000), Some(16_000), Some(31_000)]);
+        for version in [Version::V0_2_0, Version::LATEST] {
+            let by_use = [1, 5, 50].map(|commands| lasts_ms(version, commands));
+            assert_eq!(by_use, [Some(12_000), Some(16_000), Some(31_000)]);
+        }
     }
 
     #[test]
     fn a_new_session_is_refused_while_all_are_active_and_unused_ones_give_way_soon() {
-        let mut bench = Bench::of(Version::V0_2_0, 4);
+        let mut bench = Bench::of(Version::LATEST, 4);
         (1..=4).for_each(|client| assert!(bench.open(client).is_ok()));
         bench.pass(ACTIVE_MS);
         assert_eq!(bench.open(5), Err(Refusal::Full));
@@ -318,7 +320,7 @@ mod tests {
     #[test]
     fn sessions_from_before_and_after_an_upgrade_give_way_by_their_use_alone() {
         let mut bench = Bench::taken(Version::V0_1_0, 2);
-        bench.place.version = Version::V0_2_0;
+        bench.place.version = Version::LATEST;
         for client in [1, 2] {
             assert_eq!(bench.command(client, SessionId(client.into()), 2), Verdict::Run);
         }
@@ -335,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_session_that_is_closed_gives_its_room_at_once_and_only_its_client_closes_it() {
-        let mut bench = Bench::taken(Version::V0_2_0, 1);
+        let mut bench = Bench::taken(Version::LATEST, 1);
         bench.sessions.close(of(2), SessionId(1), Slot(1));
         assert_eq!(bench.open(2), Err(Refusal::Full));
         bench.sessions.close(of(1), SessionId(1), Slot(1));
@@ -346,7 +348,7 @@ mod tests {
     #[test]
     fn sessions_of_the_first_release_give_way_as_before_and_earn_their_time_from_then_on() {
         let mut bench = Bench::taken(Version::V0_1_0, 2);
-        bench.place.version = Version::V0_2_0;
+        bench.place.version = Version::LATEST;
         bench.pass(bench.config.session_idle_ms);
         assert_eq!(bench.open(3), Err(Refusal::Full));
         assert_eq!(bench.command(1, SessionId(1), 2), Verdict::Run);
@@ -359,7 +361,7 @@ mod tests {
     fn a_session_that_gave_way_answers_repeats_for_as_long_as_clients_send_them() {
         // The default deadline of clients.
         const DEADLINE_MS: u64 = 30_000;
-        let mut bench = Bench::taken(Version::V0_2_0, 2);
+        let mut bench = Bench::taken(Version::LATEST, 2);
         let began = bench.place.now;
         for (ms, repeated) in [
             (ACTIVE_MS + EARNED_MS + 1, Verdict::Repeat),
