@@ -613,4 +613,4 @@ impl<A: Application> Host<A> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -131,7 +131,7 @@ impl Bench {
     }
 
     fn replies(&mut self, slot: u64, commands: &[&str]) -> Vec<String> {
-        self.host.execute(work(slot, commands)).unwrap();
+        self.host.execute_under(work(slot, commands), latest()).unwrap();
         let mut events = self.run();
         let Some(HostEvent::Executed { outcomes, .. }) = events.pop() else { panic!("not executed") };
         outcomes.into_iter().map(|outcome| outcome.map_or("waits".to_owned(), text)).collect()
@@ -156,6 +156,11 @@ fn plain(mut events: Vec<HostEvent>) -> Vec<HostEvent> {
         }
     }
     events
+}
+
+/// The rules of the latest release. [`AnyHost::execute`] has those of 0.2.0.
+pub(crate) fn latest() -> SlotRules {
+    SlotRules::new(JsonNumbers::Exact)
 }
 
 fn work(slot: u64, commands: &[&str]) -> SlotWork {

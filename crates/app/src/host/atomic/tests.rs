@@ -11,8 +11,9 @@ use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Config, Seeded, Workers, preset};
 use smr_wire::{ClientId, Slot, Timestamp};
 
+use crate::host::tests::latest;
 use crate::host::timers::TIMERS_MAX;
-use crate::host::{Measured, Meter};
+use crate::host::{Measured, Meter, SlotRules};
 use crate::state::{Chunk, Counter, Section, State, Table, VALUE_BYTES_MAX};
 use crate::{
     AnyHost, Application, CommandFault, CommandOutcome, Context, Correction, Deadlines, Host, HostCommand,
@@ -126,6 +127,7 @@ struct Bench {
     order: Option<Seeded>,
     slot: Slot,
     rulings: Rulings,
+    rules: SlotRules,
 }
 
 impl Bench {
@@ -137,7 +139,14 @@ impl Bench {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
         let host = Host::new(Scripts::new(), config, sink).unwrap();
-        Bench { host, events, order: Some(Seeded::new(seed)), slot: Slot(0), rulings: Rulings::default() }
+        Bench {
+            host,
+            events,
+            order: Some(Seeded::new(seed)),
+            slot: Slot(0),
+            rulings: Rulings::default(),
+            rules: latest(),
+        }
     }
 
     fn event(&mut self) -> HostEvent {
@@ -157,7 +166,10 @@ impl Bench {
         let rulings = Rulings { deadlines: Some(Deadlines::new()), ..std::mem::take(&mut self.rulings) };
         let (slot, time, seed) = (self.slot, Timestamp(self.slot.0), Digest::default());
         self.host
-            .execute(SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings })
+            .execute_under(
+                SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings },
+                self.rules.clone(),
+            )
             .unwrap();
         let HostEvent::Executed { outcomes, late, .. } = self.event() else { panic!("no slot") };
         let text = |outcome| match outcome {
@@ -306,6 +318,8 @@ fn a_limit_that_the_commit_meets_leaves_no_effect() {
     commands[0] = ["after turn"; 63].join(";");
     commands.push("spawn put 2 1; put 1 1; after put 3 1; after put 4 1".to_owned());
     let mut bench = Bench::new(preset::sequential(), 1);
+    // Only the releases before 0.3.0 limit the number of timers.
+    bench.rules = SlotRules::default();
     let refusal = "error: too many commands wait for their time; the command has had no effect";
     assert_eq!(bench.slot(&commands).last().unwrap(), refusal);
     assert_eq!(bench.host.application().numbers.view_at_rest().load().entries, 0);
@@ -364,7 +378,7 @@ fn the_table_for_which_commands_wait_is_named() {
     let (slot, time, seed, rulings) = (Slot(1), Timestamp(1), Digest::default(), Rulings::default());
     // Without a fill marker, the round stays open after the first turns.
     let work = SlotWork { slot, time, seed, commands: commands.into(), timers: false, fill: false, rulings };
-    bench.host.execute(work).unwrap();
+    bench.host.execute_under(work, latest()).unwrap();
     bench.order.as_mut().unwrap().run(bench.host.scheduler());
     assert_eq!(bench.host.contention(), [("texts".into(), 2)]);
 }

@@ -6,7 +6,7 @@ use super::*;
 fn timed(bench: &mut Bench, work: SlotWork, deadline: Option<u64>) -> Vec<HostEvent> {
     let deadlines = deadline.into_iter().map(|deadline| (0, Timestamp(deadline))).collect();
     let rulings = Rulings { deadlines: Some(deadlines), ..Rulings::default() };
-    bench.host.execute(SlotWork { timers: true, rulings, ..work }).unwrap();
+    bench.host.execute_under(SlotWork { timers: true, rulings, ..work }, latest()).unwrap();
     bench.run()
 }
 
@@ -38,7 +38,7 @@ fn a_command_that_another_one_wakes_after_its_deadline_does_not_run() {
     timed(&mut bench, work(1, &["pay 1 5"]), Some(1003));
     let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
     let too_late = SlotWork { time: Timestamp(1003), rulings, ..work(2, &["move 0 1 9"]) };
-    bench.host.execute(too_late).unwrap();
+    bench.host.execute_under(too_late, latest()).unwrap();
     assert_eq!(late_outcomes(&bench.run()), [EXPIRED]);
     assert_eq!(bench.replies(3, &["move 0 1 0"]), ["9"]);
 }

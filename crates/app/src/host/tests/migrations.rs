@@ -205,7 +205,7 @@ fn slots_that_are_given_during_migrations_follow_them() {
     let (before, mut node) = (state_of(first(), &["set a 1"]), Node::new(second(), 1));
     node.bench.host.restore(before.slot, before.chunks.clone());
     node.bench.host.restore(before.slot, before.chunks);
-    node.bench.host.execute(SlotWork { fill: true, ..work(2, &["get a"]) }).unwrap();
+    node.bench.host.execute_under(SlotWork { fill: true, ..work(2, &["get a"]) }, latest()).unwrap();
     let answer = Some(CommandOutcome::Answer(b"100".to_vec()));
     let restored = HostEvent::Restored { slot: Slot(1), result: Ok(()) };
     assert_eq!(plain(node.bench.run()), [restored, executed(2, vec![answer], Vec::new())]);

@@ -14,7 +14,7 @@ fn reads_at_rest_are_answered_as_in_a_slot_but_only_from_the_named_state() {
     let in_a_slot = bench.replies(1, &["put a 1", "get a", "get b"]);
     assert_eq!(reads(&bench, 1), in_a_slot[1..]);
     assert!(reads(&bench, 0).is_empty() && reads(&bench, 2).is_empty());
-    bench.host.execute(work(2, &["put b 2"])).unwrap();
+    bench.host.execute_under(work(2, &["put b 2"]), latest()).unwrap();
     assert!(reads(&bench, 1).is_empty() && reads(&bench, 2).is_empty(), "a command runs");
     bench.run();
     assert_eq!(reads(&bench, 2), ["1", "2"]);

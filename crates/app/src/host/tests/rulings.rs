@@ -56,8 +56,8 @@ fn results_show_which_command_wrote_differently_and_a_correction_makes_states_eq
     let first = work(1, &["set a", "differ b", "differ c", "differ d"]);
     let second = SlotWork { fill: true, ..work(2, &["set d"]) };
     let events = benches.each_mut().map(|bench| {
-        bench.host.execute(first.clone()).unwrap();
-        bench.host.execute(second.clone()).unwrap();
+        bench.host.execute_under(first.clone(), latest()).unwrap();
+        bench.host.execute_under(second.clone(), latest()).unwrap();
         bench.run()
     });
     let [one, other] = events.each_ref().map(|events| results(&events[0]));
@@ -78,14 +78,14 @@ fn results_show_which_command_wrote_differently_and_a_correction_makes_states_eq
     let rulings = Rulings { corrections, ..Rulings::default() };
     let third = SlotWork { fill: true, rulings, ..work(3, &["get b", "get c", "get d"]) };
     let states = benches.each_mut().map(|bench| {
-        bench.host.execute(third.clone()).unwrap();
+        bench.host.execute_under(third.clone(), latest()).unwrap();
         let HostEvent::Executed { outcomes, .. } = bench.run().remove(0) else { panic!("not executed") };
         let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
         let unreadable = Some(CommandOutcome::Fault(CommandFault::ReadsDiffering));
         assert_eq!(outcomes, [answer("Some(9)"), unreadable, answer("Some(5)")]);
         // A write makes the entry readable.
-        bench.host.execute(SlotWork { fill: true, ..work(4, &["set c"]) }).unwrap();
-        bench.host.execute(SlotWork { fill: true, ..work(5, &["get c"]) }).unwrap();
+        bench.host.execute_under(SlotWork { fill: true, ..work(4, &["set c"]) }, latest()).unwrap();
+        bench.host.execute_under(SlotWork { fill: true, ..work(5, &["get c"]) }, latest()).unwrap();
         assert!(matches!(&bench.run()[1], HostEvent::Executed { outcomes, .. } if *outcomes == [answer("Some(5)")]));
         bench.host.checkpoint(Slot(5), Strategy::Quiescent).unwrap();
         bench.run()
@@ -97,11 +97,14 @@ fn results_show_which_command_wrote_differently_and_a_correction_makes_states_eq
 fn a_command_that_never_ends_does_not_begin_once_the_log_has_settled_it() {
     let mut bench = unequal(1);
     let rulings = Rulings { stops: vec![place(1, 0)], ..Rulings::default() };
-    bench.host.execute(SlotWork { fill: true, rulings, ..work(1, &["set a", "set b"]) }).unwrap();
+    bench
+        .host
+        .execute_under(SlotWork { fill: true, rulings, ..work(1, &["set a", "set b"]) }, latest())
+        .unwrap();
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
     let endless = Some(CommandOutcome::Fault(CommandFault::Endless));
     assert_eq!(plain(bench.run()), [executed(1, vec![endless, answer("ok")], vec![])]);
-    bench.host.execute(SlotWork { fill: true, ..work(2, &["get a", "get b"]) }).unwrap();
+    bench.host.execute_under(SlotWork { fill: true, ..work(2, &["get a", "get b"]) }, latest()).unwrap();
     assert_eq!(plain(bench.run()), [executed(2, vec![answer("None"), answer("Some(5)")], vec![])]);
 }
 
@@ -109,7 +112,10 @@ fn a_command_that_never_ends_does_not_begin_once_the_log_has_settled_it() {
 fn a_loop_around_a_lock_ends_from_version_3_on() {
     let mut bench = unequal(1);
     let rulings = Rulings { deadlines: Some(BTreeMap::new()), ..Rulings::default() };
-    bench.host.execute(SlotWork { fill: true, rulings, ..work(1, &["loop", "set b"]) }).unwrap();
+    bench
+        .host
+        .execute_under(SlotWork { fill: true, rulings, ..work(1, &["loop", "set b"]) }, latest())
+        .unwrap();
     let endless = Some(CommandOutcome::Fault(CommandFault::Endless));
     let answer = Some(CommandOutcome::Answer(b"ok".to_vec()));
     assert_eq!(plain(bench.run()), [executed(1, vec![endless, answer], vec![])]);
@@ -141,7 +147,7 @@ fn woken_delayed_and_spawned_commands_store_numbers_by_the_rule_of_their_block()
     let mut bench = Bench::of(application, HostConfig::new(preset::sequential()));
     bench.host.execute(work(1, &["pay 1 5", "after 1 time", "spawn time"])).unwrap();
     let second = SlotWork { timers: true, ..work(2, &["move 0 1 5", "spawn time"]) };
-    bench.host.execute_under(second, SlotRules::new(JsonNumbers::Exact)).unwrap();
+    bench.host.execute_under(second, latest()).unwrap();
     bench.run();
     let count = |rule| seen.lock().unwrap().iter().filter(|seen| **seen == rule).count();
     assert_eq!([JsonNumbers::Rounded, JsonNumbers::Exact].map(count), [3, 5]);
@@ -152,7 +158,7 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
     let mut bench = Bench::kv();
     let rulings = Rulings { readers: [0, 2, 3].into(), ..Rulings::default() };
     let commands = ["put k refused", "put k v", "get k", "delete k", "get k"];
-    bench.host.execute(SlotWork { rulings, ..work(1, &commands) }).unwrap();
+    bench.host.execute_under(SlotWork { rulings, ..work(1, &commands) }, latest()).unwrap();
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
     let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
     let outcomes = vec![refused.clone(), answer("ok"), answer("v"), refused, answer("v")];
@@ -160,7 +166,7 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
     // By default, an application declares no command as one that only reads.
     let mut bench = Bench::sequential();
     let rulings = Rulings { readers: [0].into(), ..Rulings::default() };
-    bench.host.execute(SlotWork { rulings, ..work(1, &["move 0 1 0"]) }).unwrap();
+    bench.host.execute_under(SlotWork { rulings, ..work(1, &["move 0 1 0"]) }, latest()).unwrap();
     let refused = vec![Some(CommandOutcome::Fault(CommandFault::ReadsOnly))];
     assert_eq!(plain(bench.run()), [executed(1, refused, vec![])]);
 }
@@ -168,7 +174,7 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
 #[test]
 fn beyond_the_limit_only_commands_run_that_read_or_free_space() {
     let mut bench = Bench::kv();
-    let rules = SlotRules { over_limit: (1..=5).collect(), ..SlotRules::default() };
+    let rules = SlotRules { over_limit: (1..=5).collect(), ..latest() };
     let commands = ["put k v", "put k w", "cas k v w", "get k", "delete k", "get k"];
     bench.host.execute_under(work(1, &commands), rules).unwrap();
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));

@@ -185,7 +185,7 @@ fn a_timer_that_an_atomic_command_has_cancelled_never_starts() {
         // The next slot is open before the command commits.
         let cancel = format!("{}cancel a{}", "turn;".repeat(turns), ";turn".repeat(20));
         let work = SlotWork { time: Timestamp(2), ..work(2, &[&cancel]) };
-        host.bench.host.execute_under(work, SlotRules::new(JsonNumbers::Exact)).unwrap();
+        host.bench.host.execute_under(work, latest()).unwrap();
         host.slot = 2;
         host.give(&[]);
         host.give(&[]);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use smr_uds::{Seeded, Workers, preset};
 
 use super::*;
+use crate::host::tests::latest;
 use crate::{
     AnyHost, Application, CheckpointFailure, CommandOutcome, Host, HostCommand, HostConfig, HostEvent,
     Rulings, SlotWork, Strategy,
@@ -185,7 +186,7 @@ fn run(
     let mut seen = 0;
     while seen < events || chunking.is_some() {
         if given <= SLOTS {
-            bench.host.execute(work(given, commands(given))).unwrap();
+            bench.host.execute_under(work(given, commands(given)), latest()).unwrap();
             if given.is_multiple_of(EVERY) {
                 bench.host.checkpoint(Slot(given), strategy).unwrap();
             }
@@ -269,7 +270,7 @@ fn the_next_cut_waits_until_the_previous_one_is_dropped() {
     let bench = Bench::new(preset::sequential());
     let mut executor = Seeded::new(1);
     let mut go = |slot| {
-        bench.host.execute(work(slot, vec!["put 1 1".to_owned()])).unwrap();
+        bench.host.execute_under(work(slot, vec!["put 1 1".to_owned()]), latest()).unwrap();
         bench.host.checkpoint(Slot(slot), Strategy::Rolling).unwrap();
         executor.run(bench.host.scheduler());
         bench.events.try_iter().collect::<Vec<_>>()
@@ -294,7 +295,7 @@ fn memory_that_fails_ends_the_execution_instead_of_being_signed() {
     let bench = Bench::new(preset::sequential());
     let mut executor = Seeded::new(1);
     let mut go = |slot, text: &str| {
-        bench.host.execute(work(slot, vec![text.to_owned()])).unwrap();
+        bench.host.execute_under(work(slot, vec![text.to_owned()]), latest()).unwrap();
         bench.host.checkpoint(Slot(slot), Strategy::Quiescent).unwrap();
         executor.run(bench.host.scheduler());
         bench.events.try_iter().last().unwrap()
@@ -314,7 +315,7 @@ fn views_contain_a_moving_entry_exactly_once(seed: u64) {
     let bench = Bench::new(preset::rounds(4, 2));
     let mut chance = chance(seed);
     let mut at = 0;
-    bench.host.execute(work(1, vec!["put 0 7".to_owned()])).unwrap();
+    bench.host.execute_under(work(1, vec!["put 0 7".to_owned()]), latest()).unwrap();
     for slot in 2..20 {
         let mut commands = Vec::new();
         for _ in 0..8 {
@@ -324,7 +325,7 @@ fn views_contain_a_moving_entry_exactly_once(seed: u64) {
             }
             at = next;
         }
-        bench.host.execute(work(slot, commands)).unwrap();
+        bench.host.execute_under(work(slot, commands), latest()).unwrap();
     }
     Seeded::new(seed).run(bench.host.scheduler());
     for event in bench.events.try_iter() {
@@ -345,7 +346,7 @@ fn a_look_at_all_entries_misses_none_and_sees_none_twice() {
 fn a_key_or_value_that_is_too_long_ends_its_command_and_nothing_else() {
     let bench = Bench::new(preset::sequential());
     let commands = ["long x", "fat x", "fat panics", "put 1 1", "note x y"].map(str::to_owned).to_vec();
-    bench.host.execute(work(1, commands)).unwrap();
+    bench.host.execute_under(work(1, commands), latest()).unwrap();
     Seeded::new(1).run(bench.host.scheduler());
     let HostEvent::Executed { outcomes, .. } = bench.next() else { panic!("not executed") };
     let fault = || Some(CommandOutcome::Fault(smr_uds::Fault::Panicked.into()));
