@@ -374,7 +374,10 @@ async fn resumable(
     {
         return Ok(Some(record));
     }
+    let has_other_sessions =
+        record.blueprint.limits.sessions_per_client() != asked.limits.sessions_per_client();
     Err(match record.descriptor {
+        _ if alive > 0 && has_other_sessions => DeployError::Fixed { name, differences },
         _ if alive > 0 => DeployError::Running { name, alive, of },
         None => DeployError::NeverReady { name },
         Some(_) if is_on_disk => DeployError::Another { name, differences },

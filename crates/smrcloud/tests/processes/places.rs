@@ -313,7 +313,7 @@ fn serve(host: &Host, dir: &Path, key: &Path) -> Child {
     let path = |name: &str| dir.join(name).display().to_string();
     // `sshd` wants a directory for processes without rights.
     let script = format!(
-        "mkdir -p /run/sshd && exec {SSHD} -D -e -f /dev/null -h '{}' \
+        "mkdir -p -m 755 /run/sshd && exec {SSHD} -D -e -f /dev/null -h '{}' \
          -o AuthorizedKeysFile='{}.pub' -o StrictModes=no -o PermitRootLogin=yes -o PidFile=none",
         path("host"),
         key.display()

@@ -166,6 +166,7 @@ async fn the_sessions_of_a_client_are_chosen_at_creation_and_stay() {
         client.as_ref().expect("a client").call(b"put a 1".to_vec()).await.expect("a session");
     }
 
+    assert!(deployed.run(&["down", "kv"]).status.success());
     deployed.up_again();
     let text = std::fs::read_to_string(deployed.description()).expect("a description");
     std::fs::write(deployed.description(), text.replace("= 40", "= 41")).expect("a description");

@@ -35,7 +35,7 @@ async fn builtin_applications_run_and_a_program_is_refused_with_all_that_is_miss
     project.run(r#"printf '#!/bin/sh\ntouch %s/ran\n' "$PWD" >mark; chmod +x mark"#);
     project.write("body", &json!({ "description": project.run("cat own.toml") }).to_string());
     let answer = scene.ask(&ann, "PUT /v1/services/own", "--json @body");
-    assert_eq!(answer.status, 422, "{}", answer.body);
+    assert_eq!(answer.status, 409, "{}", answer.body);
     for said in
         [project.run("cat ../servers.log"), scene.refused("ann", "up own.toml"), answer.body.to_string()]
     {
@@ -62,7 +62,7 @@ async fn after_a_reboot_without_confinement_only_builtin_applications_return() {
             let status =
                 scene.project.output(&format!("SMRCLOUD_HOME=../first smrcloud status {name} --json"));
             let status: Value = serde_json::from_slice(&status.stdout).expect("JSON");
-            if status["replicas"][0]["state"] == "up" {
+            if status["replicas"][0]["state"] == "ready" {
                 scene.project.run(&format!("kill -KILL {}", status["replicas"][0]["pid"]));
             }
         }
