@@ -45,7 +45,8 @@ make_disk() {
     if [[ " $* " == *" cluster "* ]]; then
         export KUBE_TOOLS=${KUBE_TOOLS:-$HOME/.cache/smrcloud-kube/${KUBE_VERSION:-1.34}}
         "$HERE/cluster.sh" install
-        cp -a --parents "$KUBE_TOOLS" "$tree"
+        mkdir -p "$tree$KUBE_TOOLS"
+        cp -aT "$KUBE_TOOLS" "$tree$KUBE_TOOLS"
     fi
     # The checks load their own profiles, and start their own engine.
     for unit in apparmor.service containerd.service docker.{service,socket} getty.target timers.target; do
