@@ -39,15 +39,16 @@ pub struct Pace {
 const SLOT_MS: f64 = 25.0;
 const OPEN_SLOTS_MAX: f64 = 8.0;
 
-/// A contact signs out of turn, and asks all for their shares, once a share is this late.
-const SHARE_TIMEOUT_MS: f64 = 30.0;
-
 /// The wait for a free slot if all are taken, in times of a slot. Fitted: open slots bunch, so the wait
 /// hardly falls with their number.
 const SLOT_WAIT: f64 = 0.35;
 
 /// The most that a contact which is near enough to be kept costs beyond a quick one. Fitted.
 const DETOUR_MS_MAX: f64 = 20.0;
+
+/// A backup that waits for shares answers a round trip later, so it may cost more than that and still be
+/// near. Clients keep one that answers within this time. Fitted.
+const SIGNED_NEAR_MS: f64 = 80.0;
 
 /// The largest window that was measured to gain anything.
 const WINDOW_SLOTS_MAX: u64 = 64;
@@ -69,6 +70,8 @@ impl Group {
         // The quicker of two random contacts is among the quickest three tenths for half of the clients.
         let second_try_ms = earliest(((3 * self.size() + 5) / 10).max(1), &mut times_ms);
         let near_ms = earliest(self.size().div_ceil(5), &mut times_ms) + DETOUR_MS_MAX;
+        let near_ms =
+            if self.protocol.model == FaultModel::Crash { near_ms } else { near_ms.max(SIGNED_NEAR_MS) };
         let expected_ms = median(&mut times_ms).min(near_ms.max(second_try_ms)) + pace.local_ms;
         let is_simple = self.proposers() == Proposers::Primary && self.rounds() == 1;
         let high = expected_ms * if is_simple { 1.5 } else { 1.7 };
@@ -93,15 +96,10 @@ impl Group {
     /// For each contact, from a request to its reply.
     fn with_primary_ms(&self, pace: &Pace) -> Vec<f64> {
         let decided_ms = self.decided_ms(0);
-        let replies: Vec<Reply> = (0..self.size()).map(|contact| self.reply(contact, &decided_ms)).collect();
-        let slot_ms = replies[0].agreed_ms + pace.local_ms;
-        let busy = pace.busy(slot_ms);
-        let time_ms = |(reply, delays_ms): (&Reply, &Vec<f64>)| {
-            // Under load, a contact learns how long shares take, and waits for those in turn.
-            let reply_ms = reply.lone_ms() + busy * (reply.signed_ms - reply.lone_ms());
-            delays_ms[0] + busy * SLOT_WAIT * slot_ms + reply_ms
-        };
-        replies.iter().zip(&self.delays_ms).map(time_ms).collect()
+        let reply_ms = |contact| self.reply_ms(contact, &decided_ms);
+        let slot_ms = reply_ms(0) + pace.local_ms;
+        let wait_ms = pace.busy(slot_ms) * SLOT_WAIT * slot_ms;
+        (0..self.size()).map(|contact| self.delays_ms[contact][0] + wait_ms + reply_ms(contact)).collect()
     }
 
     /// The same if each contact proposes. Its slot waits for the earlier ones, which idle replicas propose
@@ -116,13 +114,13 @@ impl Group {
                     *executed_ms = executed_ms.max(seen_ms + decided_ms);
                 }
             }
-            self.reply(contact, &executed_ms)
+            self.reply_ms(contact, &executed_ms)
         };
-        let replies: Vec<Reply> = (0..self.size()).map(reply).collect();
-        let slot_ms = replies[0].agreed_ms + pace.local_ms;
+        let replies_ms: Vec<f64> = (0..self.size()).map(reply).collect();
+        let slot_ms = replies_ms[0] + pace.local_ms;
         let turns = count(pace.window_slots) / count(self.size() as u64);
         let wait_ms = pace.busy(slot_ms) * SLOT_WAIT * slot_ms / turns;
-        let time_ms = |own: usize| wait_ms + replies[own].lone_ms().midpoint(decided_ms[own][own]);
+        let time_ms = |own: usize| wait_ms + replies_ms[own].midpoint(decided_ms[own][own]);
         (0..self.size()).map(time_ms).collect()
     }
 
@@ -140,20 +138,15 @@ impl Group {
         voted_ms
     }
 
-    /// When `contact` can reply, if the replicas execute a slot at these times.
-    fn reply(&self, contact: usize, executed_ms: &[f64]) -> Reply {
+    /// When `contact` can reply, if the replicas execute a slot at these times. Distant replicas all sign, so
+    /// the shares are there once n-f agree.
+    fn reply_ms(&self, contact: usize, executed_ms: &[f64]) -> f64 {
         if self.protocol.model == FaultModel::Crash {
-            return Reply { agreed_ms: executed_ms[contact], signed_ms: executed_ms[contact] };
+            return executed_ms[contact];
         }
         let mut arrivals_ms = Vec::with_capacity(self.size());
         self.arrive(executed_ms, contact, &mut arrivals_ms);
-        // f+1 neighbours in the order of the group sign, and each slot begins with the next one.
-        let signers =
-            |first| (first..=first + usize::from(self.faults)).map(|at| arrivals_ms[at % self.size()]);
-        let mut turns_ms: Vec<f64> =
-            (0..self.size()).map(|first| signers(first).fold(0.0, f64::max)).collect();
-        let agreed_ms = earliest(self.quorum(), &mut arrivals_ms);
-        Reply { agreed_ms, signed_ms: median(&mut turns_ms).max(agreed_ms) }
+        earliest(self.quorum(), &mut arrivals_ms)
     }
 
     /// When `receiver` can use the messages that all send at `sent_ms`. It uses none before it sends its own.
@@ -209,21 +202,6 @@ impl Proposers {
             "mencius" | "ebawa" => Some(Proposers::InTurn),
             _ => None,
         }
-    }
-}
-
-/// The times at which a contact has what a reply needs.
-#[derive(Clone, Copy, Debug)]
-struct Reply {
-    /// n-f replicas agree on the block.
-    agreed_ms: f64,
-    /// The shares of the signers in turn are there too, in the median slot.
-    signed_ms: f64,
-}
-
-impl Reply {
-    fn lone_ms(&self) -> f64 {
-        self.signed_ms.min(self.agreed_ms + SHARE_TIMEOUT_MS)
     }
 }
 

@@ -21,7 +21,7 @@ const SECOND_US: u64 = 1_000_000;
 /// Each one chooses its own contact.
 const CLIENTS: usize = 48;
 
-// The formula of the median was not fitted to these three. Fit on others.
+// Only `SIGNED_NEAR_MS` in the formula of the median was fitted to these three. Fit on others.
 const EUROPE: Geography = Geography {
     replicas: &["zurich", "milan", "warsaw", "london", "oslo", "paris", "berlin"],
     clients: "milan",

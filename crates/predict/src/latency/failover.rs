@@ -79,7 +79,7 @@ impl Group {
 
     /// Until a client has sent its command to a replica that runs.
     fn finding_a_contact_ms(&self, round_trip_ms: f64) -> f64 {
-        let answer_ms = round_trip_ms + self.reply(0, &self.decided_ms(0)).signed_ms;
+        let answer_ms = round_trip_ms + self.reply_ms(0, &self.decided_ms(0));
         let (first_ms, connect_ms) = (RETRY_MS.max(3.0 * answer_ms), 3.0 * round_trip_ms);
         // If a new connection is late, the client returns to a lost contact, to which it is still connected.
         let waits = i32::from(self.faults) + i32::from(connect_ms >= RETRY_MS / 4.0);
