@@ -237,9 +237,13 @@ pub(super) fn command_threads(
 /// A built-in application is trusted code, so it also runs if this machine has no control groups for it. The
 /// other machines of an offer must have them.
 fn limits_builtin(place: Option<&Place>) -> bool {
-    let warn =
-        |error: &std::io::Error| tracing::warn!(%error, "a built-in application starts without limits");
-    place.is_some_and(|place| place.kind != PlaceKind::Here) || check_limits().inspect_err(warn).is_ok()
+    use std::io::ErrorKind::{OutOfMemory, WouldBlock};
+    if place.is_some_and(|place| place.kind != PlaceKind::Here) {
+        return true;
+    }
+    // A machine that is short of processes or memory needs its limits most.
+    let lack = check_limits().err().filter(|error| !matches!(error.kind(), OutOfMemory | WouldBlock));
+    lack.inspect(|error| tracing::warn!(%error, "a built-in application starts without limits")).is_none()
 }
 
 #[cfg(test)]

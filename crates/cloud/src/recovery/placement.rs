@@ -39,7 +39,7 @@ pub fn at_places_of(old: &Blueprint, described: &Blueprint) -> Result<Blueprint,
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the description contradicts the service, whose {}. Describe the service as it was, with other places; \
-     `smrcloud apply` changes it afterwards",
+     `smrcloud apply` changes it afterwards, except for what is fixed at creation",
     differences.join("; ")
 )]
 pub struct Contradiction {

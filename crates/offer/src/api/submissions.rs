@@ -107,7 +107,14 @@ async fn planned(
         wanted.file_name = file_name.as_deref().unwrap_or(wanted.file_name);
         let planned = planning::plan(&wanted, record.as_ref().map(Record::wanted_blueprint), &places)?;
         let mut plan = shown(&planned, record)?;
-        plan.warnings.extend(machine::admit(&planned.blueprint)?);
+        if let Some(warning) = machine::admit(&planned.blueprint)? {
+            // The command line and the console show these two texts.
+            let lines = smr_plan::words::wrap(&warning, smr_plan::words::WIDTH).join("\n");
+            for text in [&mut plan.summary, &mut plan.details] {
+                *text = format!("{}\n\n{lines}", text.trim_end());
+            }
+            plan.warnings.push(warning);
+        }
         Ok((planned.blueprint, plan))
     };
     call.server.in_turn(plan).await?

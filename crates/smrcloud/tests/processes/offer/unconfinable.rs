@@ -30,6 +30,7 @@ async fn builtin_applications_run_and_a_program_is_refused_with_all_that_is_miss
     scene.kv("ann", "kv", "faults = 0");
     assert_eq!(scene.run("ann", "call kv put a 1"), "ok");
     assert!(scene.json("ann", "plan kv.toml")["warnings"].to_string().contains("without limits"));
+    assert!(scene.run("ann", "plan kv.toml").contains("without limits"));
 
     describe(project, "mark");
     project.run(r#"printf '#!/bin/sh\ntouch %s/ran\n' "$PWD" >mark; chmod +x mark"#);
