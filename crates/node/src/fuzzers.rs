@@ -72,6 +72,10 @@ fn key(seed: u8) -> IdentityKey {
 }
 
 pub(crate) fn genesis() -> Genesis {
+    genesis_at(Version::LATEST)
+}
+
+fn genesis_at(version: Version) -> Genesis {
     let member = |seed: u8| Member {
         identity: key(seed).public(),
         channel: key(seed + 100).public(),
@@ -98,7 +102,7 @@ pub(crate) fn genesis() -> Genesis {
             scheduling: Scheduling::sequential(),
             config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
         },
-        Version::V0_1_0,
+        version,
     )
 }
 
@@ -455,7 +459,8 @@ fn answers_have_the_names_that_the_first_release_knows() {
 fn encodings_are_unchanged() {
     let hash = |bytes: &[u8]| Digest::plain(&[bytes]).to_string();
     let mut pins = Pins::new();
-    let service = genesis().service();
+    let genesis = genesis_at(Version::V0_1_0);
+    let service = genesis.service();
     pins.add("peer-hello", &PeerHello { service, version: WIRE_VERSION, from: ReplicaId(2) }, hash);
     let said = ServiceStatement { service, epoch: Epoch(1), service_key: ServiceKey([7; 48]) };
     pins.add("service-statement", &said, hash);
@@ -494,7 +499,7 @@ fn encodings_are_unchanged() {
         replica: ReplicaId(2),
     };
     let operation = Operation::Leave { to: View(7) };
-    let attempt = Attempt { number: 1, setup: genesis().ceremony(1), share: None };
+    let attempt = Attempt { number: 1, setup: genesis.ceremony(1), share: None };
     let dealing = Dealing::make(&attempt.setup, 2, &[5; 32]);
     let dealt = AttestedDealing { attempt: 1, dealing, attestation: key(1).sign(&Digest::default()) };
     let asks = [
