@@ -63,7 +63,7 @@ pub struct Member {
     pub channel: PublicKey,
     /// Shares of the service key are encrypted for this key.
     pub encryption: EncryptionKey,
-    /// Key of the first incarnation; see [`Group::incarnations`].
+    /// Key of the first incarnation; see [`smr_consensus::Group::incarnations`].
     pub incarnation: PublicKey,
     /// `host:port` on which the replica listens.
     pub address: String,

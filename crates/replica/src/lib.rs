@@ -31,8 +31,6 @@
 //! results as events. This is the smallest such loop. The tests of this crate use it:
 //!
 //! ```
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 #![doc = include_str!("../tests/common/runtime.rs")]
 //! ```
 //!
@@ -43,6 +41,8 @@
 //! - It must also be there before later slots reach the application, because they may rest on that vote.
 //! - Timers, signatures and further records do not wait. [`Gate`] holds back the other effects.
 //! - Before records are dropped ([`Effect::Prune`]), the records that replace them are on disk.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 #![allow(
     missing_docs,

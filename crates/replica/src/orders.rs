@@ -5,7 +5,7 @@
 //!   slot s: every replica applies it     the order is obsolete from then on, and the replicas drop it
 //! ```
 //!
-//! A kind of order is a file here that implements [`Kind`], and a line in the list below.
+//! A kind of order is a file here that implements `Kind`, and a line in the list below.
 
 pub mod administrator;
 pub mod checkpoint;

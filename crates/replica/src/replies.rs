@@ -212,7 +212,7 @@ impl Blocks {
         self.drop_while(|oldest, _, bytes| oldest <= old || (bytes > bytes_max && oldest < slot))
     }
 
-    /// Ends a period. Beyond [`UNEXPIRING_BYTES`], drops the oldest blocks while `has_expired` holds for
+    /// Ends a period. Beyond `UNEXPIRING_BYTES`, drops the oldest blocks while `has_expired` holds for
     /// their replies and their age in periods. Returns the commands as [`Blocks::add`] does.
     pub fn expire(&mut self, has_expired: impl Fn(&[Member], u64) -> bool) -> Vec<Key> {
         self.period += 1;

@@ -178,7 +178,7 @@ verbs! {
         /// Print the facts that a client needs about a service, as JSON.
         ///
         /// There is no access control by default. With this file and a connection to one endpoint, a client
-        /// may read, change and delete everything in the service. The section [access] of a service
+        /// may read, change and delete everything in the service. The section `[access]` of a service
         /// description limits that to some clients.
         ///
         /// `name` is for people. `service` distinguishes services of the same name. `service_key` never
@@ -191,7 +191,7 @@ verbs! {
         Descriptor: descriptor;
         /// Make a client key if there is none, and print its public key.
         ///
-        /// `call --key FILE` uses this key. The section [access] of a service description lists public keys.
+        /// `call --key FILE` uses this key. The section `[access]` of a description lists public keys.
         Key: key;
         /// Print the events of a stream as they happen, verified.
         Watch: watch;

@@ -16,7 +16,7 @@
 //! base is written in full.
 //!
 //! # Bounds
-//! [`plan`] abandons files with few live chunks. A chain has at most twice the bytes of its state, and three
+//! `plan` abandons files with few live chunks. A chain has at most twice the bytes of its state, and three
 //! times while its next checkpoint is written.
 //!
 //! Each checkpoint also verifies one file of its chain, in turn. If the file is damaged, its live chunks are

@@ -1,5 +1,5 @@
 //! The operator protocol, by which the administrator asks and controls a replica. The connection proves the
-//! administrator's key, which the genesis names, or that of a zone's supervisor ([`zone`]). Each question and
+//! administrator's key, which the genesis names, or that of a zone's supervisor (`zone`). Each question and
 //! each answer is a frame of JSON, so that replicas and administrators of different versions understand each
 //! other as far as possible.
 

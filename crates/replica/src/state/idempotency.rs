@@ -13,7 +13,7 @@
 //! - *The end of a slot* ([`IdempotencyKeys::end`], [`IdempotencyKeys::resolve`]) stores outcomes, and
 //!   answers repeats from the command that admission has found for them.
 //! - *A checkpoint* ([`IdempotencyKeys::seal`]), when all admitted slots have ended, moves keys into the
-//!   [`journal`] and frees room.
+//!   `journal` and frees room.
 
 mod journal;
 #[cfg(test)]

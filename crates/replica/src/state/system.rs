@@ -29,7 +29,7 @@ use crate::state::settling::waits::Overdue;
 use crate::state::settling::{Report, Settled, Settling};
 use crate::state::state_size::StateSize;
 
-/// Equal on all correct replicas that have admitted the same slots. [`stored`] has the encoding.
+/// Equal on all correct replicas that have admitted the same slots. `stored` has the encoding.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SystemState {
     /// Version of the service's behaviour. An ordered command raises it.

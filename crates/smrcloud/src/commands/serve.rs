@@ -27,7 +27,7 @@ pub(crate) struct Serve {
     /// The directory of this server. The default is `offer` in the home of smrcloud.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// A file with a section [[place]] for each machine. Its `cores` and `memory` are the room for all
+    /// A file with a section `[[place]]` for each machine. Its `cores` and `memory` are the room for all
     /// services. Without this flag, the offer keeps its places.
     #[arg(long, value_name = "FILE")]
     places: Option<PathBuf>,

@@ -39,7 +39,7 @@ impl FromStr for LogFormat {
 }
 
 impl LogFormat {
-    /// Reads [`VARIABLE`].
+    /// Reads `VARIABLE`.
     ///
     /// # Errors
     /// Its value is neither `text` nor `json`.
