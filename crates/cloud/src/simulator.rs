@@ -137,26 +137,31 @@ fn run_all(seeds: impl Iterator<Item = u64>) {
     }
     for seed in seeds {
         let has_passed = std::panic::catch_unwind(|| run(seed, false)).is_ok();
-        assert!(has_passed, "repeat it: SEED={seed} cargo test --workspace --lib simulator:: -- --nocapture");
+        let tests = "--lib simulator:: -- --include-ignored --skip extended_ --nocapture";
+        assert!(has_passed, "repeat it: SEED={seed} cargo test --workspace {tests}");
     }
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn the_rules_hold_under_faults_and_the_wanted_state_is_reached_after_them() {
     run_all(0..300);
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn the_rules_hold_while_replicas_move_between_places() {
     run_all(FIRST_SEED_WITH_PLACES..FIRST_SEED_WITH_PLACES + 100);
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn an_old_record_does_no_harm_after_another_machine_has_adopted_the_service() {
     run_all((300..400).step_by(2));
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_replica_that_only_the_administrator_reaches_does_not_count_as_working() {
     run_all(world::LINK_SEEDS_FROM..world::LINK_SEEDS_FROM + 100);
 }

@@ -85,6 +85,7 @@ async fn an_engine_that_refuses_or_hangs_up_does_not_count_as_missing() {
 }
 
 #[tokio::test]
+#[ignore = "takes seconds; .ci/run runs it"]
 async fn a_silent_engine_is_given_up_within_seconds() {
     let dir = tempfile::tempdir().expect("a directory");
     let address = engine(&dir.path().join("silent"), |client| {

@@ -208,6 +208,7 @@ mod tests {
 
     /// Under later rules than those of 0.1.0, a small load gains nothing from further slots.
     #[test]
+    #[ignore = "takes seconds; .ci/run runs it"]
     fn slots_side_by_side_are_answered_sooner_than_one_after_the_other() {
         for (version, faults, clients) in [(Version::V0_1_0, 1, 10), (Version::LATEST, 2, 25)] {
             let median = |window_slots| {

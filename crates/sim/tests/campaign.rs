@@ -23,6 +23,7 @@ fn run(campaign: &Campaign, seeds: impl Iterator<Item = u64>) -> Summary {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn every_protocol_keeps_its_promises_in_chaos() {
     for protocol in PROTOCOLS {
         let faults = protocol.profile().faults_max.min(1);
@@ -47,11 +48,13 @@ fn atomic_transfers_are_linearizable_and_never_deadlock_in_chaos() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn two_faults_of_seven_are_survived() {
     run(&campaign(ProtocolName::Pbft, 2), 1..=6);
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn nothing_acknowledged_is_lost_where_machines_come_back_with_their_disks() {
     let bound_by_disk = |protocol: &&ProtocolName| protocol.profile().model != FaultModel::Hybrid;
     for protocol in PROTOCOLS.iter().filter(bound_by_disk) {
@@ -61,6 +64,7 @@ fn nothing_acknowledged_is_lost_where_machines_come_back_with_their_disks() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn nothing_acknowledged_is_lost_where_machines_come_back_with_their_disks_and_other_cores() {
     for protocol in [ProtocolName::Ebawa, ProtocolName::Minbft] {
         run(&campaign(protocol, 1).on_disk(), 4000..4020);
@@ -69,6 +73,7 @@ fn nothing_acknowledged_is_lost_where_machines_come_back_with_their_disks_and_ot
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_replica_heals_whose_memory_also_fails_where_states_wait_for_the_disk() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Ebawa] {
         run(&Campaign::new(protocol, 1, Some(Misdeed::FailMemory)).on_disk(), 1000..1015);

@@ -75,6 +75,7 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn after_a_crash_in_the_middle_all_replicas_finish_with_one_state_that_covers_every_command() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos, ProtocolName::Mencius] {
         for version in [Version::V0_1_0, Version::LATEST] {

@@ -2,8 +2,8 @@
 //! the others are still busy. The memory of all replicas must stay within its limits.
 //!
 //! ```text
-//!   cargo test -p smr-sim frozen::                                                   two thousand requests
-//!   cargo test --release -p smr-sim frozen:: -- --ignored --nocapture                a hundred thousand
+//!   cargo test -p smr-sim frozen:: -- --include-ignored --skip extended_             two thousand requests
+//!   cargo test --release -p smr-sim frozen::extended -- --ignored --nocapture        a hundred thousand
 //! ```
 
 use smr_consensus::registry::PROTOCOLS;
@@ -155,6 +155,7 @@ fn replicated() -> impl Iterator<Item = ProtocolName> {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_replica_that_was_frozen_for_two_thousand_requests_comes_back() {
     for protocol in replicated() {
         // The first primary, and a backup.

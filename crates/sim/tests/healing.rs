@@ -86,6 +86,7 @@ fn a_flipped_bit_is_found_within_the_promised_checkpoints_and_healed_and_no_clie
 
 /// A service with one replica can fetch the correct state only from its own disk.
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_replica_without_others_gives_up_and_resumes_from_its_disk_once_it_is_started_again() {
     let mut gave_up = 0;
     for seed in 1..=6 {

@@ -196,6 +196,7 @@ const MODELS: Groups = &[
 ];
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_service_changes_to_trusted_cores_and_back_under_load() {
     for (durable, seed) in [(false, 1), (true, 2)] {
         changes(PBFT, durable, Days::Good, seed, MODELS);

@@ -2,8 +2,8 @@
 //! `docs/internals/testing.md` lists what it does not cover.
 //!
 //! ```text
-//!   cargo test -p smr-sim model::                                                 about a minute
-//!   cargo test --release -p smr-sim model:: -- --ignored --nocapture              larger cases, long walks
+//!   cargo test -p smr-sim model:: -- --include-ignored --skip extended_           about a minute
+//!   cargo test --release -p smr-sim model::extended -- --ignored --nocapture      larger cases, long walks
 //! ```
 //!
 //! The faulty replica can send, in every state and to every correct replica: any proposal, vote or
@@ -46,11 +46,13 @@ const SMALL: Case = Case { faulty: 0, slots: 1, views: 2, window: 1, mistake: No
 const LARGE: Case = Case { slots: 2, views: 3, ..SMALL };
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn one_slot_and_two_views_are_safe_when_the_first_primary_lies() {
     assert_safe(&explore(&System::new(Case { faulty: 0, ..SMALL })));
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn one_slot_and_two_views_are_safe_when_the_second_primary_lies() {
     assert_safe(&explore(&System::new(Case { faulty: 1, ..SMALL })));
 }
@@ -62,6 +64,7 @@ fn one_slot_and_two_views_are_safe_when_a_backup_lies() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn every_mistake_is_found() {
     for (mistake, faulty) in [
         (Mistake::QuorumOfTwo, 0),
@@ -75,6 +78,7 @@ fn every_mistake_is_found() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn short_walks_beyond_the_bounds_are_safe() {
     for faulty in [0, 1, 2] {
         walks_are_safe(&System::new(Case { faulty, ..LARGE }), 1, 2_000);

@@ -2,8 +2,8 @@
 //! production. `docs/internals/testing.md` lists what it does not cover.
 //!
 //! ```text
-//!   cargo test -p smr-sim model_lanes::                                           small cases
-//!   cargo test --release -p smr-sim model_lanes:: -- --ignored --nocapture        larger cases, long walks
+//!   cargo test -p smr-sim model_lanes:: -- --include-ignored --skip extended_     small cases
+//!   cargo test --release -p smr-sim model_lanes::extended -- --ignored --nocapture larger cases, long walks
 //!   MODEL_SECONDS=600 cargo test ...                                              limit for each case
 //!   MODEL_CASE="Stable, 2 slots, 3 views, window 1, 0 lies" cargo test ...        only this case
 //! ```
@@ -66,6 +66,7 @@ fn all(case: &Case) -> impl Iterator<Item = System> {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_stable_primary_is_safe_with_any_faulty_replica() {
     for faulty in [Some(0), Some(1), Some(2)] {
         assert_safe(&explore(&System::new(Case { faulty, ..SMALL })));
@@ -120,6 +121,7 @@ fn few_steps_are_safe() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn short_walks_beyond_the_bounds_are_safe() {
     for window in [1, 2] {
         let case = Case { slots: 3, views: 3, window, ..SMALL };

@@ -74,6 +74,7 @@ fn goes_back_thrice(setting: Setting, seed: u64, go_back: fn(&mut World, &Backup
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn no_restore_uses_a_slot_or_a_session_of_an_earlier_history() {
     use ProtocolName::{Ebawa, Mencius, Minbft, Paxos, Pbft};
     for protocol in [Pbft, Paxos, Mencius, Minbft, Ebawa] {

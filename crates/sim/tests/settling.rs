@@ -117,6 +117,7 @@ fn count(faults: &Faults, word: &str, part: &str) -> i32 {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn only_mistaken_commands_fail_and_none_has_two_answers() {
     let mut faults = Faults::new();
     for protocol in PROTOCOLS {
@@ -141,6 +142,7 @@ fn only_mistaken_commands_fail_and_none_has_two_answers() {
 /// With trusted cores, f+1 replicas sign a reply. So a faulty replica and one correct replica can sign each
 /// of two replies, if the program gives different ones. If it does not, no lie about results may matter.
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn forged_reports_change_no_reply_of_a_correct_program() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft, ProtocolName::Ebawa] {
         for seed in FIRST..FIRST + seeds() {
@@ -181,6 +183,7 @@ fn mistakes_are_settled_while_machines_crash_and_links_fail() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_configuration_ends_though_results_differ_in_its_last_slots() {
     let mut faults = Faults::new();
     for protocol in PROTOCOLS {

@@ -57,6 +57,7 @@ fn view(world: &World, machine: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
     for protocol in STABLE {
         let mut world = world(protocol, BTreeMap::new());
@@ -85,6 +86,7 @@ fn a_faulty_replica_cannot_have_a_quick_primary_replaced() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn a_primary_that_is_as_slow_as_all_others_stays() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos] {
         let mut world = world(protocol, BTreeMap::new());

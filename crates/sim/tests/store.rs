@@ -56,6 +56,7 @@ fn nothing_durable_is_lost_without_a_report() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn every_call_of_the_disk_may_be_the_last() {
     let each = |seed| run_to_every_call(seed, ENDINGS).unwrap_or_else(|failure| panic!("{failure}"));
     let summary = (1..=SEEDS_TO_EVERY_CALL).map(each).fold(Summary::default(), Summary::and);

@@ -111,6 +111,7 @@ fn a_contact_that_withholds_pushes_delays_events_by_seconds() {
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn forged_and_repeated_pushes_change_no_event_while_members_change() {
     for (misdeed, seed) in [Misdeed::MeddleWithPushes, Misdeed::LieInReplies].into_iter().cycle().zip(1..=6) {
         let mut world = world(Pbft, Some(misdeed), seed);

@@ -56,6 +56,7 @@ fn the_same_number_makes_the_same_run_byte_for_byte() {
 /// Two copies of a host share one trusted core, because it cannot be copied. The core refuses votes that
 /// contradict earlier ones, so the copies cannot equivocate.
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn two_copies_of_a_host_that_share_a_core_violate_no_invariant() {
     for protocol in [ProtocolName::Minbft, ProtocolName::Ebawa] {
         let campaign = Campaign::new(protocol, 1, None).cloned();

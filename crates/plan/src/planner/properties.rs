@@ -102,6 +102,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
     #[test]
+    #[ignore = "takes seconds; .ci/run runs it"]
     fn a_stricter_wish_never_gives_a_weaker_plan(case in cases(), which in 0..10_usize) {
         let mut stricter = case.clone();
         match stricter.steps.get_mut(which) {
@@ -126,6 +127,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "takes seconds; .ci/run runs it"]
     fn pbft_in_three_zones_is_never_said_to_survive_a_zone(names in "[abc]{3,9}", faults in 1..=5_u16) {
         let pbft = format!("faults = {faults}\nagainst = \"byzantine\"\n");
         for wishes in [pbft.clone(), format!("{pbft}availability = \"90%\"")] {
@@ -137,6 +139,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "takes seconds; .ci/run runs it"]
     fn the_nearest_wish_of_a_refusal_can_be_met(mut case in cases(), which in 0..5_usize) {
         case.steps[which] = 5;
         let (key, values) = STEPS[which];

@@ -25,6 +25,7 @@ const DEADLINE: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(100);
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_pbft_service_of_0_1_0_opens_with_its_checkpoints_and_its_log() {
     let service = Service::unpacked("0.1.0", "kv-pbft");
     service.up(&[]);
@@ -32,6 +33,7 @@ async fn a_pbft_service_of_0_1_0_opens_with_its_checkpoints_and_its_log() {
 }
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_paxos_service_of_0_1_0_opens_with_its_sessions_timers_and_waiting_commands() {
     let service = Service::unpacked("0.1.0", "bank-paxos");
     service.up(&[]);
@@ -41,6 +43,7 @@ async fn a_paxos_service_of_0_1_0_opens_with_its_sessions_timers_and_waiting_com
 /// 0.1.0 had no backup files. Its README advised users to copy the directory of each replica, and to put an
 /// old copy back without its store.
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_replica_of_0_1_0_returns_from_a_backup_of_its_keys() {
     let service = Service::unpacked("0.1.0", "bank-paxos");
     fs::remove_dir_all(service.dir().join("replicas/1/store")).expect("a store");
@@ -49,6 +52,7 @@ async fn a_replica_of_0_1_0_returns_from_a_backup_of_its_keys() {
 }
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_pbft_service_of_0_2_0_opens_after_changes_of_its_members_and_settings() {
     let service = Service::unpacked("0.2.0", "kv-changed");
     service.up(WITHOUT_PROGRAM);
@@ -56,6 +60,7 @@ async fn a_pbft_service_of_0_2_0_opens_after_changes_of_its_members_and_settings
 }
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_minbft_service_of_0_2_0_opens_with_its_timers() {
     let service = Service::unpacked("0.2.0", "bank-minbft");
     service.up(WITHOUT_PROGRAM);
@@ -63,11 +68,13 @@ async fn a_minbft_service_of_0_2_0_opens_with_its_timers() {
 }
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_backup_of_0_2_0_is_restored_after_changes_of_members_and_settings() {
     Service::restored("0.2.0", "kv-changed").verify().await;
 }
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_backup_of_0_2_0_is_restored_with_its_timers() {
     Service::restored("0.2.0", "bank-minbft").verify().await;
 }
@@ -80,6 +87,7 @@ async fn a_pbft_service_of_0_3_0_opens_with_its_timers() {
 }
 
 #[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_backup_of_0_3_0_is_restored_with_its_timers() {
     Service::restored("0.3.0", "bank-pbft").verify().await;
 }

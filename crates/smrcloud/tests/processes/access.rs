@@ -94,6 +94,7 @@ async fn open_doors(deployed: &Deployed) {
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_reader_may_not_write_and_a_revoked_client_is_refused_although_it_reaches_a_replica() {
     const READER: [u8; 32] = [8; 32];
     const WRITER: [u8; 32] = [9; 32];

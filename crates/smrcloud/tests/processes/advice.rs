@@ -24,6 +24,7 @@ async fn damage_on_a_disk_that_was_put_right_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_call_to_a_stopped_service_ends_at_once() {
     let deployed = Deployed::up(PAXOS.on_disk());
     deployed.run(&["down", "kv"]);

@@ -12,6 +12,7 @@ use crate::processes::deployed::{Deployed, PAXOS, signal};
 use crate::processes::until;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn status_shows_scripts_how_a_service_is_by_its_exit_code() {
     let deployed = Deployed::up(PAXOS.on_disk());
     let code = || deployed.run(&["status", "kv", "--check"]).status.code();

@@ -43,6 +43,7 @@ async fn an_interrupted_calibration_leaves_no_process_and_no_file() {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn a_damaged_calibration_stops_a_plan_and_an_unreachable_place_is_named() {
     let deployed = Deployed::described(PAXOS);
     let (home, description) = (deployed.home.path(), deployed.description());

@@ -94,6 +94,7 @@ async fn a_group_that_only_crashes_settles_mistakes_as_well() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
     let deployed = Deployed::up_example(PAXOS, "careless");
     // The space makes `call` ask first whether the program declares its commands.

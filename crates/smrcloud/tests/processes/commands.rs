@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use crate::processes::deployed::{Deployed, MENCIUS, MINBFT, PAXOS, PBFT};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn an_answer_that_cannot_be_written_is_an_error() {
     let deployed = Deployed::up(PAXOS);
     let code = |arguments: &[&str]| {
@@ -26,6 +27,7 @@ async fn an_answer_that_cannot_be_written_is_an_error() {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn up_verifies_an_answer_unless_the_service_has_a_list_of_clients() {
     let deployed = Deployed::described(PBFT);
     let up = ["up", &deployed.description(), "--detach", "--no-supervisor", "--json"];
@@ -112,6 +114,7 @@ async fn down_asks_at_a_terminal_before_it_deletes_state_unless_that_is_answered
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn words_arrive_as_the_shell_gave_them_and_a_missing_key_is_distinguished_from_its_name() {
     let deployed = Deployed::up(PAXOS);
     let full = deployed.home.path().join("full.json");
@@ -143,6 +146,7 @@ async fn words_arrive_as_the_shell_gave_them_and_a_missing_key_is_distinguished_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_command_that_is_too_large_is_refused_with_the_limit_that_holds() {
     let deployed = Deployed::up(PAXOS);
     let file = deployed.home.path().join("command");
@@ -159,6 +163,7 @@ async fn a_command_that_is_too_large_is_refused_with_the_limit_that_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_scan_that_ends_for_its_size_shows_where_it_continues() {
     let deployed = Deployed::up(PAXOS);
     let value = deployed.home.path().join("value");
@@ -250,6 +255,7 @@ async fn a_proof_that_call_writes_is_verified_by_another_language() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_proof_outlives_an_answer_that_cannot_be_written_and_gets_a_file_of_its_own() {
     let deployed = Deployed::up(PBFT);
     let path = deployed.home.path().join("reply.json");
@@ -268,6 +274,7 @@ async fn a_proof_outlives_an_answer_that_cannot_be_written_and_gets_a_file_of_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_service_that_signs_no_replies_refuses_a_proof_before_it_executes_the_command() {
     for kind in [PAXOS, MENCIUS] {
         let deployed = Deployed::up(kind);

@@ -26,6 +26,7 @@ async fn ask(client: &Client, command: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_payment_that_was_given_up_is_not_made_when_the_money_comes() {
     let deployed = bank(MINBFT).await;
     let pay = deployed.run(&["call", "kv", "--json", "--timeout", "2", "pay", "ann", "bob", "5"]);

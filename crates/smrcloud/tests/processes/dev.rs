@@ -10,6 +10,7 @@ use crate::processes::project::{Project, post};
 const DEV: &str = "smrcloud dev --json --listen 127.0.0.1:0";
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn dev_survives_a_failed_build_keeps_its_state_and_leaves_no_process() {
     let project = Project::new();
     let description = "name = 'shop'\n[application]\nbuiltin = 'kv'\n[wish]\nfaults = 1\n";
@@ -40,6 +41,7 @@ fn dev_survives_a_failed_build_keeps_its_state_and_leaves_no_process() {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn dev_leaves_a_service_alone_that_it_has_not_made() {
     let project = Project::new();
     for name in ["shop", "shop-dev"] {

@@ -71,11 +71,13 @@ fn is_alike(status: &serde_json::Value) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn pbft_loses_nothing_when_its_replicas_are_killed() {
     continues(PBFT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn paxos_loses_nothing_when_its_replicas_are_killed() {
     continues(PAXOS).await;
 }

@@ -83,11 +83,13 @@ fn passes(dir: &str, program: &[PathBuf], commands: u64, verbs: usize) {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn mistakes_of_a_rust_program_are_found_and_shrunk_to_scripts_that_repeat_them() {
     OF_BOTH[..7].iter().chain(&OF_RUST).for_each(|mistake| is_found(&[example("wallets")], *mistake));
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn commands_that_run_one_after_the_other_need_no_locks() {
     let mut subject = Subject::new(vec![example("wallets").into(), "lost-update".into()], Sources::default());
     let visits = [Step::Slot(vec![Call::new(0, "visit".into()); 2])];
@@ -99,6 +101,7 @@ fn commands_that_run_one_after_the_other_need_no_locks() {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn correct_programs_have_no_finding_and_all_their_verbs_succeed() {
     passes(".", &["bank.toml".into()], 1000, 10);
     passes(".", &[example("wallets")], 1500, 8);

@@ -65,6 +65,7 @@ async fn both_protocols_bring_answers_with_proofs_and_share_their_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn refused_requests_execute_nothing() {
     let deployed = Deployed::up(PAXOS);
     let (_process, gateway) = start(&deployed);
@@ -93,6 +94,7 @@ async fn refused_requests_execute_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn probes_and_tools_are_answered_also_while_large_bodies_fill_the_budget() {
     let deployed = Deployed::up(PAXOS);
     let (mut process, gateway) = start(&deployed);
@@ -143,6 +145,7 @@ async fn probes_and_tools_are_answered_also_while_large_bodies_fill_the_budget()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn watchers_of_the_health_are_limited_and_keep_out_no_probe() {
     let deployed = Deployed::up(PAXOS);
     let (_process, gateway) = start(&deployed);
@@ -165,6 +168,7 @@ async fn watchers_of_the_health_are_limited_and_keep_out_no_probe() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_burst_of_large_reads_is_answered_and_the_limit_of_commands_follows_the_service() {
     let deployed = Deployed::up(PAXOS);
     let (_process, gateway) = start(&deployed);

@@ -56,6 +56,7 @@ async fn pbft_survives_the_loss_of_a_backup_and_stops_after_two_losses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn paxos_survives_its_primary_and_stops_at_two() {
     survives(PAXOS, 0).await;
 }
@@ -67,6 +68,7 @@ async fn mencius_survives_the_loss_of_a_proposer_and_stops_after_two_losses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn minbft_survives_the_loss_of_its_primary_and_stops_after_two_losses() {
     survives(MINBFT, 0).await;
 }

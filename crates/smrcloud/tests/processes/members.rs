@@ -116,6 +116,7 @@ async fn a_service_with_new_members_is_restored_from_a_backup_under_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_replica_that_lost_its_keys_is_replaced() {
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);
@@ -273,6 +274,7 @@ async fn the_administrator_gets_another_key_while_the_service_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn another_protocol_takes_over_and_keeps_the_state_in_memory() {
     let deployed = Deployed::up(MENCIUS);
     let clients = Clients::start(deployed.descriptor(), 2);

@@ -207,6 +207,7 @@ async fn continues_with_one_store(kind: Kind) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn paxos_continues_under_its_key_with_the_store_of_one_replica_and_the_keys_of_all() {
     continues_with_one_store(PAXOS).await;
 }

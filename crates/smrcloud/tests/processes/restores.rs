@@ -173,6 +173,7 @@ async fn a_restored_service_of_pbft_answers_clients_that_know_the_old_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn a_restored_service_of_paxos_answers_clients_that_know_the_old_one() {
     continues_under_its_key(PAXOS).await;
 }

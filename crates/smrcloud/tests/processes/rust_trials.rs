@@ -13,6 +13,7 @@ fn tried(scripts: &[impl AsRef<Path>], program: &str, argument: &str) -> Output 
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn rust_passes_the_conformance_scripts_for_types_and_releases() {
     let typed = ["1-arguments", "2-timers", "3-scans", "4-texts"].map(|name| format!("typed/{name}.txt"));
     let releases = tempfile::NamedTempFile::new().expect("a file");

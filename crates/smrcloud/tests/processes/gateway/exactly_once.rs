@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits() {
     const PAY: Headers = &[("idempotency-key", "pay")];
     let deployed = bank(PBFT).await;

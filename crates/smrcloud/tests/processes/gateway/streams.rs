@@ -7,6 +7,7 @@ use super::*;
 use crate::processes::deployed::peak_kib;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn subscribers_get_the_events_of_accepted_commands_and_continue_after_a_restart() {
     let deployed = Deployed::up_example(PBFT.on_disk(), "bookings");
     let (process, gateway) = start(&deployed);

@@ -38,6 +38,7 @@ fn refused(service: &Service) -> String {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn an_application_that_does_not_start_is_refused_with_its_output() {
     let service = Service::described(PAXOS, "command = ['sh', 'start.sh']");
     service.write("start.sh", ". ./library.sh");

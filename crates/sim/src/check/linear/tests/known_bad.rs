@@ -243,6 +243,9 @@ impl Model for Jepsen {
 /// A history of etcd 0.4 that Jepsen recorded. The checkers Knossos and Porcupine publish it (there
 /// `etcd_000`) and reject it. Each word is a call or a return of a client. Calls: `r`, `w2`, and `c12` for a
 /// cas from 1 to 2. Returns: `=` with the value read, `+`, `-` for a failed cas, `?` for an unknown outcome.
+///
+/// Porcupine is under the MIT licence, copyright Anish Athalye. It credits its histories to
+/// <https://github.com/ahorn/linearizability-checker>.
 const ETCD: &str = "\
 0r 3r 2w4 1w2 4w3 3= 0= 4+ 1+ 2+ 3w3 0r 0=3 3+ 4r 4=3 1r 1=3 2c30 2+ 0w2 3r 0+ 3=0 4r 4=2 1c03 2c00 1- 2- 0c21 3r 3=2 \
 0+ 4r 4=1 1r 1=1 2r 2=1 3w0 0c13 3+ 4w2 0- 4+ 1r 1=2 2c11 2- 3c00 0r 0=2 4w1 3- 1c21 2w2 2+ 0c14 3w3 4? 0- 3+ 1? 2w2 \
