@@ -2,6 +2,7 @@
 # Runs named steps and prints the seconds of each, and all of them again at the end.
 
 timings=$(mktemp)
+failures=$(mktemp)
 
 # check_names "KNOWN..." NAME...: exits unless each name is known.
 check_names() {
@@ -25,7 +26,7 @@ step() {
     printf '\n== %s\n' "$name"
     times=$(mktemp)
     set +e
-    { time (set -e && "$@" 2>&3 3>&-); } 3>&2 2>"$times"
+    { time { (set -e && "$@" 2>&3 3>&-); }; } 3>&2 2>"$times"
     code=$?
     set -e
     [ "$code" = 0 ] || failed=': FAILED'
@@ -35,11 +36,20 @@ step() {
     return "$code"
 }
 
-# run_steps NAME...: calls the function step_NAME for each.
+# run_steps NAME...: calls the function step_NAME for each, also after one has failed. `verdict` must follow.
 run_steps() {
     local name
-    for name; do step "$name" "step_$name"; done
+    for name; do
+        set +e
+        (step "$name" "step_$name")
+        local code=$?
+        set -e
+        [ "$code" = 0 ] || echo "$name" >>"$failures"
+    done
 }
+
+# Exits if a step has failed.
+verdict() { [ ! -s "$failures" ] || exit 1; }
 
 # beside "NAME..." "NAME...": runs two lists at once, for steps that leave cores idle. Prints their output in turn.
 # shellcheck disable=SC2086 # The arguments are lists.
@@ -64,6 +74,6 @@ summary() {
         cat "$timings"
         printf '%6d s in all\n' "$SECONDS"
     fi
-    rm "$timings"
+    rm "$timings" "$failures"
 }
 trap summary EXIT
