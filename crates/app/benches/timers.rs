@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
-use smr_app::host::JsonNumbers;
+use smr_app::Behaviour;
 use smr_app::state::{Section, State, Taken};
 use smr_app::{
     AnyHost, Application, Context, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
@@ -70,7 +70,7 @@ impl Service {
         let (slot, commands) = (self.slot, vec![command; count as usize]);
         let (time, seed, rulings) = (Timestamp(slot.0), Digest::default(), Default::default());
         let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
-        self.host.execute_under(work, SlotRules::new(JsonNumbers::Exact)).expect("the next slot");
+        self.host.execute_under(work, SlotRules::of(Behaviour::LATEST)).expect("the next slot");
         self.event();
     }
 

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use smr_crypto::Digest;
 use smr_wire::{ClientId, Timestamp};
 
+use crate::behaviour::Behaviour;
 use crate::state::{Chunk, Cut, Further, State, Timer, TimerChanges, Transaction};
 use crate::timers::{ListFull, Timers, Unnamed};
 use declared::{Declared, Origin};
@@ -188,8 +189,8 @@ pub struct Context {
 
 /// The services of a host for the command to which it gave a context.
 pub(crate) trait Surroundings: Send + Sync {
-    /// The rule of the command's block.
-    fn json_numbers(&self) -> JsonNumbers;
+    /// That of the command's block.
+    fn behaviour(&self) -> Behaviour;
 
     /// Starts a command now, at `place`. With `parent`, it runs only if that command commits.
     fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>, parent: Option<Committed>)
@@ -365,14 +366,21 @@ impl Context {
     #[doc(hidden)]
     #[must_use]
     pub fn json_numbers(&self) -> JsonNumbers {
-        self.surroundings.as_ref().map_or(JsonNumbers::Exact, |surroundings| surroundings.json_numbers())
+        self.behaviour().json_numbers()
+    }
+
+    /// The behaviour of the command's block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn behaviour(&self) -> Behaviour {
+        self.surroundings.as_ref().map_or(Behaviour::LATEST, |surroundings| surroundings.behaviour())
     }
 
     /// Whether the block of the command has the rules of release 0.3.0. Exact numbers are one of them.
     #[doc(hidden)]
     #[must_use]
     pub fn has_rules_of_0_3_0(&self) -> bool {
-        self.json_numbers() == JsonNumbers::Exact
+        self.behaviour() >= Behaviour::V0_3_0
     }
 
     /// The client that signed the command. Commands that it starts have the same client.

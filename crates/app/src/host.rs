@@ -31,6 +31,7 @@ pub use crate::application::JsonNumbers;
 use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable, declared,
 };
+use crate::behaviour::Behaviour;
 use crate::state::{Chunk, STREAMS_NEED_ATOMIC, State, Stored, Taken};
 use crate::timers::Timers;
 use activity::{Activity, watched};
@@ -350,10 +351,10 @@ impl<A: Application> Inner<A> {
                 // Until this task ends, it keeps a dropped host in memory. It never waits for anything but
                 // locks.
                 let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
-                let Some((own, now, json_numbers)) = host.queue().begins(ticket) else {
+                let Some((own, now, behaviour)) = host.queue().begins(ticket) else {
                     return Ok(Vec::new());
                 };
-                let around = Around { host: Arc::downgrade(&host), ticket, now, json_numbers };
+                let around = Around { host: Arc::downgrade(&host), ticket, now, behaviour };
                 if let Some(times) = own.pending().times {
                     times.begin(now)?;
                     smr_uds::wake_due().await;
@@ -402,8 +403,8 @@ impl<A: Application> Inner<A> {
 
     /// The command of `ticket` and its context. `None` if a restore has dropped it.
     fn begins(self: &Arc<Self>, ticket: Ticket) -> Option<Begun> {
-        let (activity, now, json_numbers) = self.queue().begins(ticket)?;
-        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, json_numbers });
+        let (activity, now, behaviour) = self.queue().begins(ticket)?;
+        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, behaviour });
         let PendingCommand { caller, place, times, .. } = activity.pending();
         let decided = times.map_or(now, |times| times.decided);
         let context = Context::hosted(*caller, now, place.clone(), surroundings);
@@ -567,12 +568,12 @@ struct Around<A> {
     host: Weak<Inner<A>>,
     ticket: Ticket,
     now: Timestamp,
-    json_numbers: JsonNumbers,
+    behaviour: Behaviour,
 }
 
 impl<A: Application> Surroundings for Around<A> {
-    fn json_numbers(&self) -> JsonNumbers {
-        self.json_numbers
+    fn behaviour(&self) -> Behaviour {
+        self.behaviour
     }
 
     fn spawn(

@@ -43,6 +43,7 @@
 //! ```
 
 pub mod application;
+mod behaviour;
 pub mod builtin;
 pub mod host;
 mod place;
@@ -55,6 +56,7 @@ mod writes;
 
 pub use application::declared::{self, Origin};
 pub use application::{Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable};
+pub use behaviour::Behaviour;
 pub use host::{
     AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,
     Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Rulings,

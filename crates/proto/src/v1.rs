@@ -99,6 +99,9 @@ pub struct Declaration {
     /// Whether the process answers a Start with `sample`, and one with `only_decodes`.
     #[prost(bool, tag = "11")]
     pub reads_samples: bool,
+    /// Whether a value that is read and written again keeps the stored fields that its type does not know.
+    #[prost(bool, tag = "12")]
+    pub keeps_fields: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Command {
@@ -351,6 +354,10 @@ pub struct Sample {
     pub container: u32,
     #[prost(message, repeated, tag = "2")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// Whether the run ends with `converted`: each value as its type encodes it again, without the fields that
+    /// the type does not know. An SDK before release 0.4.0 ends with a reply instead.
+    #[prost(bool, tag = "3")]
+    pub encodes_again: bool,
 }
 /// All that a run did since its last turn. A run collects operations until it needs a Result, or ends.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -152,7 +152,8 @@ async fn read_sample(
     let (ctx, mut entries) = (context(container, Digest::default()), decoded(entries)?);
     entries.sort_by(|one, other| one.key.cmp(&other.key));
     let read = async |entries| {
-        let turn = Turn::Start(start(&ctx, Handler::Sample(Sample { container, entries })));
+        let turn =
+            Turn::Start(start(&ctx, Handler::Sample(Sample { container, entries, encodes_again: false })));
         match step(&mut link.open(ctx.place().clone()), turn).await?.end {
             Some(End::Failure(why)) => Err(failed(summary(&why))),
             Some(_) => Ok(()),

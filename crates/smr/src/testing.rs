@@ -88,7 +88,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::host::JsonNumbers;
+use smr_app::Behaviour;
 use smr_app::state::Chunk;
 use smr_app::{
     AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork,
@@ -257,7 +257,7 @@ impl<A: Application> Service<A> {
 
     /// Executes a slot on both replicas and compares them. Returns the replies to its commands.
     fn execute(&mut self, commands: Vec<HostCommand>) -> Vec<Reply> {
-        self.execute_under(commands, &SlotRules::new(JsonNumbers::Exact))
+        self.execute_under(commands, &SlotRules::of(Behaviour::LATEST))
     }
 
     fn execute_under(&mut self, commands: Vec<HostCommand>, rules: &SlotRules) -> Vec<Reply> {

@@ -12,7 +12,7 @@ mod scratch;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use smr_app::host::JsonNumbers;
+use smr_app::Behaviour;
 use smr_app::state::Chunk;
 use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Write};
 use smr_crypto::Digest;
@@ -147,7 +147,7 @@ impl Trial {
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
         let timers = commands.is_empty();
-        let mut rules = SlotRules::new(JsonNumbers::Exact);
+        let mut rules = SlotRules::of(Behaviour::LATEST);
         rules.over_limit = over_limit;
         rules.begins_release = std::mem::take(&mut self.begins_release);
         let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };

@@ -32,10 +32,11 @@ use super::recent::Recent;
 use super::streams::pushes;
 use super::times::Times;
 use super::{
-    CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, JsonNumbers, Rulings,
-    SlotRules, SlotWork, Strategy, WhichCommand,
+    CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, Rulings, SlotRules, SlotWork,
+    Strategy, WhichCommand,
 };
 use crate::application::{Place, declared};
+use crate::behaviour::Behaviour;
 use crate::state::{Chunk, Stored};
 use crate::writes::last;
 use open::{OpenSlot, Part};
@@ -158,7 +159,7 @@ impl ExecutionQueue {
 
     /// The command of `ticket`, which begins from the top, with the agreed time and the rule for numbers of
     /// its block. `None` if a restore has dropped it.
-    pub(super) fn begins(&mut self, ticket: Ticket) -> Option<(Arc<Activity>, Timestamp, JsonNumbers)> {
+    pub(super) fn begins(&mut self, ticket: Ticket) -> Option<(Arc<Activity>, Timestamp, Behaviour)> {
         let restores = self.restores;
         let running = self.running.get_mut(&ticket).filter(|running| running.restores == restores)?;
         let block = running.block.expect("what runs is in a block");
@@ -173,7 +174,7 @@ impl ExecutionQueue {
             activity
         };
         let activity = Arc::clone(running.activity.insert(known.unwrap_or_else(new)));
-        Some((activity, open.time, open.json_numbers))
+        Some((activity, open.time, open.behaviour))
     }
 
     /// A command has spawned `pending`, which runs in the same block.
@@ -263,7 +264,7 @@ impl ExecutionQueue {
                 } else if let CommandOutcome::Answer(reply) = &mut outcome
                     && declared::looks_raised(reply)
                     && !activity.writes().has_raised()
-                    && self.open[index].json_numbers == JsonNumbers::Exact
+                    && self.open[index].behaviour >= Behaviour::V0_3_0
                 {
                     declared::escape(reply);
                 }
@@ -450,7 +451,7 @@ impl ExecutionQueue {
         let skips = self.stays_dormant(&work, &rules);
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
         let Rulings { stops, corrections, deadlines, readers } = rulings;
-        let SlotRules { over_limit, json_numbers, .. } = rules;
+        let (behaviour, over_limit) = (rules.behaviour(), rules.over_limit);
         self.compares = deadlines.is_some();
         let times = |position| {
             deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })
@@ -463,7 +464,7 @@ impl ExecutionQueue {
             commands.len(),
             reply_bytes_max,
             (stops, self.compares),
-            json_numbers,
+            behaviour,
         ));
         if skips {
             return;

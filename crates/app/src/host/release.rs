@@ -79,7 +79,8 @@ pub fn first_to_reverse(next: &dyn AnyHost, chunks: &[Chunk]) -> Result<Option<S
 /// One of them has no reverse, or fails.
 pub fn reverse(current: &mut dyn Driven, copy: &StateCopy, first: &str) -> Result<Vec<Chunk>, String> {
     restore(current, copy)?;
-    let rules = SlotRules { reverses: Some(first.into()), ..SlotRules::new(copy.json_numbers) };
+    let mut rules = SlotRules::new(copy.json_numbers);
+    rules.reverses = Some(first.into());
     let work = copy.work(copy.slot.next());
     current.host().execute_under(work, rules).map_err(|error| error.to_string())?;
     current.host().checkpoint(copy.slot.next(), Strategy::Rolling).map_err(|error| error.to_string())?;

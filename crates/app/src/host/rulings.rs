@@ -7,6 +7,7 @@ use smr_wire::Slot;
 
 use super::times::Deadlines;
 use crate::application::{JsonNumbers, Place};
+use crate::behaviour::Behaviour;
 
 /// Decisions that take effect in a slot.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
@@ -42,13 +43,27 @@ pub struct SlotRules {
     /// After the slot, this migration and all later ones are reversed. Checkpoints have the reversed state
     /// until a slot has a command or begins a release.
     pub reverses: Option<Box<str>>,
+    pub(crate) behaviour: Behaviour,
 }
 
 impl SlotRules {
-    /// The rules of a slot while the state is within its limit.
+    /// As [`SlotRules::of`], with the first behaviour that has such numbers.
     #[must_use]
     pub fn new(json_numbers: JsonNumbers) -> SlotRules {
         SlotRules { json_numbers, ..SlotRules::default() }
+    }
+
+    /// The rules of a slot while the state is within its limit.
+    #[must_use]
+    pub fn of(behaviour: Behaviour) -> SlotRules {
+        SlotRules { behaviour, ..SlotRules::new(behaviour.json_numbers()) }
+    }
+
+    /// Applies to all commands in the block of the slot, also to those that an earlier slot has decided.
+    #[must_use]
+    pub fn behaviour(&self) -> Behaviour {
+        // Programs for release 0.3.0 set only the numbers.
+        self.behaviour.max(self.json_numbers.into())
     }
 }
 

@@ -21,6 +21,7 @@ use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Fault, Seeded, Workers, preset};
 
 use super::*;
+use crate::behaviour::Behaviour;
 use crate::builtin;
 use crate::state::{Cut, Section};
 
@@ -160,7 +161,7 @@ fn plain(mut events: Vec<HostEvent>) -> Vec<HostEvent> {
 
 /// The rules of the latest release. [`AnyHost::execute`] has those of 0.2.0.
 pub(crate) fn latest() -> SlotRules {
-    SlotRules::new(JsonNumbers::Exact)
+    SlotRules::of(Behaviour::LATEST)
 }
 
 fn work(slot: u64, commands: &[&str]) -> SlotWork {

@@ -17,6 +17,7 @@ use std::fmt;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
+use smr_app::Behaviour;
 use smr_app::host::JsonNumbers;
 
 /// Part of the replicated state.
@@ -72,8 +73,11 @@ impl Version {
     /// - Replicas probe each other, and [tune](crate::tuning) their timeouts and open slots.
     pub const V0_3_0: Version = Version(10);
 
+    /// Release 0.4.0.
+    pub const V0_4_0: Version = Version(11);
+
     /// The latest version that this program follows.
-    pub const LATEST: Version = Version::V0_3_0;
+    pub const LATEST: Version = Version::V0_4_0;
 
     /// This version, if this program follows it.
     pub fn followed(self) -> Result<Version, Outdated> {
@@ -82,7 +86,16 @@ impl Version {
 
     /// How slots of this version store JSON numbers.
     pub fn json_numbers(self) -> JsonNumbers {
-        if self < Version::V0_3_0 { JsonNumbers::Rounded } else { JsonNumbers::Exact }
+        self.behaviour().json_numbers()
+    }
+
+    /// How a host executes slots of this version.
+    pub fn behaviour(self) -> Behaviour {
+        match self {
+            _ if self < Version::V0_3_0 => Behaviour::V0_2_0,
+            Version::V0_3_0 => Behaviour::V0_3_0,
+            _ => Behaviour::V0_4_0,
+        }
     }
 
     /// Whether only development builds before the release of this program had it.
@@ -104,8 +117,12 @@ impl Version {
 }
 
 /// The versions that this program follows, in their order.
-const RELEASES: [(Version, &str); 3] =
-    [(Version::V0_1_0, "0.1.0"), (Version::V0_2_0, "0.2.0"), (Version::V0_3_0, "0.3.0")];
+const RELEASES: [(Version, &str); 4] = [
+    (Version::V0_1_0, "0.1.0"),
+    (Version::V0_2_0, "0.2.0"),
+    (Version::V0_3_0, "0.3.0"),
+    (Version::V0_4_0, "0.4.0"),
+];
 
 /// For replicas and services that report no version.
 impl Default for Version {

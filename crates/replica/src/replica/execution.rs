@@ -97,7 +97,7 @@ impl Replica {
         is_ordered |= self.lacks_room_for_keys(&lookups);
         let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
         let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
-        let mut rules = SlotRules::new(self.system.version.json_numbers());
+        let mut rules = SlotRules::of(self.system.version.behaviour());
         (rules.over_limit, rules.begins_release, rules.reverses) = (over_limit, begins_release, reverses);
         rules.is_replay = self.replaying.witness.commands(slot, &seed).is_some();
         let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };

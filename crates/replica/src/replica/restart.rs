@@ -121,7 +121,7 @@ impl Replica {
                 version: self.system.version,
             },
         );
-        self.execute(work, SlotRules::new(self.system.version.json_numbers()));
+        self.execute(work, SlotRules::of(self.system.version.behaviour()));
         self.begin_checkpoint(slot);
     }
 

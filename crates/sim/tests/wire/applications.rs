@@ -46,7 +46,7 @@ impl Bench {
         let work =
             SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings: Rulings::default() };
         self.host
-            .execute_under(work, SlotRules::new(Version::LATEST.json_numbers()))
+            .execute_under(work, SlotRules::of(Version::LATEST.behaviour()))
             .expect("within the host's limits");
         let events = self.run();
         let ended =

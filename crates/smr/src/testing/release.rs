@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use smr_app::Behaviour;
 use smr_app::host::JsonNumbers;
 use smr_app::host::release::{self, StateCopy};
 use smr_app::{Application, SlotRules};
@@ -84,7 +85,7 @@ impl<A: Application> Service<A> {
             Service { slot, now: time, waiting, woken, checker, command_bytes_max, ..Service::new(make) };
         next.replicas.iter_mut().for_each(|replica| or_panic(replica.restore(slot, chunks.clone())));
         next.checkpoint = Some(chunks);
-        let mut rules = SlotRules::new(JsonNumbers::Exact);
+        let mut rules = SlotRules::of(Behaviour::LATEST);
         rules.begins_release = true;
         next.execute_under(Vec::new(), &rules);
         Ok(next)

@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use smr_app::Behaviour;
+use smr_app::host::SlotRules;
 use smr_app::host::release::Driven;
-use smr_app::host::{JsonNumbers, SlotRules};
 use smr_app::state::{Chunk, Section};
 use smr_app::{
     AnyHost, Application, CommandOutcome, Host, HostEvent, LateOutcome, SlotWork, Strategy, WhichCommand,
@@ -95,7 +96,7 @@ impl<A: Application> Scratch for Fresh<'_, A> {
         };
         let mut replica = Replica::hosting((self.0)(), &scheduling, 1);
         replica.restore(work.slot.minus(1), state.to_vec())?;
-        let (outcomes, late) = replica.execute(work.clone(), SlotRules::new(JsonNumbers::Exact))?;
+        let (outcomes, late) = replica.execute(work.clone(), SlotRules::of(Behaviour::LATEST))?;
         let result = |index| replica.host.result(work.slot, &WhichCommand::Nth(index));
         let results = (0..).map_while(result).collect();
         Ok(Ran { outcomes, late, results, state: replica.checkpoint(work.slot)? })

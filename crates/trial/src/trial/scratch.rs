@@ -1,6 +1,6 @@
 //! The replicas on which a trial looks for lost updates and deadlocks.
 
-use smr_app::host::JsonNumbers;
+use smr_app::Behaviour;
 use smr_app::state::Chunk;
 use smr_app::{SlotRules, SlotWork};
 use smr_serial::{Ran, Schedule, Scratch};
@@ -47,7 +47,7 @@ impl SparesOf<'_> {
 
 impl Scratch for SparesOf<'_> {
     fn run(&mut self, schedule: Schedule, state: &[Chunk], work: &SlotWork) -> Result<Ran, String> {
-        self.run_under(schedule, state, work, &SlotRules::new(JsonNumbers::Exact))
+        self.run_under(schedule, state, work, &SlotRules::of(Behaviour::LATEST))
             .map_err(|error| error.to_string())
     }
 }

@@ -10,7 +10,7 @@ use smr_uds::{Seeded, preset};
 use smr_wire::Slot;
 
 use super::*;
-use crate::application::JsonNumbers;
+use crate::behaviour::Behaviour;
 use crate::host::SlotRules;
 use crate::host::{AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotWork, Strategy};
 
@@ -41,7 +41,7 @@ impl Store {
         self.host
             .execute_under(
                 SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings },
-                SlotRules::new(JsonNumbers::Exact),
+                SlotRules::of(Behaviour::LATEST),
             )
             .unwrap();
         let HostEvent::Executed { mut outcomes, .. } = self.run() else { panic!("not executed") };

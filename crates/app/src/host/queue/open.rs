@@ -6,8 +6,9 @@ use std::sync::Arc;
 use smr_wire::{Slot, Timestamp};
 
 use crate::application::Place;
+use crate::behaviour::Behaviour;
 use crate::host::activity::{Activity, May};
-use crate::host::{CommandFault, CommandOutcome, HostEvent, JsonNumbers, LateOutcome};
+use crate::host::{CommandFault, CommandOutcome, HostEvent, LateOutcome};
 use crate::reply_room::ReplyRoom;
 
 #[derive(Debug)]
@@ -15,7 +16,7 @@ pub(super) struct OpenSlot {
     pub(super) slot: Slot,
     /// The agreed time for all commands in the block.
     pub(super) time: Timestamp,
-    pub(super) json_numbers: JsonNumbers,
+    pub(super) behaviour: Behaviour,
     outcomes: Vec<Option<CommandOutcome>>,
     late: BTreeMap<Place, CommandOutcome>,
     /// Limits the replies in `outcomes` and `late`. Faults are small and do not count.
@@ -66,12 +67,12 @@ impl OpenSlot {
         commands: usize,
         reply_bytes_max: u64,
         (stops, is_limited): (Vec<Place>, bool),
-        json_numbers: JsonNumbers,
+        behaviour: Behaviour,
     ) -> OpenSlot {
         OpenSlot {
             slot,
             time,
-            json_numbers,
+            behaviour,
             outcomes: vec![None; commands],
             late: BTreeMap::new(),
             room: ReplyRoom::new(reply_bytes_max),
@@ -161,7 +162,7 @@ mod tests {
     /// late.
     fn report(first: u32) -> HostEvent {
         let mut open =
-            OpenSlot::new(Slot(2), Timestamp(0), 100, 2000, (Vec::new(), false), JsonNumbers::Exact);
+            OpenSlot::new(Slot(2), Timestamp(0), 100, 2000, (Vec::new(), false), Behaviour::LATEST);
         for number in (first..100).chain(0..first) {
             let part = if number % 2 == 0 { Part::Own(number as usize) } else { Part::Late };
             let reply = vec![0; 300 + number as usize / 10];

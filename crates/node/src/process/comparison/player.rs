@@ -195,6 +195,6 @@ impl Operation {
             rulings,
             ..**last
         };
-        Some(Operation::Execute(Box::new(work), SlotRules::new(rules.json_numbers)))
+        Some(Operation::Execute(Box::new(work), SlotRules::of(rules.behaviour())))
     }
 }

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-use smr_app::host::JsonNumbers;
+use smr_app::Behaviour;
 use smr_app::state::Section;
 use smr_app::{HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
@@ -22,7 +22,7 @@ fn bank() -> Vec<Chunk> {
     let (slot, time, seed, rulings) = (Slot(1), Timestamp(100), Digest::default(), Default::default());
     let commands = commands.map(command).collect();
     let work = SlotWork { slot, time, seed, commands, timers: false, fill: true, rulings };
-    host.execute_under(work, SlotRules::new(JsonNumbers::Exact)).unwrap();
+    host.execute_under(work, SlotRules::of(Behaviour::LATEST)).unwrap();
     host.checkpoint(slot, Strategy::Quiescent).unwrap();
     Seeded::new(1).run(host.scheduler());
     let Some(HostEvent::Checkpointed { state, .. }) = events.try_iter().last() else { panic!("no state") };
