@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"reflect"
 	"strings"
 	"syscall"
 
@@ -33,7 +32,7 @@ type Application struct {
 	declaration *pb.Declaration
 	// handlers, samplers and converters have the indices of commands, containers and migrations.
 	handlers   []func(*Context, *pb.Start) (*pb.Step, error)
-	samplers   []func(stored []byte) error
+	samplers   []sampler
 	converters []converter
 	schemas    jsonvalue.Schemas
 	fallback   func(*Context, []byte) ([]byte, error)
@@ -134,22 +133,13 @@ func (a *Application) execute(run *stream.Run) (*pb.Step, error) {
 	case *pb.Start_Batch:
 		return a.converters[handler.Batch.Migration].convert(ctx, handler.Batch)
 	case *pb.Start_Sample:
-		return replyWith([]byte(OK)), a.readSample(handler.Sample)
+		return a.readSample(handler.Sample)
 	case *pb.Start_Raw:
 		reply, err := a.fallback(ctx, handler.Raw)
 		return orRefusal(replyWith(bytes.Clone(reply)), err)
 	default:
 		return orRefusal(a.handlers[run.Start.GetCommand()](ctx, run.Start))
 	}
-}
-
-func (a *Application) readSample(sample *pb.Sample) error {
-	for _, entry := range sample.Entries {
-		if err := a.samplers[sample.Container](entry.Value); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func replyWith(reply []byte) *pb.Step { return &pb.Step{End: &pb.Step_Reply{Reply: reply}} }
@@ -178,12 +168,7 @@ func (a *Application) addContainer(declared *pb.Container) container {
 func addTypedContainer[V any](a *Application, declared *pb.Container, codec codec[V]) container {
 	a.requireNotStarted()
 	a.declaration.Containers = append(a.declaration.Containers, declared)
-	a.samplers = append(a.samplers, func(stored []byte) error {
-		if _, err := codec.parse(stored); err != nil || !declared.Json {
-			return err
-		}
-		return jsonvalue.CheckRenames(stored, reflect.TypeFor[V]())
-	})
+	a.samplers = append(a.samplers, newSampler(declared, codec))
 	return container{name: declared.Name, index: uint32(len(a.declaration.Containers) - 1)}
 }
 

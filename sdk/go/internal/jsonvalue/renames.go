@@ -47,23 +47,22 @@ func checkRenames(value any, t reflect.Type) error {
 	return nil
 }
 
+// knownFields has none for a struct that embeds a pointer, which a stored struct may do.
+var knownFields = cached(func(t reflect.Type) []Field {
+	fields, _ := fieldsOf(t)
+	return fields
+})
+
 func checkStruct(object map[string]any, t reflect.Type) error {
-	fields, err := fieldsOf(t)
-	if err != nil {
-		// A stored struct may embed a pointer, and then its fields are unknown.
-		return nil
-	}
+	fields, names := knownFields(t), slices.Sorted(maps.Keys(object))
 	var unknown []string
-	for _, name := range slices.Sorted(maps.Keys(object)) {
+	for _, name := range names {
 		if !slices.ContainsFunc(fields, func(field Field) bool { return strings.EqualFold(field.Name, name) }) {
 			unknown = append(unknown, name)
 		}
 	}
 	for _, field := range fields {
-		isStored := slices.ContainsFunc(slices.Collect(maps.Keys(object)), func(name string) bool {
-			return strings.EqualFold(field.Name, name)
-		})
-		if isStored {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(field.Name, name) }) {
 			if err := checkRenames(member(object, field.Name), field.Type); err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Field is a member of the JSON form of a struct.
@@ -105,9 +106,21 @@ func has[Methods any](t reflect.Type) bool {
 }
 
 // hasOwnForm reports whether methods decide the JSON form of a type.
-func hasOwnForm(t reflect.Type) bool {
+var hasOwnForm = cached(func(t reflect.Type) bool {
 	return has[json.Marshaler](t) || has[json.Unmarshaler](t) ||
 		has[encoding.TextMarshaler](t) || has[encoding.TextUnmarshaler](t)
+})
+
+// cached inspects each type once, where each row would otherwise pay for it.
+func cached[R any](inspect func(reflect.Type) R) func(reflect.Type) R {
+	var results sync.Map
+	return func(t reflect.Type) R {
+		result, ok := results.Load(t)
+		if !ok {
+			result, _ = results.LoadOrStore(t, inspect(t))
+		}
+		return result.(R)
+	}
 }
 
 // needsAddress reports whether a type contains a marshaler that only its pointer has. encoding/json does not

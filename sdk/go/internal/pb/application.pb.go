@@ -381,6 +381,7 @@ type Declaration struct {
 	Schemas       map[string]string      `protobuf:"bytes,9,rep,name=schemas,proto3" json:"schemas,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Migrations    []*Migration           `protobuf:"bytes,10,rep,name=migrations,proto3" json:"migrations,omitempty"`
 	ReadsSamples  bool                   `protobuf:"varint,11,opt,name=reads_samples,json=readsSamples,proto3" json:"reads_samples,omitempty"`
+	KeepsFields   bool                   `protobuf:"varint,12,opt,name=keeps_fields,json=keepsFields,proto3" json:"keeps_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -488,6 +489,13 @@ func (x *Declaration) GetMigrations() []*Migration {
 func (x *Declaration) GetReadsSamples() bool {
 	if x != nil {
 		return x.ReadsSamples
+	}
+	return false
+}
+
+func (x *Declaration) GetKeepsFields() bool {
+	if x != nil {
+		return x.KeepsFields
 	}
 	return false
 }
@@ -1322,6 +1330,7 @@ type Sample struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Container     uint32                 `protobuf:"varint,1,opt,name=container,proto3" json:"container,omitempty"`
 	Entries       []*Entry               `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`
+	EncodesAgain  bool                   `protobuf:"varint,3,opt,name=encodes_again,json=encodesAgain,proto3" json:"encodes_again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1368,6 +1377,13 @@ func (x *Sample) GetEntries() []*Entry {
 		return x.Entries
 	}
 	return nil
+}
+
+func (x *Sample) GetEncodesAgain() bool {
+	if x != nil {
+		return x.EncodesAgain
+	}
+	return false
 }
 
 type Step struct {
@@ -2370,7 +2386,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\bsnapshot\x18\x01 \x01(\fH\x00R\bsnapshot\x122\n" +
 	"\brestored\x18\x02 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\brestored\x12\x1a\n" +
 	"\afailure\x18\x03 \x01(\tH\x00R\afailureB\t\n" +
-	"\aoutcome\"\xef\x03\n" +
+	"\aoutcome\"\x92\x04\n" +
 	"\vDeclaration\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
@@ -2388,7 +2404,8 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"migrations\x18\n" +
 	" \x03(\v2\x16.smrcloud.v1.MigrationR\n" +
 	"migrations\x12#\n" +
-	"\rreads_samples\x18\v \x01(\bR\freadsSamples\x1a:\n" +
+	"\rreads_samples\x18\v \x01(\bR\freadsSamples\x12!\n" +
+	"\fkeeps_fields\x18\f \x01(\bR\vkeepsFields\x1a:\n" +
 	"\fSchemasEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x01\n" +
@@ -2464,10 +2481,11 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05Batch\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\rR\tmigration\x12\x18\n" +
 	"\areverse\x18\x02 \x01(\bR\areverse\x12,\n" +
-	"\aentries\x18\x03 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"T\n" +
+	"\aentries\x18\x03 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"y\n" +
 	"\x06Sample\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12,\n" +
-	"\aentries\x18\x02 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\x80\x02\n" +
+	"\aentries\x18\x02 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12#\n" +
+	"\rencodes_again\x18\x03 \x01(\bR\fencodesAgain\"\x80\x02\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x126\n" +
 	"\n" +

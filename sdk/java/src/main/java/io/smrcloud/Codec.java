@@ -21,8 +21,8 @@ interface Codec<V> {
 
   V decode(ByteString stored);
 
-  /** Throws if a release must not continue with this value. */
-  default void checkSample(ByteString stored) {
-    decode(stored);
+  /** The value as its type encodes it again. Throws if a release must not continue with it. */
+  default ByteString checkSample(ByteString stored) {
+    return encode(decode(stored));
   }
 }

@@ -1,9 +1,11 @@
 package io.smrcloud;
 
 import io.smrcloud.proto.Container.Kind;
+import io.smrcloud.proto.Converted;
 import io.smrcloud.proto.Sample;
 import java.util.ArrayList;
 import java.util.List;
+import tools.jackson.databind.exc.InvalidDefinitionException;
 
 /** Declares the containers of an application, and keeps their codecs to read samples. */
 final class Containers {
@@ -38,10 +40,21 @@ final class Containers {
     return codecs.size() - 1;
   }
 
-  /** Throws if a value does not fit the type of its container. */
-  void read(Sample sample) {
+  /** The values as their type encodes them again. Throws if one does not fit that type. */
+  Converted read(Sample sample, Kind kind) {
+    var converted = Converted.newBuilder();
     for (var entry : sample.getEntriesList()) {
-      codecs.get(sample.getContainer()).checkSample(entry.getValue());
+      var again = converted.addEntriesBuilder();
+      try {
+        again.setValue(codecs.get(sample.getContainer()).checkSample(entry.getValue()));
+      } catch (InvalidDefinitionException unreadableType) {
+        if (kind != Kind.STREAM) {
+          throw unreadableType;
+        }
+        // A program only writes its events, so their type may be one that no JSON fits.
+        again.setValue(entry.getValue());
+      }
     }
+    return converted.build();
   }
 }

@@ -41,14 +41,17 @@ final class JsonCodec<V> implements Codec<V> {
   }
 
   @Override
-  public void checkSample(ByteString stored) {
-    decode(stored);
+  public ByteString checkSample(ByteString stored) {
     byte[] json = stored.toByteArray();
+    V value;
     try {
       // Only Jackson knows whether an alias or a creator reads a field that the record lacks.
-      Json.read(reader.with(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES), json);
+      value =
+          Json.readExactly(reader.with(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES), json);
     } catch (JacksonException unknownField) {
+      value = decode(stored);
       Renames.check(Json.MAPPER.readTree(json), reader.getValueType());
     }
+    return encode(value);
   }
 }

@@ -2,6 +2,7 @@ package io.smrcloud;
 
 import com.google.protobuf.ByteString;
 import io.smrcloud.proto.Declaration;
+import io.smrcloud.proto.Sample;
 import io.smrcloud.proto.Start;
 import io.smrcloud.proto.Step;
 import java.util.List;
@@ -33,10 +34,18 @@ record Program(
     if (start.hasBatch()) {
       last.setConverted(migrations.run(ctx, start.getBatch()));
     } else if (start.hasSample()) {
-      containers.read(start.getSample());
-      last.setReply(OK);
+      read(start.getSample(), last);
     } else {
       answer(ctx, start, last);
+    }
+  }
+
+  private void read(Sample sample, Step.Builder last) {
+    var again = containers.read(sample, declaration.getContainers(sample.getContainer()).getKind());
+    if (sample.getEncodesAgain()) {
+      last.setConverted(again);
+    } else {
+      last.setReply(OK);
     }
   }
 

@@ -5,6 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import com.fasterxml.jackson.annotation.JsonAlias;
 import com.google.protobuf.ByteString;
+import io.smrcloud.proto.Sample;
+import io.smrcloud.proto.Start;
+import io.smrcloud.proto.Step;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -19,6 +22,25 @@ class RenamesTest {
 
   private static ByteString json(String text) {
     return Wire.text(text.replace('\'', '"'));
+  }
+
+  @Test
+  void samplesAreEncodedAgainWithoutUnknownFields() throws Exception {
+    var app = Application.atomic("shop");
+    app.table("offers", Aliased.class);
+    app.stream("offered", Aliased.class);
+    app.stream("anything", Runnable.class);
+    app.bytesTable("bytes");
+    Program program = app.program("");
+    ByteString stored = json("{'cents':3,'color':1}");
+    for (int container = 0; container < 4; container++) {
+      var sample = Sample.newBuilder().setContainer(container).setEncodesAgain(true);
+      sample.addEntriesBuilder().setValue(stored);
+      var last = Step.newBuilder();
+      program.execute(null, Start.newBuilder().setSample(sample).build(), last);
+      ByteString expected = container < 2 ? json("{'cents':3}") : stored;
+      assertEquals(expected, last.getConverted().getEntries(0).getValue());
+    }
   }
 
   @Test

@@ -1,6 +1,7 @@
 package smrcloud
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -26,9 +27,25 @@ func TestASampleWithARenamedFieldIsRefused(t *testing.T) {
 		`{"offers":null,"color":1}`:                false,
 		`{"since":"2026-01-01T00:00:00Z"}`:         false,
 	} {
-		err := app.readSample(&pb.Sample{Entries: []*pb.Entry{{Value: []byte(stored)}}})
+		_, err := app.readSample(&pb.Sample{Entries: []*pb.Entry{{Value: []byte(stored)}}})
 		if (err != nil) != isRefused {
 			t.Errorf("%s: got %v, want a refusal: %v", stored, err, isRefused)
 		}
+	}
+}
+
+func TestASampleIsEncodedAgainWithoutUnknownFields(t *testing.T) {
+	type offer struct{ Cents int }
+	app := NewAtomic("shop")
+	NewTable[offer](app, "offers")
+	NewStream[offer](app, "offered", StreamOptions{})
+	NewStream[fmt.Stringer](app, "anything", StreamOptions{})
+	NewBytesTable(app, "bytes")
+	h := serve(t, app)
+	const stored, known = `{"Cents":3,"Color":1}`, `{"Cents":3}`
+	for container, want := range []string{known, known, stored, stored} {
+		sample := fmt.Sprintf("container: %d entries {value: %q}", container, stored)
+		h.turn("start {sample {"+sample+"}}", `reply: "ok"`)
+		h.turn("start {sample {"+sample+" encodes_again: true}}", fmt.Sprintf("converted {entries {value: %q}}", want))
 	}
 }
