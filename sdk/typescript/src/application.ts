@@ -1,3 +1,4 @@
+import { keepConsoleLocal } from "./agreed.js";
 import { commandJob, type CommandOptions, declareCommand, type TypedOptions } from "./command.js";
 import { Components } from "./components.js";
 import { Cell, Counter, Mutex, Stream } from "./containers.js";
@@ -9,13 +10,15 @@ import {
   Container_Kind as Kind,
   type Migration,
 } from "./generated/smrcloud/v1/application.js";
-import type { AnyHandler, Arguments, Handler, Handlers, Memory, Reply } from "./handler.js";
-import { jsonCodec, type JsonOptions } from "./json.js";
+import type { AnyHandler, AnyResult, Arguments, Handler, Handlers, Memory } from "./handler.js";
+import type { JsonOptions } from "./json.js";
 import { liveFor } from "./lifetime.js";
 import { type Conversion, conversionJob, type JsonConversion } from "./migration.js";
-import { checkedCodec, type Schema } from "./schema.js";
+import { RULES } from "./rules.js";
+import type { Schema } from "./schema.js";
 import { attach } from "./stream.js";
 import { Table } from "./table.js";
+import { type Owner, Values } from "./values.js";
 
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
 To deploy it, name its command in a description: smrcloud up DESCRIPTION`;
@@ -39,7 +42,7 @@ export class Application {
 
   /** A table of JSON values other than null. Only a `schema` checks them against `Value`. */
   table<Value>(name: string, options: ContainerOptions<Value> = {}): Table<Value> {
-    const { index, codec } = this.#declareJson({ name, kind: Kind.TABLE }, options);
+    const { index, codec } = this.#declareJson("table", { name, kind: Kind.TABLE }, options);
     return new Table(index, withoutNull(codec));
   }
 
@@ -49,7 +52,7 @@ export class Application {
 
   /** One JSON value, which is `first` until a command sets it. */
   cell<Value>(name: string, first: Value, options: ContainerOptions<Value> = {}): Cell<Value> {
-    const { index, codec } = this.#declareJson({ name, kind: Kind.CELL }, options);
+    const { index, codec } = this.#declareJson("cell", { name, kind: Kind.CELL }, options);
     return new Cell(index, codec, first);
   }
 
@@ -58,8 +61,8 @@ export class Application {
     const { readable = false, untilAcknowledged = false, bytesMax: most } = options;
     const bytesMax = most === undefined ? undefined : BigInt(checkInteger("bytesMax", most));
     const stream = { readable, untilAcknowledged, bytesMax };
-    const index = this.#declare({ name, kind: Kind.STREAM, json: true, stream });
-    return new Stream(index, checkedCodec(jsonCodec<Value>(options), options.schema));
+    const { index, codec } = this.#declareJson("stream", { name, kind: Kind.STREAM, stream }, options);
+    return new Stream(index, codec);
   }
 
   counter(name: string): Counter {
@@ -71,14 +74,14 @@ export class Application {
   }
 
   /** Declares a command by its usage, such as `book SLOT PATIENT`, `list [DOCTOR]` or `tag SLOT WORD...`. */
-  command<Usage extends string>(usage: Usage, handler: Handler<Arguments<Usage>>): void;
+  command<Usage extends string>(usage: Usage, handler: Handler<Arguments<Usage>, AnyResult>): void;
   /** With `input`, the handler gets one object with the checked arguments. */
-  command<Input, Result = Reply>(
+  command<Input, Result = AnyResult>(
     usage: string,
     options: TypedOptions<Input, Result> & { input: object },
     handler: Handler<[input: Input], NoInfer<Result>>,
   ): void;
-  command<Usage extends string, Result = Reply>(
+  command<Usage extends string, Result = AnyResult>(
     usage: Usage,
     options: CommandOptions & Pick<TypedOptions<never, Result>, "output" | "exactNumbers">,
     handler: Handler<Arguments<Usage>, NoInfer<Result>>,
@@ -94,7 +97,7 @@ export class Application {
   }
 
   /** Handles the commands without a declared verb. Without a fallback, the host refuses them. */
-  fallback(handler: Handler<[command: Uint8Array]>): void {
+  fallback(handler: Handler<[command: Uint8Array], AnyResult>): void {
     this.#checkNotStarted();
     if (this.#handlers.fallback) throw new MisuseError(`${this.#name} has a fallback already`);
     this.#handlers.fallback = handler;
@@ -122,8 +125,10 @@ export class Application {
 
   /** Declares a migration that replaces each value of a JSON table, or the value of a cell. */
   convert<Old, New>(migration: string, container: string, conversion: JsonConversion<Old, New>): void {
-    const from = checkedCodec(jsonCodec<Old>(conversion), conversion.from);
-    const to = checkedCodec(jsonCodec<New>(conversion), conversion.to);
+    const owner = { kind: "migration", name: migration } as const;
+    // A reverse first runs at a rollback, when it is too late to correct it. So it only warns.
+    const from = new Values(owner, { ...conversion, schema: conversion.from }, { ...RULES, isStrict: false });
+    const to = new Values(owner, { ...conversion, schema: conversion.to }, RULES);
     this.#convert(migration, { container, json: true }, conversion, { from, to });
   }
 
@@ -156,7 +161,9 @@ export class Application {
       schemas: Object.fromEntries(this.#components.schemas),
       migrations: this.#migrations,
       readsSamples: this.#readsSamples,
+      keepsFields: RULES.keepsFields,
     };
+    keepConsoleLocal();
     await liveFor((stop) => attach(address, declaration, this.#handlers, stop));
   }
 
@@ -169,9 +176,13 @@ export class Application {
     return this.#isAtomic ? 2 : 1;
   }
 
-  #declareJson<Value>(container: Omit<Container, "json">, options: ContainerOptions<Value>) {
+  #declareJson<Value>(
+    kind: Owner["kind"],
+    container: Omit<Container, "json">,
+    options: ContainerOptions<Value>,
+  ) {
     const index = this.#declare({ ...container, json: true });
-    const codec = checkedCodec(jsonCodec<Value>(options), options.schema);
+    const codec = new Values({ kind, name: container.name }, options, RULES);
     this.#handlers.codecs.set(index, codec);
     this.#readsSamples ||= options.schema !== undefined;
     return { index, codec };
@@ -218,7 +229,7 @@ export interface ApplicationOptions {
 }
 
 export interface ContainerOptions<Value> extends JsonOptions {
-  /** Checks each value that is read or written. The trial of a release reads stored values with it. */
+  /** Checks each value that is read or written. The rehearsal of a release reads stored values with it. */
   schema?: Schema<unknown, Value>;
 }
 

@@ -1,12 +1,22 @@
 // The declaration of a command, and the way of its arguments and its result through their schemas.
 
 import type { Components } from "./components.js";
-import { checkText, encodeReply } from "./encoding.js";
+import { checkText } from "./encoding.js";
 import { Refusal } from "./errors.js";
 import type * as wire from "./generated/smrcloud/v1/application.js";
-import { type AnyHandler, bindArguments, type CommandJob } from "./handler.js";
+import { type AnyHandler, bindArguments, type CommandJob, endWith } from "./handler.js";
+import { jsonSchemaOf } from "./json-schema.js";
 import { parseExactly, readValue, writeValue } from "./json.js";
-import { check, type DescribedSchema, type Direction, type JsonSchema, mismatchOf } from "./schema.js";
+import { RULES } from "./rules.js";
+import {
+  check,
+  checkParsed,
+  type DescribedSchema,
+  type Direction,
+  type JsonSchema,
+  mismatchOf,
+} from "./schema.js";
+import { withoutUnknown } from "./unknown-fields.js";
 
 export interface CommandOptions {
   /** Clients that may only read may give this command. It fails if it writes or starts another one. */
@@ -60,17 +70,18 @@ export function commandJob(
   handler: AnyHandler,
 ): CommandJob {
   const [withWords, parse] = [bindArguments(usage, handler), exactNumbers ? parseExactly : readValue];
-  const decode = (start: wire.Start) => input && check(input, parse(start.typedArguments || "{}"), refuse);
+  const decode = (start: wire.Start) =>
+    input && checkParsed(input, parse(start.typedArguments || "{}"), refuse);
   return {
     decode,
     perform: input
       ? (ctx, start) => handler(ctx, decode(start))
       : (ctx, start) => withWords(ctx, start.arguments),
     end(value) {
-      if (output) return { result: writeValue(check(output, value, mismatchOf("the result"))) };
+      if (output) return { result: writeValue(checkResult(output, value)) };
       // As a reply, this text would be a refusal. It is one for handlers without types, as in version 0.2.0.
       const isQuoted = input && typeof value === "string" && value.startsWith("error: ");
-      return isQuoted ? { result: writeValue(value) } : { reply: encodeReply(value) };
+      return isQuoted ? { result: writeValue(value) } : endWith(value);
     },
   };
 }
@@ -79,14 +90,14 @@ function refuse(path: string, message: string): Refusal {
   return new Refusal(path ? `argument \`${path}\`: ${message}` : message);
 }
 
-function jsonSchemaOf(schema: DescribedSchema, direction: Direction, { exactNumbers }: Options): JsonSchema {
-  const standard = schema["~standard"] as Partial<DescribedSchema["~standard"]> | undefined;
-  if (!standard?.jsonSchema) {
-    throw new TypeError(`${direction} must implement Standard JSON Schema, as Zod does from version 4.2`);
+function checkResult(output: DescribedSchema, value: unknown): unknown {
+  const fail = mismatchOf("the result");
+  try {
+    return check(output, value, fail);
+  } catch (error) {
+    if (!RULES.keepsFields) throw error;
+    return check(output, withoutUnknown(value), fail);
   }
-  // Zod refuses to describe an instance of a class or a bigint, even if `meta` gives its type.
-  const libraryOptions = exactNumbers && standard.vendor === "zod" ? { unrepresentable: "any" } : undefined;
-  return standard.jsonSchema[direction]({ target: "draft-2020-12", libraryOptions });
 }
 
 /** A field for each word: `SHOW_ID` is `showId`. Without words, the required fields and then the others. */

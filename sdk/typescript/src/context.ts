@@ -1,6 +1,6 @@
 import { checkText, copyBytes, encodeDuration, encodeLimit } from "./encoding.js";
 import type { Start } from "./generated/smrcloud/v1/application.js";
-import { writeValue } from "./json.js";
+import { readValue, writeValue } from "./json.js";
 import { Random } from "./random.js";
 import type { Run } from "./run.js";
 
@@ -93,7 +93,8 @@ function delayed(delayMs: number, words: readonly unknown[]) {
 }
 
 function encodeWords(words: readonly unknown[]) {
-  const all = [...words.values()];
+  // A date is text, so that a command without a schema gets it without quotes.
+  const all = [...words.values()].map((word) => (word instanceof Date ? readValue(writeValue(word)) : word));
   const given = all.slice(0, all.findLastIndex((word) => word !== undefined) + 1);
   const values = given.map((word) => (typeof word === "string" ? checkText(word) : writeValue(word)));
   return { words: values, jsonWords: [...given.keys()].filter((index) => typeof given[index] !== "string") };

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { inspect, types } from "node:util";
 
+import { agreed } from "./agreed.js";
 import { Context } from "./context.js";
-import { copyBytes, encodeReply } from "./encoding.js";
+import { copyBytes } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import type * as wire from "./generated/smrcloud/v1/application.js";
-import type { Handlers, Job, Memory } from "./handler.js";
+import { endWith, type Handlers, type Job, type Memory } from "./handler.js";
 import type { Outbox } from "./outbox.js";
 import { Run } from "./run.js";
 
@@ -38,19 +39,18 @@ export class Dispatcher {
     const run = new Run(id, this.#outbox, () => this.#runs.delete(id));
     this.#runs.set(id, run);
     const job = this.#jobFor(start);
-    void run.execute(
-      () => job.perform(new Context(run, start), start),
-      (value) => job.end(value),
+    void agreed({ start, run }, () =>
+      run.execute(
+        () => job.perform(new Context(run, start), start),
+        (value) => job.end(value),
+      ),
     );
   }
 
   #jobFor({ command, raw, batch, sample, onlyDecodes }: wire.Start): Job {
     const { commands, fallback, codecs, conversions } = this.#handlers;
     if (raw && fallback) return replying((ctx) => fallback(ctx, raw));
-    if (sample) {
-      const codec = codecs.get(sample.container);
-      return replying(() => sample.entries.forEach(({ value = new Uint8Array() }) => codec?.decode(value)));
-    }
+    if (sample) return sampleJob(sample, codecs);
     if (onlyDecodes) return replying((_, start) => void commands[command ?? -1]?.decode(start));
     const job = batch
       ? conversions.get(batch.migration)?.[batch.reverse ? "reverse" : "forward"]
@@ -69,7 +69,18 @@ export class Dispatcher {
 }
 
 function replying(perform: Job["perform"]): Job {
-  return { perform, end: (value) => ({ reply: encodeReply(value) }) };
+  return { perform, end: endWith };
+}
+
+function sampleJob({ container, entries, encodesAgain }: wire.Sample, codecs: Handlers["codecs"]): Job {
+  const codec = codecs.get(container);
+  const values = entries.map(({ value = new Uint8Array() }) => value);
+  if (!encodesAgain) return replying(() => values.forEach((value) => codec?.decode(value)));
+  const key = new Uint8Array();
+  return {
+    perform: () => values.map((value) => ({ key, value: codec?.encodeAgain(value) ?? value })),
+    end: (encoded) => ({ converted: { entries: encoded as wire.Entry[] } }),
+  };
 }
 
 function restoreInto(memory: { restore(snapshot: Uint8Array): unknown }, snapshot: Uint8Array): wire.Memory {

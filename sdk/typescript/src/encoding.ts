@@ -12,7 +12,7 @@ export const bytesCodec: Codec<Uint8Array> = { encode: copyBytes, decode: copyBy
 /** For tables: other languages cannot distinguish null from a missing value. */
 export function withoutNull<Value>(codec: Codec<Value>): Codec<Value> {
   return {
-    ...codec,
+    decode: (stored) => codec.decode(stored),
     encode(value) {
       if (value === null) throw new TypeError("a table cannot hold null; delete the key instead");
       return codec.encode(value);

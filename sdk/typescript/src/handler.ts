@@ -1,12 +1,18 @@
 // The functions that an application brings.
 
 import type { Context } from "./context.js";
-import type { Codec } from "./encoding.js";
+import { encodeReply } from "./encoding.js";
 import type { Start, Step } from "./generated/smrcloud/v1/application.js";
+import { writeValue } from "./json.js";
+import { IS_LEGACY_RELEASE } from "./rules.js";
+import type { Values } from "./values.js";
 
 /** Text or bytes. Nothing stands for `ok`. */
 // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- for handlers without `return`
 export type Reply = string | Uint8Array | void;
+
+/** What a handler without an `output` schema may return. All but a `Reply` is sent as JSON. */
+export type AnyResult = Reply | number | bigint | boolean | object | null;
 
 export type Handler<Rest extends unknown[], Result = Reply> = (
   ctx: Context,
@@ -54,11 +60,17 @@ export type End = Partial<Pick<Step, "reply" | "result" | "converted" | "failure
 export interface Handlers {
   commands: CommandJob[];
   /** By the index of the container. */
-  codecs: Map<number, Pick<Codec<unknown>, "decode">>;
+  codecs: Map<number, Pick<Values<unknown>, "decode" | "encodeAgain">>;
   /** By the index of the migration. */
   conversions: Map<number, { forward: Job; reverse: Job | undefined }>;
-  fallback?: Handler<[command: Uint8Array]>;
+  fallback?: Handler<[command: Uint8Array], AnyResult>;
   memory?: Memory;
+}
+
+/** For a handler without an `output` schema. */
+export function endWith(value: unknown): End {
+  const isReply = value === undefined || typeof value === "string" || value instanceof Uint8Array;
+  return isReply || IS_LEGACY_RELEASE ? { reply: encodeReply(value) } : { result: writeValue(value) };
 }
 
 /** Repeated words stay one array, since a command may have more words than a call may have arguments. */

@@ -66,7 +66,7 @@ function hookSleeps() {
     Reflect.set(globalThis, name, timers[name]);
   }
 
-  /** @type {Agreed} */
+  /** @type {(...call: Parameters<Agreed>) => Promise<unknown>} */
   const sleep = async (sources, real, args) => {
     const wake = sources.sleep(args[0]);
     const value = await real(...args);

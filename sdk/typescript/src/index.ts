@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
+export { local } from "./agreed.js";
 export {
   Application,
   type ApplicationOptions,
@@ -10,7 +11,7 @@ export type { CommandOptions, TypedOptions } from "./command.js";
 export type { Cell, Counter, Mutex, Stream } from "./containers.js";
 export type { Context, Timer, TimerRange } from "./context.js";
 export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";
-export type { Arguments, Handler, Memory, Reply } from "./handler.js";
+export type { AnyResult, Arguments, Handler, Memory, Reply } from "./handler.js";
 export type { JsonOptions } from "./json.js";
 export type { Condition, Entry, Lock } from "./lock.js";
 export type { Conversion, JsonConversion } from "./migration.js";

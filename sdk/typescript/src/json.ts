@@ -4,19 +4,28 @@
 // indexes into a list.
 
 import { checkText, type Codec, decodeText, typeName } from "./encoding.js";
+import { type Fields, hasFields, pathText } from "./fields.js";
 import { ExactNumber, fitsNumber } from "./number.js";
+import { IS_LEGACY_RELEASE } from "./rules.js";
 
 export interface JsonOptions {
   /** Values may contain `ExactNumber` and `bigint`, and each number is read as an `ExactNumber`. */
   exactNumbers?: boolean;
 }
 
-export function jsonCodec<Value>({ exactNumbers = false }: JsonOptions = {}): Codec<Value> {
+export interface JsonCodec<Value> extends Codec<Value> {
+  encode(value: Value, arrange?: Arrange): Uint8Array;
+}
+
+/** Gives what is written for one part of a value. `form` is the part after its `toJSON`. */
+type Arrange = (form: unknown, original: unknown) => unknown;
+
+export function jsonCodec<Value>({ exactNumbers = false }: JsonOptions = {}): JsonCodec<Value> {
   const [write, read] = exactNumbers ? [stringifyExactly, parseExactly] : [stringify, parse];
   return {
-    encode(value) {
+    encode(value, arrange = (form) => form) {
       if (value === undefined) throw notJson("undefined");
-      return Buffer.from(write(value));
+      return Buffer.from(write(value, arrange));
     },
     decode: (stored) => read(decodeText(stored)) as Value,
   };
@@ -38,13 +47,41 @@ const ADVICE = "declare the table or cell with { exactNumbers: true }";
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** A `number` holds each shorter number that has no exponent. */
 const LONG_NUMBER = /[\d.]{16}|\d[eE]/;
-const JSON_TYPES = new Set(["Null", "Boolean", "Number", "String", "Array", "Object"]);
+const JSON_TYPES = new Set([
+  "Null",
+  "Boolean",
+  "Number",
+  "String",
+  "Array",
+  "Object",
+  ...(IS_LEGACY_RELEASE ? [] : ["Date"]),
+]);
 
-function stringify(root: unknown): string {
-  return JSON.stringify(root, function (this: Record<string, unknown>, key, converted: unknown) {
-    const value = this[key];
+function stringify(root: unknown, arrange: Arrange): string {
+  return stringifyWith(root, (parent, key, converted) => {
+    const value = parent[key];
     if (isExact(value)) throw new TypeError(`to store a bigint or an ExactNumber, ${ADVICE}`);
-    return checkJson(this, key, converted);
+    return arrange(checkJson(parent, key, converted), value);
+  });
+}
+
+/** Adds the name of the field to an error of `replace`. */
+function stringifyWith(root: unknown, replace: (parent: Fields, key: string, converted: unknown) => unknown) {
+  const open: { value: unknown; step: PropertyKey }[] = [];
+  return JSON.stringify(root, function (this: Fields, key, converted: unknown) {
+    while (open.length > 0 && open.at(-1)?.value !== this) open.pop();
+    const step = Array.isArray(this) ? Number(key) : key;
+    try {
+      const value = replace(this, key, converted);
+      if (hasFields(value)) open.push({ value, step });
+      return value;
+    } catch (cause) {
+      if (open.length === 0 || !(cause instanceof TypeError)) throw cause;
+      // A handler may have replied with the message.
+      if (IS_LEGACY_RELEASE) throw cause;
+      const field = pathText([...open.slice(1).map((each) => each.step), step]).toWellFormed();
+      throw new TypeError(`field \`${field}\`: ${cause.message}`, { cause });
+    }
   });
 }
 
@@ -57,13 +94,13 @@ function parse(json: string): unknown {
   return JSON.parse(json);
 }
 
-function stringifyExactly(root: unknown, arrange = (value: unknown) => value): string {
+function stringifyExactly(root: unknown, arrange: Arrange): string {
   const numbers: string[] = [];
-  const indexed = JSON.stringify(root, function (this: Record<string, unknown>, key, converted: unknown) {
-    const original = this[checkText(key)];
-    const value = isExact(original) ? original : checkJson(this, key, converted);
+  const indexed = stringifyWith(root, (parent, key, converted) => {
+    const original = parent[checkText(key)];
+    const value = isExact(original) ? original : checkJson(parent, key, converted);
     const isNumber = isExact(value) || typeof value === "number" || value instanceof Number;
-    return isNumber ? numbers.push(String(value)) - 1 : arrange(value);
+    return isNumber ? numbers.push(String(value)) - 1 : arrange(value, original);
   });
   return replaceNumbers(indexed, (index) => String(numbers[Number(index)]));
 }
@@ -87,11 +124,12 @@ function isExact(value: unknown): value is ExactNumber | bigint {
   return value instanceof ExactNumber || typeof value === "bigint";
 }
 
-/** Left alone, JSON.stringify writes `null` for NaN, `{}` for a Map or a Promise, and text for a Date. */
+/** Left alone, JSON.stringify writes `null` for NaN and an invalid Date, and `{}` for a Map or a Promise. */
 function checkJson(parent: Record<string, unknown>, key: string, converted: unknown): unknown {
   const value = parent[checkText(key)];
   if (value === undefined && !Array.isArray(parent)) return undefined;
   if (!JSON_TYPES.has(typeName(value))) throw notJson(typeName(value));
+  if (converted === null && value instanceof Date) throw notJson("an invalid Date");
   if (typeof converted === "number" && !Number.isFinite(converted)) throw notJson(String(converted));
   return typeof converted === "string" ? checkText(converted) : converted;
 }

@@ -1,5 +1,6 @@
 // Converts the entries that the host passes for a migration.
 
+import { agreed } from "./agreed.js";
 import type { Context } from "./context.js";
 import { type Codec, decodeText } from "./encoding.js";
 import { Refusal } from "./errors.js";
@@ -33,10 +34,12 @@ export function conversionJob<Old, New>(
   }
 
   return {
-    async perform(ctx, { batch }) {
+    async perform(ctx, start) {
       const entries: wire.Entry[] = [];
       try {
-        for (const entry of batch?.entries ?? []) entries.push(await convertEntry(ctx, entry));
+        for (const entry of start.batch?.entries ?? []) {
+          entries.push(await agreed({ start, run: ctx.run, key: entry.key }, () => convertEntry(ctx, entry)));
+        }
       } catch (cause) {
         // A migration has no caller who could get a refusal.
         throw cause instanceof Refusal ? new Error(cause.message, { cause }) : cause;

@@ -1,3 +1,4 @@
+import { local } from "./agreed.js";
 import { FromApplication } from "./generated/smrcloud/v1/application.js";
 
 export const MAX_MESSAGE_BYTES = 2 ** 30;
@@ -23,10 +24,13 @@ export class Outbox {
     }
     if (!this.#filling || this.#filling.bytes + encoded.length > this.#maxBytes) {
       const { parts } = (this.#filling = { parts: [], bytes: 0 });
-      setImmediate(() => {
-        this.#filling = undefined;
-        this.#write(Buffer.concat(parts));
-      });
+      // gRPC must not inherit the clock of the run that sends first.
+      local(() =>
+        setImmediate(() => {
+          this.#filling = undefined;
+          this.#write(Buffer.concat(parts));
+        }),
+      );
     }
     this.#filling.parts.push(encoded);
     this.#filling.bytes += encoded.length;

@@ -23,11 +23,21 @@ export class Run {
   readonly #onOver: () => void;
   #operations: Operation[] = [];
   #state: State = { is: "running" };
+  #results = 0;
 
   constructor(id: bigint, outbox: Outbox, onOver: () => void) {
     this.#id = id;
     this.#outbox = outbox;
     this.#onOver = onOver;
+  }
+
+  get isOver(): boolean {
+    return this.#state.is === "ended" || this.#state.is === "aborted";
+  }
+
+  /** The number of the handler's current turn, or undefined if it is not its turn. */
+  get turn(): number | undefined {
+    return this.#state.is === "running" ? this.#results : undefined;
   }
 
   /** Runs the handler and sends its outcome. Never rejects. */
@@ -78,6 +88,7 @@ export class Run {
     const state = this.#state;
     if (state.is !== "asking") return;
     this.#state = { is: "running" };
+    this.#results++;
     if (state.overlap) {
       this.#endByError(state.overlap);
       state.reject(new Aborted());

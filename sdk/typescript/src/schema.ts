@@ -3,8 +3,10 @@
 
 import { types } from "node:util";
 
-import type { Codec } from "./encoding.js";
+import { expectsDate, type Issue, pathOf, reviveDates } from "./dates.js";
 import { MisuseError } from "./errors.js";
+import { pathText } from "./fields.js";
+import { IS_LEGACY_RELEASE } from "./rules.js";
 
 /** Checks an `Input`, and makes an `Output` of it. */
 export interface Schema<Input = unknown, Output = Input> {
@@ -31,28 +33,25 @@ interface Target {
 type Verdict<Output> =
   { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
-interface Issue {
-  readonly message: string;
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
-}
+type Fail = (path: string, message: string) => Error;
 
 /** The output for `value`, or the error that `fail` makes of the first issue. A path is `seats[2].row`. */
-export function check<Output>(
-  schema: Schema<unknown, Output>,
-  value: unknown,
-  fail: (path: string, message: string) => Error,
-): Output {
-  const verdict = schema["~standard"].validate(value);
-  if (types.isPromise(verdict)) {
-    // Zod also gives a promise if a refinement throws. Its rejection must not end the process.
-    verdict.catch(() => undefined);
-    throw new MisuseError("a schema must not be async, and its refinements must not throw");
-  }
+export function check<Output>(schema: Schema<unknown, Output>, value: unknown, fail: Fail): Output {
+  const verdict = validate(schema, value);
+  if (verdict.issues) throw errorOf(verdict.issues, fail);
+  return verdict.value;
+}
+
+/** As `check`, for parsed JSON. It replaces texts in `value` where the schema expects dates. */
+export function checkParsed<Output>(schema: Schema<unknown, Output>, value: unknown, fail: Fail): Output {
+  if (IS_LEGACY_RELEASE) return check(schema, value, fail);
+  const holder = { value };
+  let verdict = validate(schema, value);
+  while (verdict.issues && reviveDates(holder, verdict.issues)) verdict = validate(schema, holder.value);
   if (!verdict.issues) return verdict.value;
-  const { message = "it is not valid", path = [] } = verdict.issues[0] ?? {};
-  const steps = Array.from(path, (step) => (typeof step === "object" ? step.key : step));
-  const text = steps.map((step) => (typeof step === "number" ? `[${step}]` : `.${String(step)}`)).join("");
-  throw fail(text.replace(/^\./, ""), message);
+  const advice =
+    verdict.issues[0] && expectsDate(verdict.issues[0]) ? "; write a time as 2027-02-03T09:30:00Z" : "";
+  throw errorOf(verdict.issues, (path, message) => fail(path, message + advice));
 }
 
 /** For `check`, where a mismatch is the application's mistake. */
@@ -61,17 +60,14 @@ export function mismatchOf(what: string): (path: string, message: string) => Typ
     new TypeError(`${what} does not fit its schema${path && ` at ${path}`}: ${message}`);
 }
 
-/** Reads each value through the schema, if there is one. */
-export function checkedCodec<Value>(codec: Codec<Value>, schema?: Schema<unknown, Value>): Codec<Value> {
-  if (!schema) return codec;
-  const [stored, written] = [mismatchOf("a stored value"), mismatchOf("the value")];
-  return {
-    encode(value) {
-      const encoded = codec.encode(value);
-      // A value that fails here would fail each later read.
-      check(schema, codec.decode(encoded), written);
-      return encoded;
-    },
-    decode: (bytes) => check(schema, codec.decode(bytes), stored),
-  };
+function validate<Output>(schema: Schema<unknown, Output>, value: unknown): Verdict<Output> {
+  const verdict = schema["~standard"].validate(value);
+  if (!types.isPromise(verdict)) return verdict;
+  // Zod also gives a promise if a refinement throws. Its rejection must not end the process.
+  verdict.catch(() => undefined);
+  throw new MisuseError("a schema must not be async, and its refinements must not throw");
+}
+
+function errorOf([issue = { message: "it is not valid" }]: readonly Issue[], fail: Fail): Error {
+  return fail(pathText(pathOf(issue)), issue.message);
 }

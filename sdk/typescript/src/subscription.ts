@@ -9,7 +9,7 @@ import { setTimeout } from "node:timers/promises";
 import { neverConnected } from "./client.js";
 import { checkText } from "./encoding.js";
 import { readValue } from "./json.js";
-import { check, mismatchOf, type Schema } from "./schema.js";
+import { checkParsed, mismatchOf, type Schema } from "./schema.js";
 
 const LASTING = ["no_stream", "trimmed", "diverged", "forbidden", "invalid", "not_found"];
 /** The gateway sends a comment after 15 s without an event. */
@@ -149,7 +149,7 @@ export class StreamError extends Error {
 }
 
 export function checkEvent<Value>(event: StreamEvent, schema?: Schema<unknown, Value>): StreamEvent<Value> {
-  const value = schema ? check(schema, event.value, mismatchOf(`event ${event.number}`)) : event.value;
+  const value = schema ? checkParsed(schema, event.value, mismatchOf(`event ${event.number}`)) : event.value;
   return { ...event, value: value as Value };
 }
 

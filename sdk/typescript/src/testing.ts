@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import { checkInteger, checkText } from "./encoding.js";
 import { Refusal } from "./errors.js";
 import { readValue, writeValue } from "./json.js";
+import { checkParsed, mismatchOf, type Schema } from "./schema.js";
 
 const REFUSAL = "error: ";
 const MAX_CLIENT = 255;
@@ -23,8 +24,11 @@ export class Service implements AsyncDisposable {
   #log = "";
 
   /** @param command The command line of the application, such as `["node", "clinic.js"]`. */
-  constructor(command: readonly string[]) {
-    this.#process = spawn(process.env.SMRCLOUD ?? "smrcloud", ["try", "--json", "--", ...command]);
+  constructor(command: readonly string[], options: ServiceOptions = {}) {
+    const rules = (["deterministic", "strict"] as const).flatMap((rule) =>
+      options[rule] === undefined ? [] : [`--${rule}=${String(options[rule])}`],
+    );
+    this.#process = spawn(process.env.SMRCLOUD ?? "smrcloud", ["try", "--json", ...rules, "--", ...command]);
     this.#lines = createInterface(this.#process.stdout)[Symbol.asyncIterator]();
     this.#closed = new Promise((resolve) => this.#process.once("close", resolve));
     this.#process.on("error", (error) =>
@@ -49,10 +53,17 @@ export class Service implements AsyncDisposable {
   }
 
   /** As `Client.command`. Gives `undefined` if the command waits, and a `FaultError` if it fails. */
-  async command(verb: string, input: object = {}): Promise<unknown> {
+  command<Result>(
+    verb: string,
+    input: object,
+    options: { output: Schema<unknown, Result> },
+  ): Promise<Result | undefined>;
+  command(verb: string, input?: object): Promise<unknown>;
+  async command(verb: string, input: object = {}, { output }: { output?: Schema } = {}): Promise<unknown> {
     const reply = await this.#reply(`!named ${oneWord(verb)} ${writeValue(input)}`);
     if (reply?.startsWith(REFUSAL)) throw new Refusal(reply.slice(REFUSAL.length));
-    return reply === undefined ? undefined : readValue(reply);
+    if (reply === undefined) return undefined;
+    return output ? checkParsed(output, readValue(reply), mismatchOf("the result")) : readValue(reply);
   }
 
   /**
@@ -120,6 +131,12 @@ export class Service implements AsyncDisposable {
 function oneWord(text: string): string {
   if (/^\S+$/.test(checkText(text))) return text;
   throw new TypeError(`a verb or an argument of a release must be one word, not "${text}"`);
+}
+
+/** The keys of `[application]`. By default they follow the project's description, and are true without one. */
+export interface ServiceOptions {
+  deterministic?: boolean;
+  strict?: boolean;
 }
 
 export interface Outcome {

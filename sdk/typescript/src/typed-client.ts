@@ -4,6 +4,7 @@ import { CallError, type CallOptions, Client as PlainClient, DEFAULT_DEADLINE_MS
 import { checkInteger, checkText } from "./encoding.js";
 import { Refusal } from "./errors.js";
 import { readValue, writeValue } from "./json.js";
+import { checkParsed, mismatchOf, type Schema } from "./schema.js";
 import { type SubscribeOptions, Subscription } from "./subscription.js";
 import { type ConsumeOptions, type EventHandler, Worker } from "./worker.js";
 
@@ -25,18 +26,26 @@ export class Client extends PlainClient {
    * Gives a command with named arguments, and repeats it as `call` does. Resolves to its result, or to its
    * reply as text; a number that a `number` would round is an `ExactNumber`. Rejects with a `Refusal` if the
    * handler refuses, and with a `CallError` for a wrong argument, an unknown verb or no reply.
+   * With the option `output`, that schema reads the result, and gives it its type and its dates.
    */
+  command<Result>(
+    verb: string,
+    input: object,
+    options: Omit<CallOptions, "proof"> & { output: Schema<unknown, Result> },
+  ): Promise<Result>;
+  command(verb: string, input?: object, options?: Omit<CallOptions, "proof">): Promise<unknown>;
   async command(
     verb: string,
     input: object = {},
-    options: Omit<CallOptions, "proof"> = {},
+    options: Omit<CallOptions, "proof"> & { output?: Schema } = {},
   ): Promise<unknown> {
     const [path, body] = [`v1/commands/${encodeURIComponent(checkText(verb))}`, writeValue(input)];
     try {
-      return await this.repeat(options, {
+      const result = await this.repeat(options, {
         request: (deadlineMs) => [`${path}?deadline_ms=${deadlineMs}`, body],
         read: readValue,
       });
+      return options.output ? checkParsed(options.output, result, mismatchOf("the result")) : result;
     } catch (error) {
       throw error instanceof CallError && error.code === "refused" ? new Refusal(error.message) : error;
     }

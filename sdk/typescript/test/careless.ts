@@ -48,6 +48,9 @@ app.command("put-under-lock", async (ctx) => {
 app.command("keep", (ctx) => items.delete((kept ??= ctx), "a"));
 app.command("change-first", async (ctx) => String((await list.get(ctx)).push("x")));
 app.command("nan", (ctx) => items.put(ctx, "a", NaN));
+app.command("now", () => String(Date.now()));
+app.command("number", () => 7);
+app.command("date", (ctx) => ctx.spawn(["words", new Date(0)]));
 app.command("half", async (ctx) => String(await visits.add(ctx, 0.5)));
 app.command("past", (ctx) => ctx.after(-1, ["get"]));
 app.command("surrogate", () => "\ud800");

@@ -17,7 +17,7 @@ test("JSON values come back as they were, without undefined properties", () => {
 });
 
 test("values that JSON would change are refused", () => {
-  const objects = [new Map(), new Set(), new Date(0), Buffer.alloc(1), Promise.resolve(), { "\ud800": 1 }];
+  const objects = [new Map(), new Set(), new Date(NaN), Buffer.alloc(1), Promise.resolve(), { "\ud800": 1 }];
   for (const value of [undefined, NaN, Infinity, 1n, "\ud800", Symbol(), String, ...objects]) {
     assert.throws(() => json.encode(value), TypeError);
     assert.throws(() => json.encode({ inner: [value] }), TypeError);

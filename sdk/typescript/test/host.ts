@@ -15,11 +15,12 @@ import {
 } from "#internal/generated/smrcloud/v1/application.js";
 
 export const CARELESS = join(import.meta.dirname, "careless.js");
+export const ORDINARY = join(import.meta.dirname, "ordinary.js");
 
 type Stream = ServerDuplexStream<FromApplication, FromHost>;
 
-/** Starts careless.ts under a host whose turns the test gives. */
-export async function startHost() {
+/** Starts a program under a host whose turns the test gives. */
+export async function startHost(program = CARELESS, variables: Record<string, string> = {}) {
   const server = new Server();
   const calls = new EventEmitter();
   server.addService(HostService, { attach: (stream: Stream) => calls.emit("attach", stream) });
@@ -29,8 +30,8 @@ export async function startHost() {
   );
   const address = `127.0.0.1:${port}`;
   // This server is no proxy, so the application attaches only if it ignores the variable.
-  const env = { SMRCLOUD_HOST: address, grpc_proxy: `http://${address}` };
-  const child = spawn(process.execPath, [CARELESS], { env, stdio: ["ignore", "pipe", "inherit"] });
+  const env = { SMRCLOUD_HOST: address, grpc_proxy: `http://${address}`, ...variables };
+  const child = spawn(process.execPath, [program], { env, stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   const ended = once(child, "close").then(() => ({ code: child.exitCode, output }));
@@ -43,6 +44,7 @@ export async function startHost() {
   const { declaration } = await receive();
 
   return {
+    declaration,
     server,
     stream,
     child,
@@ -79,8 +81,8 @@ export async function startHost() {
         operations.push(
           ...fields.filter(([name, value]) => name !== "container" && value).map(([name]) => name),
         );
-        if (step.reply || step.failure)
-          return { operations, reply: step.reply?.toString(), failure: step.failure ?? "" };
+        if (step.reply || step.result || step.failure)
+          return { operations, reply: step.reply?.toString() ?? step.result, failure: step.failure ?? "" };
       }
     },
     async [Symbol.asyncDispose]() {

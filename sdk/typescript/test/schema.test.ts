@@ -11,12 +11,13 @@ import { Components } from "#internal/components.js";
 import { Start } from "#internal/generated/smrcloud/v1/application.js";
 import { jsonCodec, writeValue } from "#internal/json.js";
 import { conversionJob } from "#internal/migration.js";
-import { checkedCodec } from "#internal/schema.js";
+import { RULES } from "#internal/rules.js";
+import { Values } from "#internal/values.js";
 
 type Options = TypedOptions<unknown, unknown>;
 
 const Seat = z.object({ row: z.number().multipleOf(2) }).meta({ id: "Seat" });
-const NO_CONTEXT = undefined as unknown as Context;
+const NO_CONTEXT = {} as Context;
 const startWith = (fields: Partial<Start>) => ({ ...Start.decode(new Uint8Array()), ...fields });
 
 /** The end of a command that returns its input. */
@@ -45,7 +46,7 @@ test("a command whose schemas cannot be served is refused", () => {
     ["a COUNT...", { input }, /must be an array/],
     ["a COUNT", { input: input.extend({ more: z.int() }) }, /no word for field more/],
     ["a", { input: z.string() }, /must be an object/],
-    ["a", { output: z.date() }, /Date cannot be represented/],
+    ["a", { output: z.set(z.date()) }, /Set cannot be represented/],
     ["a", { output: {} as typeof input }, /must implement Standard JSON Schema/],
   ];
   for (const [usage, options, reason] of cases) {
@@ -101,13 +102,26 @@ test("a result has only the fields of its schema, and fails if it does not fit",
   );
 });
 
+test("a date is described as text, and reaches the handler as a date", () => {
+  const input = z.object({ at: z.date().optional() });
+  const { parameters } = declareCommand("a", { input }, new Components());
+  assert.equal(parameters[0]?.schema, '{"type":"string","format":"date-time"}');
+  assert.deepEqual(echo({ input, output: input }, '{"at":"2027-02-03T10:30:00+01:00"}'), {
+    result: '{"at":"2027-02-03T09:30:00.000Z"}',
+  });
+  for (const at of ["20270203", "2027-02-30T00:00:00Z", "2027-02-03T09:30:00", "2027-02-03T25:00:00Z", 5]) {
+    assert.throws(() => echo({ input }, JSON.stringify({ at })), /argument `at`.*write a time as/);
+  }
+});
+
 test("a container stores only what its schema reads again", () => {
-  const codec = checkedCodec(jsonCodec<{ row: number }>(), Seat);
+  const owner = { kind: "table", name: "seats" } as const;
+  const codec = new Values(owner, { schema: Seat }, RULES);
   assert.throws(() => codec.encode({ row: 1 }), /the value does not fit/);
   assert.throws(() => codec.decode(Buffer.from("7")), /a stored value does not fit/);
   for (const refinement of [() => Promise.resolve(true), () => assert.fail("the refinement throws")]) {
     assert.throws(
-      () => checkedCodec(jsonCodec<number>(), z.number().refine(refinement)).encode(1),
+      () => new Values(owner, { schema: z.number().refine(refinement) }, RULES).encode(1),
       MisuseError,
     );
   }
@@ -142,7 +156,6 @@ test("the compiler infers the types of a handler from its schemas", () => {
   app.command("b KEY", { output: Seat }, async (ctx, key) => (await seats.get(ctx, key)) ?? { row: 0 });
   // @ts-expect-error -- the result is not a seat
   app.command("c", { input, output: Seat }, (_, { label }) => ({ row: label }));
-  // @ts-expect-error -- only an output schema allows a number as the result
   app.command("d", { input }, (_, { row }) => row);
   // @ts-expect-error -- the value is not a seat
   app.command("e", (ctx) => seats.put(ctx, "a", 7));

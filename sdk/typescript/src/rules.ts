@@ -1,0 +1,20 @@
+/** The release switches whatever changes a result, so that a newer SDK replays an older log unchanged. */
+export interface Rules {
+  isDeterministic: boolean;
+  isStrict: boolean;
+  keepsFields: boolean;
+}
+
+const named = process.env.SMRCLOUD_RULES?.split(",") ?? [];
+
+export const RULES: Rules = {
+  isDeterministic: named.includes("deterministic"),
+  isStrict: named.includes("strict"),
+  keepsFields: named.includes("keep-fields"),
+};
+
+/**
+ * In a release made before SMRCloud 0.4.0, a date and a JSON result without a schema are faults. Each later
+ * release has `keep-fields`. A client has no host, and no log to replay.
+ */
+export const IS_LEGACY_RELEASE = process.env.SMRCLOUD_HOST !== undefined && !RULES.keepsFields;

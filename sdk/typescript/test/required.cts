@@ -1,0 +1,3 @@
+// A CommonJS module that draws a number while it loads.
+
+Math.random();

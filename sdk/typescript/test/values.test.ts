@@ -1,0 +1,124 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { ExactNumber, type Schema } from "smrcloud";
+import { z } from "zod";
+
+import { writeValue } from "#internal/json.js";
+import type { Rules } from "#internal/rules.js";
+import { type Owner, Values } from "#internal/values.js";
+
+const ALL: Rules = { isDeterministic: true, isStrict: true, keepsFields: true };
+
+function values<Value>(schema?: Schema<unknown, Value>, rules = ALL, kind: Owner["kind"] = "table") {
+  const codec = new Values({ kind, name: "rows" }, { schema }, rules);
+  return {
+    read: (stored: unknown) => codec.decode(Buffer.from(JSON.stringify(stored))),
+    write: (value: unknown): unknown => JSON.parse(codec.encode(value as Value).toString()),
+  };
+}
+
+class Money {
+  constructor(readonly cents: number) {}
+}
+
+const Cents = z.object({ cents: z.int() });
+const at = new Date(1_800_000_000_123);
+
+test("a write that would be read as another value is refused or warned of once, by its field", (t) => {
+  const cases: [z.ZodType, unknown, RegExp][] = [
+    [z.unknown(), new Money(1), /table rows: field `a\[0\]` is of type Money, and would be read as Object/],
+    [Cents, { cents: 1, note: "x" }, /`a\[0\].note` would be missing/],
+    [z.union([Cents, Cents.extend({ refund: z.boolean() })]), { cents: 1, refund: true }, /`a\[0\].refund`/],
+    [z.int().transform((euros) => 100 * euros), 49, /`a\[0\]` would be changed/],
+    [z.int().catch(0), 0.5, /`a\[0\]` would be changed/],
+    [z.unknown(), { pin: "4711", toJSON: () => "***" }, /`a\[0\]` is of type Object/],
+  ];
+  const warn = t.mock.method(console, "warn", () => undefined).mock;
+  for (const [item, given, reason] of cases) {
+    const [schema, value] = [z.object({ a: z.array(item) }), { a: [given, given] }];
+    assert.throws(() => values(schema).write(value), reason);
+    warn.resetCalls();
+    const { write } = values(schema, { ...ALL, isStrict: false });
+    assert.equal(JSON.stringify([write(value), write(value)]), JSON.stringify([value, value]));
+    assert.equal(warn.callCount(), 1);
+    assert.match(String(warn.calls[0]?.arguments[0]), reason);
+  }
+});
+
+test("a value without a form in JSON is always refused by its field", () => {
+  for (const given of [new Map(), new Set(), undefined, NaN, 1n, String, at, new Date(NaN)]) {
+    const value = { before: { x: [] }, a: [{}, given] };
+    assert.throws(() => values(undefined, { ...ALL, isStrict: false }).write(value), /field `a\[1\]`/);
+  }
+});
+
+test("absent fields, exact numbers and rebuilt instances are no differences", () => {
+  assert.deepEqual(values().write({ a: undefined, b: -0, [Symbol()]: 1 }), { b: 0 });
+  assert.deepEqual(values(Cents.transform(({ cents }) => new Money(cents))).write(new Money(1)), {
+    cents: 1,
+  });
+  const exact = new Values({ kind: "cell", name: "sum" }, { exactNumbers: true }, ALL);
+  assert.equal(exact.encode([1, 2n, new ExactNumber("1.50")]).toString(), "[1,2,1.50]");
+});
+
+test("a default is stored, so each read gives the same one", () => {
+  const { read, write } = values(z.object({ id: z.number().default(Math.random) }));
+  const stored = write({});
+  assert.deepEqual(read(stored), read(stored));
+});
+
+test("dates come back as dates, and texts as texts", () => {
+  const Either = z.union([z.object({ a: z.date(), n: z.int() }), z.object({ a: z.string(), b: z.date() })]);
+  const cases: [z.ZodType, unknown][] = [
+    [z.date(), new Date(8.64e15)],
+    [z.coerce.date(), at],
+    [z.record(z.string(), z.array(z.date().min(at).nullable())), { a: [at, null, at] }],
+    [
+      z.array(Either),
+      [
+        { a: at.toISOString(), b: at },
+        { a: at, n: 1 },
+      ],
+    ],
+  ];
+  for (const [schema, value] of cases)
+    assert.deepEqual(values(schema).read(values(schema).write(value)), value);
+});
+
+const Patient = z.object({ bed: z.int(), note: z.string().optional(), bills: z.array(Cents.readonly()) });
+const bills = [
+  { cents: 2, paid: true },
+  { cents: 1, paid: false },
+];
+const stored = { bed: 1, allergies: ["penicillin"], bills };
+
+test("unknown fields travel with the objects that were read", () => {
+  const { read, write } = values(Patient);
+  const row = read({ ...stored, note: "x" });
+  delete row.note;
+  row.bills.reverse();
+  assert.deepEqual(write(row), { ...stored, bills: bills.toReversed() });
+  assert.deepEqual(write({ ...read(stored), bed: 2 }), { ...stored, bed: 2 });
+  assert.deepEqual(values(Patient).write(read(stored)), stored);
+  assert.deepEqual(write({ bed: 2, bills: [] }), { bed: 2, bills: [] });
+  const sorted = values(z.array(Cents).transform((all) => all.toSorted((a, b) => a.cents - b.cents)));
+  assert.deepEqual(sorted.write(sorted.read(bills)), bills.toReversed());
+});
+
+test("unknown fields pass a migration, reach no client, and need their rule", () => {
+  const [row, known] = [values(Patient).read(stored), { bed: 1, bills: [{ cents: 2 }, { cents: 1 }] }];
+  const Later = Patient.extend({ allergies: z.array(z.string()).default([]) });
+  for (const schema of [undefined, Later])
+    assert.deepEqual(values(schema, ALL, "migration").write(row), stored);
+  assert.equal(writeValue(row), JSON.stringify(known));
+  assert.deepEqual(values(Patient, ALL, "stream").write(row), known);
+  assert.deepEqual(values(Patient, { ...ALL, keepsFields: false }).read(stored), known);
+});
+
+test("a field that the schema renames does not undo a write", (t) => {
+  t.mock.method(console, "warn", () => undefined);
+  const Either = z.object({ old: z.int(), bed: z.int() }).partial();
+  const { read, write } = values(Either.transform(({ old, bed }) => ({ bed: old ?? bed })));
+  assert.deepEqual(write({ ...read({ old: 1, more: 1 }), bed: 2 }), { bed: 2, more: 1 });
+});
