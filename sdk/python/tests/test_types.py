@@ -17,7 +17,8 @@ from pydantic import BaseModel, Field
 
 from smrcloud import Application, Context
 from smrcloud._generated import application_pb2 as pb
-from smrcloud._values import json_type, words_of
+from smrcloud._rules import Rules
+from smrcloud._values import json_type, typed_codec, words_of
 
 if TYPE_CHECKING:
     from pathlib import PurePath as Hidden
@@ -72,20 +73,21 @@ def typed(run: int, arguments: str) -> pb.Turn:
 def test_a_value_has_one_form_as_result_and_in_a_container(annotation: Any, text: str, value: object) -> None:
     kind = json_type(annotation, "test")
     assert kind.write_result(value) == text
-    assert kind.codec().encode(value) == text.encode()
-    assert kind.codec().decode(text.encode()) == value
+    codec = typed_codec(annotation, "test", Rules(is_strict=True, keeps_fields=True))
+    assert codec.encode(value) == text.encode()
+    assert codec.decode(text.encode()) == value
 
 
 @pytest.mark.parametrize("annotation", [list[float], list[Any], tuple[Any, Decimal]])
 def test_a_stored_number_is_not_rounded(annotation: Any) -> None:
     with pytest.raises(ValueError, match="more digits than a float"):
-        json_type(annotation, "test").codec().decode(b"[1.000000000000000001,1]")
+        typed_codec(annotation, "test", Rules()).decode(b"[1.000000000000000001,1]")
 
 
 @pytest.mark.parametrize(("annotation", "value"), [(Seat, Seat(1)), (int, "x"), (list[Any], [float("nan")])])
 def test_a_value_that_could_not_be_read_is_not_stored(annotation: Any, value: object) -> None:
     with pytest.raises(ValueError, match=r"validation error|Out of range"):
-        json_type(annotation, "test").codec().encode(value)
+        typed_codec(annotation, "test", Rules()).encode(value)
 
 
 def test_the_signature_gives_usage_schemas_and_description(host: Host, app: Application) -> None:

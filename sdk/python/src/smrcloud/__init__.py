@@ -1,9 +1,10 @@
 """Replicated services for SMRCloud. `smrcloud.client` calls them, and `smrcloud.testing` tests them."""
 
+from ._agreed import local
 from ._application import Application
 from ._containers import Cell, Counter, Mutex, Stream, Table
 from ._context import Context, Timer
-from ._errors import InvalidProof, OutOfRange, Refusal
+from ._errors import InvalidProof, LossyWrite, OutOfRange, Refusal
 from ._locks import Entry, Guard
 from ._proof import verify
 
@@ -15,11 +16,13 @@ __all__ = [
     "Entry",
     "Guard",
     "InvalidProof",
+    "LossyWrite",
     "Mutex",
     "OutOfRange",
     "Refusal",
     "Stream",
     "Table",
     "Timer",
+    "local",
     "verify",
 ]

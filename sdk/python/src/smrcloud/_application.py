@@ -3,9 +3,10 @@
 import inspect
 import sys
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any, TypeVar, overload
 
-from ._codec import BYTES, Codec, json_codec, without_none
+from ._codec import BYTES, Codec, checked, json_codec, without_none
 from ._commands import Command, declare_types
 from ._containers import Cell, Counter, Mutex, Stream, Table
 from ._context import Context
@@ -13,7 +14,8 @@ from ._generated import application_pb2 as pb
 from ._handlers import Handlers, Memory, Reply
 from ._migrations import Conversion, Converter
 from ._process import serve
-from ._values import json_type
+from ._rules import Rules
+from ._values import typed_codec
 
 T = TypeVar("T")
 Handler = TypeVar("Handler", bound=Callable[..., object])
@@ -29,8 +31,13 @@ class Application:
     """
 
     def __init__(self, name: str, *, atomic: bool = False) -> None:
-        self._declaration = pb.Declaration(name=name, atomic=atomic)
-        self._handlers = Handlers()
+        self._rules = Rules.of_release()
+        if self._rules.is_deterministic:
+            from ._determinism import install
+
+            install()
+        self._declaration = pb.Declaration(name=name, atomic=atomic, keeps_fields=self._rules.keeps_fields)
+        self._handlers = Handlers(self._rules)
         self._has_started = False
 
     @overload
@@ -42,7 +49,9 @@ class Application:
 
         With `exact_numbers` instead, values may contain `Decimal`, and each fraction is read as one.
         """
-        codec = without_none(self._codec(f"table `{name}`", value_type, exact_numbers=exact_numbers))
+        codec = without_none(
+            self._codec(f"table `{name}`", value_type, self._rules, exact_numbers=exact_numbers)
+        )
         index = self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True))
         self._handlers.codecs[index] = codec
         return Table(index, codec)
@@ -61,7 +70,7 @@ class Application:
         self, name: str, first: object, value_type: object = None, *, exact_numbers: bool = False
     ) -> Cell[Any]:
         """One JSON value, which is `first` until a command sets it. The rest is as for `table`."""
-        codec = self._codec(f"cell `{name}`", value_type, exact_numbers=exact_numbers)
+        codec = self._codec(f"cell `{name}`", value_type, self._rules, exact_numbers=exact_numbers)
         index = self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True))
         self._handlers.codecs[index] = codec
         return Cell(index, codec, first)
@@ -102,10 +111,14 @@ class Application:
         Beyond `bytes_max`, which is 16 MiB by default, the oldest events are dropped. With
         `until_acknowledged`, an event stays until there is a consumer and all consumers have acknowledged it.
         """
-        codec = self._codec(f"stream `{name}`", value_type, exact_numbers=exact_numbers)
+        # Clients read events, so these get no unknown fields of a row.
+        rules = replace(self._rules, keeps_fields=False)
+        codec = self._codec(f"stream `{name}`", value_type, rules, exact_numbers=exact_numbers)
         options = pb.Stream(readable=readable, until_acknowledged=until_acknowledged, bytes_max=bytes_max)
         container = pb.Container(name=name, kind=pb.Container.STREAM, json=True, stream=options)
-        return Stream(self._declare(container), codec)
+        index = self._declare(container)
+        self._handlers.codecs[index] = codec
+        return Stream(index, codec)
 
     def counter(self, name: str) -> Counter:
         """A number that commands change without a lock."""
@@ -142,7 +155,7 @@ class Application:
             command = pb.Command(
                 usage=text, reads_only=reads_only, frees_space=frees_space, is_private=private
             )
-            self._handlers.commands.append(Command(command, handler, scope))
+            self._handlers.commands.append(Command(command, handler, scope, self._rules))
             return handler
 
         return declare(usage) if callable(usage) else declare
@@ -195,7 +208,7 @@ class Application:
         for is_reverse, function in ((False, forward), (True, reverse)):
             if function is not None:
                 _check_synchronous(function)
-                conversions[is_reverse] = Conversion(migration, function, _scope_of_caller())
+                conversions[is_reverse] = Conversion(migration, function, _scope_of_caller(), self._rules)
         if len({each.is_json for each in conversions.values()}) > 1:
             raise TypeError(f"migration `{migration}`: both directions must convert bytes, or neither")
         change = pb.Convert(container=container, json=conversions[False].is_json, has_reverse=bool(reverse))
@@ -218,13 +231,13 @@ class Application:
         self._declaration.version = _lowest_version(self._declaration)
         serve(self._declaration, self._handlers)
 
-    def _codec(self, place: str, value_type: object, *, exact_numbers: bool) -> Codec[Any]:
+    def _codec(self, place: str, value_type: object, rules: Rules, *, exact_numbers: bool) -> Codec[Any]:
         if value_type is None:
-            return json_codec(exact_numbers=exact_numbers)
+            return checked(json_codec(exact_numbers=exact_numbers), place, rules)
         if exact_numbers:
             raise TypeError(f"{place} has a type, so write Decimal there in place of exact_numbers")
         self._declaration.reads_samples = True
-        return json_type(value_type, place).codec()
+        return typed_codec(value_type, place, rules)
 
     def _migrate(self, migration: pb.Migration) -> int:
         self._check_not_started()

@@ -2,10 +2,14 @@
 
 import json
 from collections.abc import Callable
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from decimal import ROUND_HALF_UP, Context, Decimal
 from typing import Any, Generic, NoReturn, TypeVar
+
+from ._changes import report, untyped_changes, unwritable
+from ._rules import Rules
 
 T = TypeVar("T")
 
@@ -14,12 +18,49 @@ T = TypeVar("T")
 class Codec(Generic[T]):
     encode: Callable[[T], bytes]
     decode: Callable[[bytes], T]
+    # Only a type can lack fields.
+    without_unknown_fields: Callable[[bytes], bytes] | None = None
+
+    def encode_again(self, data: bytes) -> bytes:
+        """For a rehearsal. Raises if a command could not read the value."""
+        if self.without_unknown_fields:
+            return self.without_unknown_fields(data)
+        self.decode(data)
+        return data
 
 
 def json_codec(*, exact_numbers: bool) -> Codec[Any]:
     write = write_exactly if exact_numbers else _ENCODER.encode
     read = json.JSONDecoder(parse_float=Decimal if exact_numbers else _read_float).decode
     return Codec(lambda value: write(value).encode(), lambda data: read(data.decode()))
+
+
+def checked(untyped: Codec[Any], place: str, rules: Rules) -> Codec[Any]:
+    """Reports a value that would be read as another one."""
+    write = naming_the_field(untyped.encode, place, rules)
+
+    def encode(value: object) -> bytes:
+        data = write(value)
+        report(untyped_changes(value), place, rules)
+        return data
+
+    return replace(untyped, encode=encode)
+
+
+def naming_the_field(write: Callable[[Any], T], place: str, rules: Rules) -> Callable[[Any], T]:
+    """Only under `strict`, since a handler may put the text of an error into its reply."""
+
+    def named(value: object) -> T:
+        try:
+            return write(value)
+        except (TypeError, ValueError) as error:
+            # A value may contain itself.
+            with suppress(RecursionError):
+                for change in unwritable(value)[:1]:
+                    error.args = (f"{change.subject(place)}: {change.reason}: {error}",)
+            raise
+
+    return named if rules.is_strict else write
 
 
 def without_none(codec: Codec[Any]) -> Codec[Any]:
@@ -30,7 +71,7 @@ def without_none(codec: Codec[Any]) -> Codec[Any]:
             raise TypeError("a table cannot hold None; delete the key instead")
         return codec.encode(value)
 
-    return Codec(encode, codec.decode)
+    return replace(codec, encode=encode)
 
 
 # `bytes(value)` would also take a number, and make that many zeros.

@@ -10,9 +10,12 @@ from decimal import Decimal
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any
 
+from ._agreed import branch
 from ._annotations import ABSENT, Annotations, Unresolved, accepts_text, is_reply
+from ._changes import Change, changes, has_objects, report
 from ._context import Context
 from ._generated import application_pb2 as pb
+from ._rules import Rules
 from ._values import json_type, write_value
 
 if TYPE_CHECKING:
@@ -23,11 +26,12 @@ class Command:
     """A handler. It gets text and gives a reply, until `resolve` finds other types in its annotations."""
 
     def __init__(
-        self, declared: pb.Command, handler: Callable[..., object], scope: Mapping[str, Any]
+        self, declared: pb.Command, handler: Callable[..., object], scope: Mapping[str, Any], rules: Rules
     ) -> None:
         self.declared = declared
         self.arguments: list[_Argument] = []
         self.result: JsonType | None = None
+        self._rules = rules
         self._handler = handler
         self._is_decorated = hasattr(handler, "__wrapped__")
         self._annotations = Annotations(handler, scope)
@@ -75,8 +79,15 @@ class Command:
         given = json.loads(start.typed_arguments, parse_float=Decimal)
         values: dict[str, list[object]] = {}
         for argument in self.arguments:
-            values.setdefault(argument.parameter.name, []).extend(argument.read(given))
+            values.setdefault(argument.parameter.name, []).extend(argument.read(given, self._rules))
         return values
+
+    def check_arguments(self, values: Sequence[object]) -> None:
+        """Reports an object that a timer or a further command would get as another one."""
+        repeated = [each for each in self.arguments if each.repeats] * len(values)
+        for argument, value in zip(self.arguments + repeated, values, strict=False):
+            if has_objects(value):
+                report(argument.changes(value), argument.type.place, self._rules)
 
     @property
     def refuses_by_text(self) -> bool:
@@ -159,11 +170,19 @@ class _Argument:
     parameter: Parameter
     type: "JsonType"
 
-    def read(self, given: dict[str, Any]) -> list[object]:
+    def read(self, given: dict[str, Any], rules: Rules) -> list[object]:
         if self.repeats:
             items = enumerate(given[self.name])
-            return [self.type.read_argument(f"{self.name}[{index}]", item) for index, item in items]
-        return [self.type.read_argument(self.name, given[self.name])] if self.name in given else []
+            return [self.type.read_argument(f"{self.name}[{index}]", item, rules) for index, item in items]
+        return [self.type.read_argument(self.name, given[self.name], rules)] if self.name in given else []
+
+    def changes(self, value: object) -> list[Change]:
+        try:
+            with branch(b"check"):
+                read = self.type.read(write_value(value))
+        except Exception as error:
+            return [Change(f"the command could not read it: {error}")]
+        return changes(self.type.shape, value, read)
 
     def default(self) -> dict[str, object]:
         """The keyword of a schema, if JSON can hold the default."""

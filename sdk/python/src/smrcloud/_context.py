@@ -2,6 +2,7 @@
 
 import hashlib
 import operator
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from uuid import UUID
@@ -18,11 +19,12 @@ _U64_MAX = (1 << 64) - 1
 class Context:
     """The first argument of a handler. It works on the handler's thread, until the handler ends.
 
-    Its random values are predictable, so they are no secrets.
+    Each replica can compute its random values. Without the rule `deterministic`, clients may, too.
     """
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: Run, check_words: Callable[[Sequence[object]], None]) -> None:
         self._run = run
+        self._check_words = check_words
         self._blocks_hashed = 0
         self._unused_bytes = bytearray()
 
@@ -96,6 +98,7 @@ class Context:
     def set_timer(self, name: str, delay: timedelta, *words: object) -> None:
         """As `after`, under a name that all commands share. Replaces a timer with that name."""
         written, json_words = words_of(words)
+        self._check_words(words)
         timer = pb.SetTimer(name=name, words=written, json_words=json_words, delay_ms=milliseconds(delay))
         self._run.collect(pb.Operation(set_timer=timer))
 
@@ -110,6 +113,7 @@ class Context:
 
     def _spawn(self, values: tuple[object, ...], delay_ms: int | None) -> None:
         words, json_words = words_of(values)
+        self._check_words(values)
         self._run.collect(pb.Operation(spawn=pb.Spawn(words=words, json_words=json_words, delay_ms=delay_ms)))
 
     def _random_u64(self) -> int:

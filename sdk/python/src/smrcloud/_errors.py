@@ -15,6 +15,10 @@ class OutOfRange(OverflowError):
     """A counter would leave the range from 0 to 2^53 - 1. It is unchanged."""
 
 
+class LossyWrite(ValueError):
+    """A value was not written, since it would be read as another one. The text names the field."""
+
+
 class InvalidProof(Exception):
     """A proof does not show that the service gave a reply."""
 

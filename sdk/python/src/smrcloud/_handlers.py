@@ -3,10 +3,12 @@
 import contextvars
 import json
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from ._agreed import Agreed, Using
+from ._changes import has_objects
 from ._codec import BYTES, Codec
 from ._commands import Command
 from ._context import Context
@@ -15,6 +17,7 @@ from ._generated import application_pb2 as pb
 from ._migrations import Conversion
 from ._overlap import AnyRelay
 from ._relay import Job
+from ._rules import Rules
 from ._run import NOTHING, Run, encode
 
 Reply: TypeAlias = str | bytes | None
@@ -28,6 +31,7 @@ class Memory:
 
 @dataclass
 class Handlers:
+    rules: Rules
     commands: list[Command] = field(default_factory=list)
     # By the index of the container.
     codecs: dict[int, Codec[Any]] = field(default_factory=dict)
@@ -46,8 +50,10 @@ class Handlers:
             relay.post(variables.run(self._answer_memory, job))
 
     def _execute(self, run: Run) -> None:
+        start = run.start
         try:
-            outcome = self._call(Context(run), run.start)
+            with Using(Agreed(start.now_ms, start.seed) if self.rules.is_deterministic else None):
+                outcome = self._call(Context(run, self._check_words), start)
         except Aborted:
             outcome = pb.Step()
         except BaseException as error:
@@ -59,9 +65,7 @@ class Handlers:
             conversion = self.conversions[start.batch.migration, start.batch.reverse]
             return pb.Step(converted=conversion.convert(ctx, start.batch.entries))
         if start.HasField("sample"):
-            for entry in start.sample.entries:
-                self.codecs.get(start.sample.container, BYTES).decode(entry.value)
-            return _reply(None)
+            return self._read_sample(start.sample)
         try:
             if start.HasField("command"):
                 command = self.commands[start.command]
@@ -73,6 +77,17 @@ class Handlers:
             return _reply(self.fallback(ctx, start.raw))
         except Refusal as refusal:
             return _reply(f"{REFUSAL_PREFIX}{refusal}")
+
+    def _read_sample(self, sample: pb.Sample) -> pb.Step:
+        codec = self.codecs.get(sample.container, BYTES)
+        entries = [pb.Entry(value=codec.encode_again(entry.value)) for entry in sample.entries]
+        return pb.Step(converted=pb.Converted(entries=entries)) if sample.encodes_again else _reply(None)
+
+    def _check_words(self, words: Sequence[object]) -> None:
+        if has_objects(words):
+            for command in self.commands:
+                if command.declared.usage.split()[0] == words[0]:
+                    command.check_arguments(words[1:])
 
     def _answer_memory(self, request: pb.FromHost) -> bytes:
         assert self.memory is not None, "the host asked for a memory that is not declared"

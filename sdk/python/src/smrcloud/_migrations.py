@@ -3,11 +3,13 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeAlias
 
+from ._agreed import branch
 from ._annotations import ABSENT, Annotations, Unresolved, is_bytes, is_optional
-from ._codec import BYTES, Codec, write_exactly
+from ._codec import BYTES, Codec, checked, write_exactly
 from ._context import Context
 from ._generated import application_pb2 as pb
-from ._values import json_type, read_value
+from ._rules import Rules
+from ._values import read_value, typed_codec
 
 Converter: TypeAlias = Callable[[Context, str, Any], object]
 
@@ -20,7 +22,7 @@ _UNTYPED: Codec[Any] = Codec(
 class Conversion:
     """One direction of a migration."""
 
-    def __init__(self, migration: str, function: Converter, scope: Mapping[str, Any]) -> None:
+    def __init__(self, migration: str, function: Converter, scope: Mapping[str, Any], rules: Rules) -> None:
         place = f"migration `{migration}`"
         annotations = Annotations(function, scope)
         if len(annotations.parameters) < 2:
@@ -31,21 +33,27 @@ class Conversion:
             raise TypeError(f"{place}: the old and the new value must both be bytes, or neither")
         self._function = function
         self._may_remove = is_optional(new)
-        self._old: Codec[Any] = _codec(old, place) if self.is_json else BYTES
-        self._new: Codec[Any] = _codec(new, place) if self.is_json else BYTES
+        self._old: Codec[Any] = _codec(old, place, rules) if self.is_json else BYTES
+        self._new: Codec[Any] = _codec(new, place, rules) if self.is_json else BYTES
 
     def convert(self, ctx: Context, entries: Iterable[pb.Entry]) -> pb.Converted:
         converted = pb.Converted()
         for entry in entries:
-            value = self._function(ctx, entry.key.decode(), self._old.decode(entry.value))
-            # A forgotten `return` must not empty a table.
-            if value is None and not self._may_remove:
-                raise TypeError("the function returned None; to remove entries, annotate it `-> TYPE | None`")
-            converted.entries.add(value=None if value is None else self._new.encode(value))
+            with branch(entry.key):
+                converted.entries.add(value=self._convert(ctx, entry))
         return converted
 
+    def _convert(self, ctx: Context, entry: pb.Entry) -> bytes | None:
+        value = self._function(ctx, entry.key.decode(), self._old.decode(entry.value))
+        # A forgotten `return` must not empty a table.
+        if value is None and not self._may_remove:
+            raise TypeError("the function returned None; to remove entries, annotate it `-> TYPE | None`")
+        return None if value is None else self._new.encode(value)
 
-def _codec(annotation: object, place: str) -> Codec[Any]:
+
+def _codec(annotation: object, place: str, rules: Rules) -> Codec[Any]:
     if isinstance(annotation, Unresolved):
         raise TypeError(f"{place}: {annotation.reason}")
-    return _UNTYPED if annotation in (ABSENT, Any) else json_type(annotation, place).codec()
+    if annotation in (ABSENT, Any):
+        return checked(_UNTYPED, place, rules)
+    return typed_codec(annotation, place, rules)

@@ -5,6 +5,7 @@ from threading import get_ident
 
 from google.protobuf.message import EncodeError
 
+from ._agreed import Using
 from ._errors import Aborted
 from ._generated import application_pb2 as pb
 from ._overlap import AnyRelay
@@ -52,7 +53,9 @@ class Run:
         self._post_step()
         if not self._is_aborted:
             self._begin_step()
-            turn = self._relay.await_turn(self._id)
+            # This thread may read the stream meanwhile, and gRPC reads the clock as often as it waits.
+            with Using(None):
+                turn = self._relay.await_turn(self._id)
             if turn.HasField("result"):
                 return turn.result
             self._is_aborted = True

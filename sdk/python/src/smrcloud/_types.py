@@ -8,7 +8,7 @@ import dataclasses
 import json
 import re
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -17,8 +17,11 @@ from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode, JsonSchemaValue
 from pydantic_core import core_schema
 
-from ._codec import Codec, float_holds, write_exactly
+from ._codec import float_holds, write_exactly
+from ._digit_dates import QUOTED_NUMBER, REASON, digit_dates
 from ._errors import Refusal
+from ._rules import Rules
+from ._shapes import Shape
 
 _STRING_OR_NUMBER = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*')
 # A float holds each shorter number that has no exponent.
@@ -40,10 +43,9 @@ class JsonType:
             reason = re.split(r"\. Set |\n", str(error))[0]
             raise TypeError(f"{place}: the type {annotation!r} has no form in JSON: {reason}") from None
         self._has_decimal = schemas.has_decimal
-
-    def codec(self) -> Codec[Any]:
-        """For stored values."""
-        return Codec(self._encode_stored, self._decode_stored)
+        self._has_date = schemas.has_date
+        self.place = place
+        self.shape = Shape.of(self.adapter.core_schema)
 
     def read(self, text: str) -> Any:
         # pydantic reads a fraction as a float first, unless it is in quotes.
@@ -51,10 +53,11 @@ class JsonType:
             text = _STRING_OR_NUMBER.sub(lambda token: _quote_if_inexact(token[0]), text)
         return self.adapter.validate_json(text)
 
-    def read_argument(self, name: str, value: object) -> Any:
+    def read_argument(self, name: str, value: object, rules: Rules) -> Any:
         """Refuses a value that has not this type, in the words of the host."""
+        text = write_exactly(value)
         try:
-            return self.read(write_exactly(value))
+            read = self.read(text)
         except ValidationError as error:
             # Of the members of a union, the one that the value resembles most has the longest path.
             found = [
@@ -64,22 +67,28 @@ class JsonType:
             steps, reason = max(found, key=lambda each: len(each[0]))
             path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps)
             raise Refusal(f"argument `{name}{path}`: {reason}") from None
+        for path in self.digit_dates(read, text):
+            rules.refuse_or_warn(self.place + path, Refusal(f"argument `{name}{path}`: {REASON}"))
+        return read
+
+    def digit_dates(self, value: object, text: str) -> Iterable[str]:
+        """The paths of the dates in `value` for which `text` has only digits."""
+        if self._has_date and QUOTED_NUMBER.search(text):
+            return digit_dates(self.shape, value, json.loads(text))
+        return ()
 
     def write_result(self, value: object) -> str:
         return write_exactly(_plain(self.adapter, self.adapter.validate_python(value)))
 
-    def _encode_stored(self, value: object) -> bytes:
-        text = write_exactly(_plain(self.adapter, value, round_trip=True))
-        # A value that fails here would fail each later read.
-        self.read(text)
-        return text.encode()
+    def stored_form(self, value: object) -> Any:
+        return _plain(self.adapter, value, round_trip=True)
 
-    def _decode_stored(self, data: bytes) -> Any:
-        text = data.decode()
+    def read_exactly(self, text: str) -> Any:
+        """Raises if that would round a number."""
         value = self.read(text)
         tokens = _STRING_OR_NUMBER.findall(text) if _LONG_NUMBER.search(text) else []
         if inexact := [token for token in tokens if _is_inexact(token)]:
-            changed = set(_floats_and_texts(_plain(self.adapter, value, round_trip=True)))
+            changed = set(_floats_and_texts(self.stored_form(value)))
             if any(float(token) in changed or ("." in token and token in changed) for token in inexact):
                 raise ValueError("a stored number has more digits than a float holds; declare it as Decimal")
         return value
@@ -88,6 +97,11 @@ class JsonType:
 def plain(value: object) -> Any:
     """The value as lists, dictionaries with sorted keys, text, numbers, booleans and None."""
     return _plain(_ANY, value)
+
+
+def key_text(key: object) -> str:
+    """The key of a dictionary as JSON has it."""
+    return key if type(key) is str else next(iter(_ANY.dump_python({key: None}, mode="json", fallback=str)))
 
 
 def schemas_of(
@@ -108,6 +122,15 @@ _ANY: TypeAdapter[Any] = TypeAdapter(Any)
 
 class _Schemas(GenerateJsonSchema):
     has_decimal = False
+    has_date = False
+
+    def date_schema(self, schema: core_schema.DateSchema) -> JsonSchemaValue:
+        self.has_date = True
+        return super().date_schema(schema)
+
+    def datetime_schema(self, schema: core_schema.DatetimeSchema) -> JsonSchemaValue:
+        self.has_date = True
+        return super().datetime_schema(schema)
 
     def decimal_schema(self, schema: core_schema.DecimalSchema) -> JsonSchemaValue:
         self.has_decimal = True

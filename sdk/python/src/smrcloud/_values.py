@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
-from ._codec import float_holds, write_exactly
+from ._codec import Codec, float_holds, write_exactly
+from ._rules import Rules
 
 if TYPE_CHECKING:
     from ._types import JsonType
@@ -15,6 +16,12 @@ def json_type(annotation: object, place: str) -> "JsonType":
     from ._types import JsonType
 
     return JsonType(annotation, place)
+
+
+def typed_codec(annotation: object, place: str, rules: Rules) -> Codec[Any]:
+    from ._stored import StoredType
+
+    return StoredType(json_type(annotation, place), rules).codec()
 
 
 def write_value(value: object) -> str:

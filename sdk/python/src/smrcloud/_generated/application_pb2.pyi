@@ -44,7 +44,7 @@ class Memory(_message.Message):
     def __init__(self, snapshot: _Optional[bytes] = ..., restored: _Optional[_Union[Nothing, _Mapping]] = ..., failure: _Optional[str] = ...) -> None: ...
 
 class Declaration(_message.Message):
-    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory", "atomic", "schemas", "migrations", "reads_samples")
+    __slots__ = ("version", "token", "name", "commands", "containers", "has_fallback", "own_memory", "atomic", "schemas", "migrations", "reads_samples", "keeps_fields")
     class SchemasEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -63,6 +63,7 @@ class Declaration(_message.Message):
     SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
     READS_SAMPLES_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_FIELDS_FIELD_NUMBER: _ClassVar[int]
     version: int
     token: str
     name: str
@@ -74,7 +75,8 @@ class Declaration(_message.Message):
     schemas: _containers.ScalarMap[str, str]
     migrations: _containers.RepeatedCompositeFieldContainer[Migration]
     reads_samples: bool
-    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ..., atomic: _Optional[bool] = ..., schemas: _Optional[_Mapping[str, str]] = ..., migrations: _Optional[_Iterable[_Union[Migration, _Mapping]]] = ..., reads_samples: _Optional[bool] = ...) -> None: ...
+    keeps_fields: bool
+    def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ..., atomic: _Optional[bool] = ..., schemas: _Optional[_Mapping[str, str]] = ..., migrations: _Optional[_Iterable[_Union[Migration, _Mapping]]] = ..., reads_samples: _Optional[bool] = ..., keeps_fields: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("usage", "reads_only", "frees_space", "parameters", "result_schema", "is_private", "description")
@@ -214,12 +216,14 @@ class Batch(_message.Message):
     def __init__(self, migration: _Optional[int] = ..., reverse: _Optional[bool] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
 
 class Sample(_message.Message):
-    __slots__ = ("container", "entries")
+    __slots__ = ("container", "entries", "encodes_again")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    ENCODES_AGAIN_FIELD_NUMBER: _ClassVar[int]
     container: int
     entries: _containers.RepeatedCompositeFieldContainer[Entry]
-    def __init__(self, container: _Optional[int] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
+    encodes_again: bool
+    def __init__(self, container: _Optional[int] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., encodes_again: _Optional[bool] = ...) -> None: ...
 
 class Step(_message.Message):
     __slots__ = ("run", "operations", "reply", "failure", "result", "converted", "failure_type")

@@ -1,0 +1,86 @@
+"""Writes and reads the values of a typed table, cell, stream or migration, by the rules of the release."""
+
+import json
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any
+
+from pydantic_core import from_json
+
+from ._agreed import branch
+from ._changes import Change, changes, report
+from ._codec import Codec, naming_the_field, write_exactly
+from ._digit_dates import REASON
+from ._rules import Rules
+from ._types import JsonType
+from ._unknown_fields import Addition, additions, may_have_unknown, remember
+
+_EXACT = json.JSONDecoder(parse_float=Decimal)
+
+
+class StoredType:
+    def __init__(self, kind: JsonType, rules: Rules) -> None:
+        self._type = kind
+        self._rules = rules
+        self._keeps_fields = rules.keeps_fields and kind.shape.has_records
+        self._write = naming_the_field(write_exactly, kind.place, rules)
+
+    def codec(self) -> Codec[Any]:
+        return Codec(self._encode, self._decode, self._encode_again)
+
+    def _encode(self, value: object) -> bytes:
+        written = self._type.stored_form(value)
+        text = self._write(written)
+        # A value that fails here would fail each later read.
+        read = self._type.read(text)
+        report(changes(self._type.shape, value, read), self._type.place, self._rules)
+        if self._keeps_fields and (unknown := additions(self._type.shape, value, written)):
+            self._add(unknown, written, self._read_aside(text))
+            text = write_exactly(written)
+        return text.encode()
+
+    def _decode(self, data: bytes) -> Any:
+        text = data.decode()
+        value = self._read(text)
+        if self._keeps_fields and may_have_unknown(self._type.shape, from_json(data)):
+            # A value that its type cannot write is still readable.
+            with suppress(Exception), branch(b"check"):
+                written = self._type.stored_form(value)
+                remember(self._type.shape, value, written=written, stored=_EXACT.decode(text))
+        return value
+
+    def _encode_again(self, data: bytes) -> bytes:
+        value = self._read(data.decode())
+        try:
+            return write_exactly(self._type.stored_form(value)).encode()
+        except Exception:
+            # A command can read the value, and loses no field, since it cannot write it.
+            return data
+
+    def _read(self, text: str) -> Any:
+        value = self._type.read_exactly(text)
+        for path in self._type.digit_dates(value, text):
+            subject = Change(REASON, path).subject(self._type.place)
+            self._rules.refuse_or_warn(subject, ValueError(f"{subject}: {REASON}"))
+        return value
+
+    def _add(self, unknown: list[Addition], written: object, expected: object) -> None:
+        """Leaves out a field that would undo the write, such as a former name that a validator reads."""
+        if not self._try_adding(unknown, written, expected):
+            for key in dict.fromkeys(each.key for each in unknown):
+                self._try_adding([each for each in unknown if each.key == key], written, expected)
+
+    def _try_adding(self, unknown: list[Addition], written: object, expected: object) -> bool:
+        for target, key, value in unknown:
+            target[key] = value
+        with suppress(Exception):
+            if not changes(self._type.shape, expected, self._read_aside(write_exactly(written))):
+                return True
+        for target, key, _ in unknown:
+            del target[key]
+        return False
+
+    def _read_aside(self, text: str) -> Any:
+        """Validators get the same clock and ids each time, and take none from the handler."""
+        with branch(b"check"):
+            return self._type.read(text)
