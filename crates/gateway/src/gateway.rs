@@ -13,7 +13,7 @@ use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
 use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
 use crate::budget::Budget;
@@ -21,6 +21,7 @@ use crate::error::{Code, Error};
 use crate::feed::Feeds;
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
+use crate::quoted_keys::SpelledKey;
 use crate::sessions::{Ended, Sessions};
 use crate::windows::{Place, SESSIONS, Windows};
 use crate::words::command_of;
@@ -29,6 +30,8 @@ use crate::words::command_of;
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(3600);
+
+const FULL: &str = "commands in progress leave no room for this one; call later";
 
 /// One client of a service, which calls for all callers of [`serve`](crate::serve).
 pub struct Gateway {
@@ -119,6 +122,7 @@ impl Gateway {
         self.check_size(command.len(), call.key).await?;
         let proven = match self.begin_or_join(command, call.key, call.deadline)? {
             Accepted::Began(attempt) => attempt.answer().await,
+            Accepted::Repeated(task) => task.await.unwrap_or_else(|_| Err(Error::from(&Failure::Abandoned))),
             Accepted::Joined(attempt) => timeout(call.deadline, attempt.answer())
                 .await
                 .map_err(|_| Code::Unknown.because("an earlier call with this idempotency key still runs"))?,
@@ -137,8 +141,8 @@ impl Gateway {
     }
 
     /// Whether a command with this key may have run.
-    pub(crate) fn knows(&self, key: Key) -> bool {
-        self.state().keys.contains(key)
+    pub(crate) fn knows(&self, key: SpelledKey) -> bool {
+        self.state().keys.contains(key.bare)
     }
 
     pub(crate) fn load(&self) -> Load {
@@ -157,7 +161,7 @@ impl Gateway {
 
     /// A contact drops a request that is too large without an outcome, with all commands in it. A repeat is
     /// exempt, since its command may have run under an earlier limit.
-    async fn check_size(&self, length: usize, key: Option<Key>) -> Result<(), Error> {
+    async fn check_size(&self, length: usize, key: Option<SpelledKey>) -> Result<(), Error> {
         if self.takes(length).await || key.is_some_and(|key| self.knows(key)) {
             return Ok(());
         }
@@ -178,20 +182,27 @@ impl Gateway {
     fn begin_or_join(
         self: &Arc<Self>,
         command: Vec<u8>,
-        key: Option<Key>,
+        key: Option<SpelledKey>,
         limit: Duration,
     ) -> Result<Accepted, Error> {
-        let keyed = key.map(|key| (key, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
+        let keyed = key.map(|key| (key.bare, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
         let mut state = self.state();
-        let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?;
+        let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?.cloned();
         let (session, work) = if let Some(earlier) = earlier {
             match &*earlier.outcome.borrow() {
                 Some(ended) if ended.is_in_doubt() => (earlier.session, Work::Again(Box::new(ended.clone()))),
+                Some(ended)
+                    if ended.key.is_some()
+                        && let Some(key) = key =>
+                {
+                    let place = state.windows.take(&command).ok_or_else(|| Code::Unknown.because(FULL))?;
+                    let repeat = Arc::clone(self).repeat(place, key.bare, ended.clone(), command, limit);
+                    return Ok(Accepted::Repeated(tokio::spawn(repeat)));
+                }
                 _ => return Ok(Accepted::Joined(earlier.clone())),
             }
         } else {
-            let full = || Code::Busy.because("commands in progress leave no room for this one; call later");
-            let place = state.windows.take(&command).ok_or_else(full)?;
+            let place = state.windows.take(&command).ok_or_else(|| Code::Busy.because(FULL))?;
             (place.session, Work::First(place))
         };
         let (done, outcome) = watch::channel(None);
@@ -209,9 +220,34 @@ impl Gateway {
                     ended
                 }
             };
-            gateway.conclude(key, ended, &done);
+            gateway.conclude(key.map(|key| key.bare), ended, &done);
         });
         Ok(Accepted::Began(attempt))
+    }
+
+    /// Sends the repeat of a call that has ended to the service. It runs there if a restore has lost the call.
+    async fn repeat(
+        self: Arc<Self>,
+        place: Place,
+        key: Key,
+        first: Ended,
+        command: Vec<u8>,
+        limit: Duration,
+    ) -> Result<Proven, Error> {
+        let (client, kept) = (self.sessions.client(place.session), self.sessions.kept);
+        let repeat = client.call_once_within(first.key.unwrap_or(key), kept, command, limit).await;
+        self.state().windows.release(place);
+        if first.is_confirmed_by(&repeat) {
+            return first.outcome.map_err(|failure| Error::from(&failure));
+        }
+        if repeat.is_ok() {
+            self.state().keys.forget_ended(key);
+        }
+        repeat.map_err(|failure| match Error::from(&failure) {
+            // `busy` would promise that the command did not run.
+            error if error.code == Code::Busy => Code::Unknown.because(error.text),
+            error => error,
+        })
     }
 
     /// Publishes an outcome under the lock, so that a repeat sees the key and its attempt in one state.
@@ -250,7 +286,7 @@ pub struct Config {
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) command: Command,
-    pub(crate) key: Option<Key>,
+    pub(crate) key: Option<SpelledKey>,
     pub(crate) deadline: Duration,
     pub(crate) wants_proof: bool,
 }
@@ -286,6 +322,8 @@ enum Accepted {
     Began(Attempt),
     /// The attempt has the deadline of an earlier caller, or has ended.
     Joined(Attempt),
+    /// An earlier attempt has ended, and the service is asked whether it still has the command.
+    Repeated(JoinHandle<Result<Proven, Error>>),
 }
 
 enum Work {

@@ -9,6 +9,7 @@ use axum::http::uri::Authority;
 
 use crate::error::{Code, Error};
 use crate::keys::Key;
+use crate::quoted_keys::{SpelledKey, unquoted};
 
 const KEY_BYTES_MAX: usize = 255;
 
@@ -39,13 +40,15 @@ pub(crate) fn has_type(headers: &HeaderMap, wanted: &str) -> bool {
     media.is_some_and(|media| media.trim().eq_ignore_ascii_case(wanted))
 }
 
-pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<Key>, Error> {
+pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<SpelledKey>, Error> {
     let mut values = headers.get_all("idempotency-key").iter();
-    match (values.next(), values.next()) {
-        (None, _) => Ok(None),
-        (Some(key), None) if (1..=KEY_BYTES_MAX).contains(&key.len()) => Ok(Some(Key::of(key.as_bytes()))),
-        _ => Err(Code::Invalid.because(format!("give one Idempotency-Key of 1 to {KEY_BYTES_MAX} bytes"))),
+    let Some(value) = values.next() else { return Ok(None) };
+    let content = unquoted(value.as_bytes());
+    let bare = content.as_deref().unwrap_or(value.as_bytes());
+    if values.next().is_some() || !(1..=KEY_BYTES_MAX).contains(&bare.len()) {
+        return Err(Code::Invalid.because(format!("give one Idempotency-Key of 1 to {KEY_BYTES_MAX} bytes")));
     }
+    Ok(Some(SpelledKey { bare: Key::of(bare), literal: content.map(|_| Key::of(value.as_bytes())) }))
 }
 
 #[cfg(test)]
@@ -79,7 +82,17 @@ mod tests {
         let key = |bytes, times| {
             idempotency_key(&head(&[("Idempotency-Key", &*"k".repeat(bytes))].repeat(times)).headers)
         };
-        assert_eq!((key(1, 0), key(1, 1)), (Ok(None), Ok(Some(Key::of(b"k")))));
+        assert_eq!(
+            (key(1, 0), key(1, 1)),
+            (Ok(None), Ok(Some(SpelledKey { bare: Key::of(b"k"), literal: None })))
+        );
         assert!(key(0, 1).is_err() && key(KEY_BYTES_MAX + 1, 1).is_err() && key(1, 2).is_err());
+    }
+
+    #[test]
+    fn a_quoted_key_is_the_bare_one_also_at_the_largest_length() {
+        let key = |text: &str| idempotency_key(&head(&[("Idempotency-Key", text)]).headers).unwrap().unwrap();
+        let text = "k".repeat(KEY_BYTES_MAX);
+        assert_eq!(key(&format!("\"{text}\"")).bare, key(&text).bare);
     }
 }

@@ -1,8 +1,9 @@
 //! The table of idempotency keys. It keeps a key while its call runs, and for a fixed time afterwards. A full
 //! table refuses new keys: dropping an old one would let its command run twice.
 //!
-//! From release 0.3.0 on, the service keeps the keys too. This table still answers the repeats that come to
-//! the same gateway, and it alone has the keys of reads without a slot.
+//! From release 0.3.0 on, the service keeps the keys too. It then decides about each repeat of a call that has
+//! ended, since a restore may have lost that call. This table still joins repeats to calls in progress, and
+//! has the replies for which the service had no room.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -63,6 +64,13 @@ impl<T> Keys<T> {
         self.bytes -= entry.bytes;
         if let Some(expiry) = entry.expiry {
             self.expiries.remove(&(expiry, key));
+        }
+    }
+
+    /// Forgets a key, unless a call with it runs.
+    pub(crate) fn forget_ended(&mut self, key: Key) {
+        if self.entries.get(&key).is_some_and(|entry| entry.expiry.is_some()) {
+            self.forget(key);
         }
     }
 

@@ -10,6 +10,7 @@ use smr_wire::{Descriptor, Refusal};
 use tokio::task::JoinSet;
 
 use crate::keys::Key;
+use crate::quoted_keys::SpelledKey;
 use crate::windows::{SESSIONS, WINDOW};
 
 /// All sessions but the first open at their first use. Gateways with one client key share its sessions.
@@ -55,13 +56,18 @@ impl Sessions {
     pub(crate) async fn call(
         &self,
         session: usize,
-        key: Option<Key>,
+        key: Option<SpelledKey>,
         command: Vec<u8>,
         limit: Duration,
     ) -> Ended {
         let (client, began) = (self.client(session), Instant::now());
         if let Some(key) = key {
-            match client.call_once_within(key, self.kept, command.clone(), limit).await {
+            let key = match key.resolve(client, self.kept, limit).await {
+                Ok(key) => key,
+                Err(failure) => return Ended { outcome: Err(failure), key: None },
+            };
+            let left = limit.saturating_sub(began.elapsed());
+            match client.call_once_within(key, self.kept, command.clone(), left).await {
                 Err(Failure::Forbidden { why: NO_KEYS }) => {}
                 outcome => return Ended { outcome, key: Some(key) },
             }
@@ -106,6 +112,16 @@ impl Ended {
     /// Whether the service may know more about the command.
     pub(crate) fn is_in_doubt(&self) -> bool {
         matches!(self.outcome, Err(Failure::Unknown(_))) || (self.key.is_some() && is_lost(&self.outcome))
+    }
+
+    /// Whether the service's outcome for a `repeat` shows that it still has this command.
+    pub(crate) fn is_confirmed_by(&self, repeat: &Result<Proven, Failure>) -> bool {
+        match (&self.outcome, repeat) {
+            // The service has the key, and had no room for the reply.
+            (_, Err(Failure::Refused(Refusal::Stale))) => true,
+            (Ok(first), Ok(repeat)) => first.outcome == repeat.outcome,
+            (first, repeat) => first == repeat,
+        }
     }
 }
 

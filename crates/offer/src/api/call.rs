@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hyper::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use hyper::http::request::Parts;
 use smr_crypto::Digest;
+use smr_gateway::unquoted;
 use smr_ledger::commands::{Acting, Action, Any, Command, Find, Recall, Repeatable, Submit};
 use smr_ledger::{Caller, Name, Operation, Plan, Reason, Refusal, Service, Token, Work};
 
@@ -36,24 +37,31 @@ impl<B> Call<B> {
         self.subject.parse().map_err(|_| Reason::NotFound.because("the path has no valid name or id"))
     }
 
-    pub(super) fn repeatable(&self) -> Result<Option<Repeatable>, Refusal> {
+    /// The request under its bare key, and under its literal one; see [`smr_gateway::SpelledKey`].
+    pub(super) fn spellings(&self) -> Result<Option<(Repeatable, Option<Repeatable>)>, Refusal> {
         let Some(key) = self.head.headers.get("idempotency-key").filter(|_| !self.head.method.is_safe())
         else {
             return Ok(None);
         };
-        if !(1..=KEY_BYTES_MAX).contains(&key.len()) || !key.as_bytes().iter().all(u8::is_ascii_graphic) {
+        let content = unquoted(key.as_bytes());
+        let bare = content.as_deref().unwrap_or(key.as_bytes());
+        if !(1..=KEY_BYTES_MAX).contains(&bare.len()) || !bare.iter().all(u8::is_ascii_graphic) {
             return Err(Reason::Malformed.because(format!(
                 "an idempotency key has 1 to {KEY_BYTES_MAX} characters of ASCII, and no space"
             )));
         }
+        Ok(Some((self.under(bare), content.map(|_| self.under(key.as_bytes())))))
+    }
+
+    fn under(&self, key: &[u8]) -> Repeatable {
         // A key belongs to its token and its route, so that callers need not agree on theirs.
         let scope = format!("{} {} {}", self.token.id, self.head.method, self.head.uri.path());
-        let key = Digest::of("SMRCLOUD-OFFER-KEY-V1", &[scope.as_bytes(), key.as_bytes()]).to_string();
+        let key = Digest::of("SMRCLOUD-OFFER-KEY-V1", &[scope.as_bytes(), key]).to_string();
         let query = self.head.uri.query().unwrap_or_default();
-        Ok(Some(Repeatable {
+        Repeatable {
             key,
             request: sha256(Digest::of("SMRCLOUD-OFFER-REQUEST-V1", &[query.as_bytes(), &self.body.0])),
-        }))
+        }
     }
 }
 
@@ -70,11 +78,22 @@ impl Call {
         Ok(self.server.ledger.call(command).await?)
     }
 
+    /// The request under its bare key, unless an earlier release has stored it under the literal one.
+    async fn repeatable(&self) -> Result<Option<Repeatable>, Error> {
+        let Some((bare, literal)) = self.spellings()? else { return Ok(None) };
+        let Some(literal) = literal else { return Ok(Some(bare)) };
+        match self.server.ledger.call(Recall(self.customer(), literal.clone())).await {
+            Ok(Some(_)) => Ok(Some(literal)),
+            Err(refusal) if refusal.reason != Reason::TooMany => Err(refusal.into()),
+            _ => Ok(Some(bare)),
+        }
+    }
+
     pub(super) async fn act<A: Action>(&self, action: A) -> Result<A::Reply, Error>
     where
         Any: From<Acting<A>>,
     {
-        self.ask(Acting { caller: self.caller(), repeatable: self.repeatable()?, action }).await
+        self.ask(Acting { caller: self.caller(), repeatable: self.repeatable().await?, action }).await
     }
 
     /// The service of the path, if the customer has it.
@@ -99,7 +118,7 @@ impl Call {
     where
         F: Future<Output = Result<(Work, Option<Plan>), Error>>,
     {
-        if let Some(repeatable) = self.repeatable()?
+        if let Some(repeatable) = self.repeatable().await?
             && let Some(reply) = self.ask(Recall(self.customer(), repeatable)).await?
             && let Ok(operation) = serde_json::from_value::<Operation>(reply)
         {

@@ -6,7 +6,8 @@ use smr_client::{Client, Config, Failure, IdempotencyKey, KEY_REUSED};
 use smr_cloud::health;
 use smr_cloud::inspect::{self, Direction, Listing, Selection, Shown, Subject, inspect};
 use smr_cloud::logs::Line;
-use smr_gateway::Proof;
+use smr_gateway::{Proof, SpelledKey};
+use smr_ledger::commands::Repeatable;
 use smr_ledger::{Reason, Refusal, Status};
 use smr_wire::client::{ProofKind, STATE_FULL};
 use smr_wire::{ClientId, ReplicaId};
@@ -118,14 +119,17 @@ pub(super) async fn call<B: Backend>(
     if record.blueprint.settings.is_some_and(|settings| settings.get("certified_replies") == Some(&1)) {
         descriptor.proofs.retain(|kind| *kind != ProofKind::Channel);
     }
-    let (id, once, command) = (ClientId(key.public()), call.repeatable()?, trial.command.into_bytes());
+    let (id, once, command) = (ClientId(key.public()), call.spellings()?, trial.command.into_bytes());
     let client = Client::connect(descriptor.clone(), key, Config::default()).map_err(internal)?;
     let began = Instant::now();
     let answer = match once {
-        Some(once) => {
-            client
-                .call_once_within(IdempotencyKey::of(once.key.as_bytes()), None, command, CALL_TIMEOUT)
-                .await
+        Some((bare, literal)) => {
+            let key = |request: Repeatable| IdempotencyKey::of(request.key.as_bytes());
+            let spelled = SpelledKey { bare: key(bare), literal: literal.map(key) };
+            match spelled.resolve(&client, None, CALL_TIMEOUT).await {
+                Ok(key) => client.call_once_within(key, None, command, CALL_TIMEOUT).await,
+                Err(failure) => Err(failure),
+            }
         }
         None => client.call_within(command, CALL_TIMEOUT).await,
     };

@@ -1,5 +1,7 @@
 //! Idempotency keys across gateways and their restarts.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -26,6 +28,35 @@ async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits() {
     assert_eq!(second.ask(&[], "deposit ann 100").await, "105");
     assert_eq!(joins.await.unwrap(), "ok");
     assert_eq!(second.ask(&[], "balance ann").await, "98");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
+async fn a_repeat_in_either_spelling_runs_only_if_a_restore_has_lost_its_write() {
+    const QUOTED: Headers = &[("idempotency-key", r#""one""#)];
+    let deployed = Deployed::up(PAXOS.on_disk());
+    let (_process, gateway) = start(&deployed);
+    let [backup, phrase] =
+        ["backup", "phrase"].map(|name| deployed.home.path().join(name).display().to_string());
+    fs::write(&phrase, "correct horse battery staple").unwrap();
+    fs::set_permissions(&phrase, Permissions::from_mode(0o600)).unwrap();
+    let run = |words: &[&str]| assert!(deployed.run(words).status.success(), "{words:?}");
+    run(&["backup", "kv", &backup, "--with-keys", "--passphrase-file", &phrase]);
+
+    // The escaped quotes become part of the stored key, as the plain ones did in release 0.3.0.
+    assert_eq!(gateway.ask(&[("idempotency-key", r#""\"old\"""#)], "cas old (none) 1").await, "ok");
+    assert_eq!(gateway.ask(&[("idempotency-key", r#""old""#)], "cas old (none) 1").await, "ok");
+    assert_eq!(gateway.ask(QUOTED, "cas k (none) 1").await, "ok");
+    assert_eq!(gateway.ask(KEY, "cas k (none) 1").await, "ok");
+    let (_other_process, other) = start(&deployed);
+    assert_eq!(other.ask(QUOTED, "cas k (none) 1").await, "ok");
+
+    run(&["down", "kv", "--erase"]);
+    run(&["restore", &backup, "--passphrase-file", &phrase]);
+    let gateways = Mutex::new(vec![gateway]);
+    assert_eq!(until_answered(&gateways, 0, 0, "get k").await, "(none)");
+    assert_eq!(gateway.ask(KEY, "cas k (none) 1").await, "ok");
+    assert_eq!(gateway.ask(&[], "get k").await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread")]

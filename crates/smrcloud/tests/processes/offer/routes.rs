@@ -150,6 +150,7 @@ async fn conditions_and_repeats(scene: &Scene, token: &str) {
     let first = put(&headers);
     assert_eq!((first.status, &scene.ended(token, &first.body).await["phase"]), (202, &json!("succeeded")));
     assert_eq!(put(&headers).body, first.body);
+    assert_eq!(put(&headers.replace("one", "\"one\"")).body, first.body);
     assert_eq!(put(&format!("-H 'If-Match: {tag}'")).status, 412);
     scene.project.edit("submission.json", "\"allow_less\":false", "\"allow_less\":true");
     assert_eq!(put(&headers).body["reason"], "key_reused");
