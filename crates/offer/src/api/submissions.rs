@@ -5,7 +5,7 @@ use smr_cloud::apply::change_plan;
 use smr_crypto::{Digest, PublicKey};
 use smr_ledger::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
 use smr_ledger::{Name, Reason, Refusal, Service, Spec, Work};
-use smr_plan::description::name_in;
+use smr_plan::description::{name_in, with_name};
 use smr_plan::{Application, Blueprint};
 
 use super::call::Call;
@@ -68,7 +68,7 @@ pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Res
 pub(super) async fn get_submission(call: Call, (): ()) -> Result<Versioned<Submission>, Error> {
     let Service { version, spec: Spec { description, upload, millicores, memory_bytes }, .. } =
         call.service().await?;
-    let description = call.server.key.open(&description)?;
+    let description = with_name(&call.server.key.open::<String>(&description)?, &call.subject);
     Ok(Versioned(
         version,
         Submission { description, upload, millicores, memory_bytes, ..Submission::default() },

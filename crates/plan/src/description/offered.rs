@@ -106,6 +106,20 @@ pub fn name_in(text: &str) -> Option<String> {
     Some(Reader::new("", text, &document).text(Section::Root, "name")?.value.to_owned())
 }
 
+/// The description for a service with this `name`. A restored copy has the description of its original.
+#[must_use]
+pub fn with_name(text: &str, name: &str) -> String {
+    let span = super::reader::parse("", text).ok().and_then(|document| {
+        let found = Reader::new("", text, &document).text(Section::Root, "name")?;
+        (found.value != name).then_some(found.span)
+    });
+    let mut text = text.to_owned();
+    if let Some(span) = span {
+        text.replace_range(span, &format!("\"{name}\""));
+    }
+    text
+}
+
 /// The application in a description that an offer has accepted, if it needs an upload.
 #[must_use]
 pub fn application_in(text: &str) -> Option<Application> {
@@ -180,5 +194,12 @@ mod tests {
     fn a_file_of_places_has_nothing_else() {
         let problems = parse_places("name = \"kv\"\n[[place]]\nname = \"a\"", "p").unwrap_err();
         assert_eq!(problems.problems[0].message, "\"name\" does not belong into a file of places");
+    }
+
+    #[test]
+    fn the_description_of_a_copy_differs_only_in_its_name() {
+        let text = |name| format!("# name = 'shop'\nname = {name} # ä\n[application]\nprogram = 'shop'\n");
+        assert_eq!(with_name(&text("'shop'"), "copy"), text("\"copy\""));
+        assert_eq!(with_name(&text("'shop'"), "shop"), text("'shop'"));
     }
 }

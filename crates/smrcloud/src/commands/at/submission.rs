@@ -9,7 +9,7 @@ use smr_cloud::pack::upload::export;
 use smr_ledger::{Operation, Sha256};
 use smr_offer::documents::{Plan, Submission, Uploaded};
 use smr_plan::Application;
-use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, name_in};
+use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, name_in, with_name};
 use ureq::http::Method;
 
 use super::super::size::{Size, bytes_in_words, cores_in_words};
@@ -64,7 +64,11 @@ impl At<'_> {
     /// That of a description without its upload, or the last one of the service with this name.
     fn submission(&self, argument: &Path, size: &Size) -> Result<Submission, Trouble> {
         let submission = match name_of_service(argument) {
-            Some(name) => self.offer.get(&path(name, "/submission")?)?,
+            Some(name) => {
+                let last: Submission = self.offer.get(&path(name, "/submission")?)?;
+                // For a restored copy, a server of release 0.3.0 names the original.
+                Submission { description: with_name(&last.description, name), ..last }
+            }
             None => {
                 let description = input::text(argument, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?;
                 // The server reports a wrong name.

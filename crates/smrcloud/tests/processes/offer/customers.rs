@@ -98,6 +98,7 @@ async fn extended_the_clinic_goes_forth_and_back_as_a_folder_and_an_image() {
     scene.run("ann", "down clinic --erase");
     scene.run("ann", "restore clinic.backup --name copy");
     assert_eq!(scene.run("ann", "call copy list"), "9:00 Lee Ann");
+    assert_eq!(scene.json("ann", "apply copy --dry-run")["name"], "copy");
     scene.project.run("smrcloud key other.key");
     scene.refused("ann", "call copy list --key other.key --timeout 2s");
 }
