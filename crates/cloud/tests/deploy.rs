@@ -69,6 +69,10 @@ async fn a_service_comes_up_serves_survives_a_kill_and_goes_down() {
 
     let again = deploy(&home, &blueprint, &options, &provider, |_| {}, pending()).await.unwrap_err();
     assert!(matches!(again, DeployError::Running { alive: 4, of: 4, .. }), "{again}");
+    let (bank, may_run) =
+        (self::blueprint("builtin = \"bank\""), DeployOptions { may_run: true, ..options.clone() });
+    let other = smr_cloud::apply::apply(&home, &bank, &may_run, &provider, false, |_| {}, pending());
+    assert!(matches!(Box::pin(other).await, Err(DeployError::Fixed { .. })));
 
     let service = home.service(&blueprint.name);
     let record = service.record().unwrap().unwrap();

@@ -29,7 +29,7 @@ use crate::provider::Provider;
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::source::is_another;
 use crate::reconciler::{Executor, Reconciler};
-use crate::state::blueprint::differences;
+use crate::state::blueprint::{differences, is_on_disk};
 use crate::state::change::Rejuvenation;
 use crate::state::endpoints::OldEndpoints;
 use crate::state::error::DeployError;
@@ -39,6 +39,9 @@ use crate::state::options::DeployOptions;
 use crate::state::record::Record;
 use crate::state::record_store::{Lock, RecordStore};
 use crate::state::service::{Home, ServiceDir};
+
+const KEEPS_PROGRAM: &str =
+    "The described program was not released: a service in memory keeps its program until it is taken down.";
 
 /// Deploys `asked` as [`deploy`] does. A service that runs, or can resume, also gets the members that the
 /// blueprint describes, and serves meanwhile. `allows_less`: even if it survives less afterwards.
@@ -60,9 +63,19 @@ pub async fn apply(
     if let Some(record) = record.as_ref().filter(|record| !allows_less && lowers_memory(record, &asked)) {
         check_memory(&asked, &look(&service, record, provider, ASK_TIMEOUT).await?, record.blueprint.faults)?;
     }
+    let fixed = record.as_ref().map(|record| fixed_differences(record, &asked)).unwrap_or_default();
     let Some((plan, record)) = due(record.as_ref(), &asked)?.zip(record) else {
         return match deploy(home, &asked, options, provider, on_progress, interrupted).await {
-            Err(DeployError::Running { .. }) if options.may_run => Deployed::of(&service, began),
+            Err(DeployError::Running { name, .. }) if options.may_run && !fixed.is_empty() => {
+                Err(DeployError::Fixed { name, differences: fixed })
+            }
+            Err(DeployError::Running { .. }) if options.may_run => {
+                let mut deployed = Deployed::of(&service, began)?;
+                if !is_on_disk(&asked) && is_another(&service, &asked, options).await {
+                    deployed.program_warnings.push(KEEPS_PROGRAM.to_owned());
+                }
+                Ok(deployed)
+            }
             deployed => deployed,
         };
     };
@@ -122,7 +135,7 @@ pub async fn occupied_place<'a>(asked: &'a Blueprint, provider: &dyn Provider) -
 fn due(record: Option<&Record>, asked: &Blueprint) -> Result<Option<ChangePlan>, DeployError> {
     let Some(record) = record.filter(|record| record.descriptor.is_some()) else { return Ok(None) };
     // Then it is another service, which is refused there.
-    if !differences(&record.blueprint, &asked.with_group_of(&record.blueprint)).is_empty() {
+    if !fixed_differences(record, asked).is_empty() {
         return Ok(None);
     }
     let plan = change_plan(record, asked)?;
@@ -130,6 +143,11 @@ fn due(record: Option<&Record>, asked: &Blueprint) -> Result<Option<ChangePlan>,
         || !plan.preparation.restart.is_empty()
         || record.blueprint.places.is_empty() != asked.places.is_empty();
     Ok(Some(plan).filter(|_| has_steps || record.change.is_some()))
+}
+
+/// The differences that no change of a service removes.
+fn fixed_differences(record: &Record, asked: &Blueprint) -> Vec<String> {
+    differences(&record.blueprint, &asked.with_group_of(&record.blueprint))
 }
 
 /// What [`apply`] would do to a service that runs, with the first steps of the planner. Changes nothing.
