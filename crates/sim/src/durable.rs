@@ -245,7 +245,9 @@ impl Durable {
             let last = under_way.iter().take(*count).map(|(_, record)| smr_wire::encode(record));
             last.rev().eq(found.records.iter().rev().take(*count).cloned())
         };
-        let survived = (0..=under_way.len()).rev().find(is_there).unwrap_or_default();
+        // A store that was closed has all records, except a damaged one that its checkpoint replaces.
+        let survived = (0..=under_way.len()).rev().find(|count| rots || is_there(count));
+        let survived = survived.unwrap_or_default();
         let fresh = under_way.into_iter().take(survived).map(|(_, record)| record).collect();
         let read = |bytes: &Vec<u8>| smr_wire::decode(bytes, bytes.len()).expect("it was written here");
         let records = found.records.iter().map(read).collect();

@@ -19,6 +19,9 @@
 //! and reported. *Damage* is the loss of synced records. A replica would then have forgotten its
 //! votes, so the store does not open.
 //!
+//! There is one exception: the head of the damaged record proves its slot, and an intact checkpoint is at
+//! that slot or above. The log then counts as pruned up to the slot, so no older checkpoint is used again.
+//!
 //! The log itself proves which records were synced (after Alagappan et al., Protocol-Aware Recovery for
 //! Consensus-Based Storage, FAST 2018). A *group* consists of the records between two syncs.
 //! - Each record names the first record of its group. All earlier records were durable when it was written.

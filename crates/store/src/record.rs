@@ -63,6 +63,14 @@ pub(crate) fn encode(out: &mut Vec<u8>, seed: Seed, head: Head, record: &[u8]) {
     out.resize(at + padded(out.len() - at), 0);
 }
 
+/// Appends the placeholder of a lost record, which keeps the sequences without a gap. It has no bytes and a
+/// wrong checksum, so each reader takes it for the damaged record.
+pub(crate) fn encode_lost(out: &mut Vec<u8>, seed: Seed, head: Head) {
+    let mut bytes = head_bytes(seed, head, 0, &[]);
+    bytes[4] ^= 0xff;
+    out.extend_from_slice(&bytes);
+}
+
 /// A marker, which proves that all records before `sequence` are durable.
 pub(crate) fn marker(seed: Seed, sequence: u64) -> [u8; HEAD_BYTES] {
     head_bytes(seed, Head { sequence, slot: 0, group: sequence }, MARKER, &[])
@@ -126,6 +134,22 @@ impl Chain {
             chain.records.push((head, bytes));
         }
         chain
+    }
+
+    /// The head and the place of the damaged record at which the chain ends, if checksums prove them. Either
+    /// the head is intact, or both checksums fit once one of its bytes is corrected.
+    pub(crate) fn damaged(&self, segment: &[u8], seed: Seed) -> Option<(Head, Range<usize>)> {
+        let rest = segment.get(self.end..)?;
+        let stored: [u8; HEAD_BYTES] = *rest.first_chunk()?;
+        let changes = (0..HEAD_BYTES).flat_map(|at| (1..=u8::MAX).map(move |mask| (at, mask)));
+        [(0, 0)].into_iter().chain(changes).find_map(|(at, mask)| {
+            let mut bytes = stored;
+            bytes[at] ^= mask;
+            let (head, place) = parse_head(&bytes, 0, seed).filter(|(head, _)| head.sequence == self.next)?;
+            let (record, start) = (rest.get(place?)?, self.end + HEAD_BYTES);
+            let is_proven = mask == 0 || word(&bytes, 4) == crc32c::crc32c_append(word(&bytes, 0), record);
+            is_proven.then_some((head, start..start + record.len()))
+        })
     }
 
     /// The next complete records behind a gap, if there are any.

@@ -60,8 +60,8 @@ fn open<D: Disk>(
     let files = segment::list(&disk)?.into_iter().map(|file| (file.name, file.bytes)).collect();
     let mut opening = Opening { disk, config, owner, files };
     let owned = opening.check_owner()?;
-    let (headers, log) = opening.read_log()?;
     let (found_checkpoints, skipped) = opening.find_checkpoints()?;
+    let (headers, log) = opening.read_log(found_checkpoints.first().map_or(0, |newest| newest.slot))?;
     let Some((newest, last)) = headers.last().zip(log.last()) else {
         if !begins || owned || opening.files.keys().any(|name| names::checkpoint_slot(name).is_some()) {
             let damage = Damage::new(&names::segment(1), 0, Fault::Missing);
@@ -69,7 +69,9 @@ fn open<D: Disk>(
         }
         return opening.begin();
     };
-    let pruned = newest.pruned;
+    // A checkpoint below a lost record must never be used again: the record may be a vote.
+    let gaps = log.iter().flat_map(|segment| &segment.records).filter(|(_, record)| record.is_none());
+    let pruned = gaps.map(|(head, _)| head.slot).fold(newest.pruned, u64::max);
     let checkpoints: Vec<FoundCheckpoint> =
         found_checkpoints.into_iter().filter(|found| found.slot >= pruned).collect();
     if pruned > 0 && checkpoints.is_empty() {
@@ -82,7 +84,7 @@ fn open<D: Disk>(
     }
     let torn = last.torn.clone();
     opening.remove_temporary()?;
-    let current = opening.renew(newest, last)?;
+    let current = opening.renew(&Header { pruned, ..newest.clone() }, last)?;
     opening.clean_up(owned, &headers, newest.number)?;
     let full = headers.iter().zip(&log).take(headers.len() - 1);
     let full = full.map(|(header, segment)| Full {
@@ -101,8 +103,10 @@ fn open<D: Disk>(
         pruned,
         checkpoints: checkpoints.iter().map(FoundCheckpoint::standing).collect(),
     };
-    let records = log.into_iter().flat_map(|segment| segment.records).map(|(_, record)| record).collect();
-    Ok((recovered.into(), Found { checkpoints, skipped, records, pruned, torn }))
+    let lost = log.iter().flat_map(|segment| segment.lost.clone()).collect();
+    let records =
+        log.into_iter().flat_map(|segment| segment.records).filter_map(|(_, record)| record).collect();
+    Ok((recovered.into(), Found { checkpoints, skipped, records, lost, pruned, torn }))
 }
 
 /// The sequence of the last record on `disk`. Reads the newest segment only, and changes nothing.
@@ -113,7 +117,7 @@ pub fn last_record<D: Disk>(disk: D) -> Result<u64, OpenError> {
     let opening = reading(disk)?;
     let number = opening.files.keys().filter_map(|name| names::segment_number(name)).max().unwrap_or(1);
     let newest = opening.read_header(number)?;
-    Ok(opening.read_segment(&newest, None)?.next - 1)
+    Ok(opening.read_segment(&newest, None, u64::MAX)?.next - 1)
 }
 
 /// The newest intact checkpoint on `disk`. Changes nothing, so the store may be in use. Then an error may
@@ -131,10 +135,10 @@ pub fn newest_checkpoint<D: Disk>(disk: D) -> Result<Option<FoundCheckpoint>, Op
     Ok(None)
 }
 
-/// Whether the log on `disk` is damaged, so that the store does not open. Reads all segments, and changes
-/// nothing.
+/// Whether the log on `disk` is damaged, so that no checkpoint lets the store open. Reads all segments, and
+/// changes nothing.
 pub fn is_damaged<D: Disk>(disk: D) -> bool {
-    reading(disk).is_ok_and(|opening| matches!(opening.read_log(), Err(OpenError::Damaged(_))))
+    reading(disk).is_ok_and(|opening| matches!(opening.read_log(u64::MAX), Err(OpenError::Damaged(_))))
 }
 
 /// Prepares to read a store, whichever owner it has.
@@ -155,7 +159,9 @@ struct Opening<D> {
 
 /// The content of a segment.
 struct Segment {
-    records: Vec<(Head, Vec<u8>)>,
+    /// `None` for a lost record that a checkpoint replaces.
+    records: Vec<(Head, Option<Vec<u8>>)>,
+    lost: Vec<Damage>,
     next: u64,
     torn: Option<Torn>,
 }
@@ -191,12 +197,13 @@ impl<D: Disk> Opening<D> {
         if owner == self.owner { Ok(()) } else { Err(OpenError::OtherOwner { file: file.to_string() }) }
     }
 
-    /// The segments that make up the log, oldest first.
-    fn read_log(&self) -> Result<(Vec<Header>, Vec<Segment>), OpenError> {
+    /// The segments that make up the log, oldest first. Records up to the slot `covered` may be damaged.
+    fn read_log(&self, covered: u64) -> Result<(Vec<Header>, Vec<Segment>), OpenError> {
         let headers = self.read_headers()?;
+        let covered = headers.last().map_or(covered, |newest| covered.max(newest.pruned));
         let mut log = Vec::new();
         for (place, header) in headers.iter().enumerate() {
-            log.push(self.read_segment(header, headers.get(place + 1))?);
+            log.push(self.read_segment(header, headers.get(place + 1), covered)?);
         }
         Ok((headers, log))
     }
@@ -232,38 +239,37 @@ impl<D: Disk> Opening<D> {
         Ok(header)
     }
 
-    fn read_segment(&self, header: &Header, follower: Option<&Header>) -> Result<Segment, OpenError> {
+    fn read_segment(
+        &self,
+        header: &Header,
+        follower: Option<&Header>,
+        covered: u64,
+    ) -> Result<Segment, OpenError> {
         let file = names::segment(header.number);
         let bytes = self.read(&file, usize::try_from(header.bytes).unwrap_or(usize::MAX))?;
-        let chain = Chain::read(&bytes, RECORDS_AT, header.first, header.seed());
-        let end = chain.end as u64;
-        let lost = |proof| {
-            let fault = Fault::Record { sequence: chain.next, proof };
-            Err(OpenError::Damaged(Damage::new(&file, end, fault)))
+        let (mut records, mut lost) = (Vec::new(), Vec::new());
+        let mut chain = Chain::read(&bytes, RECORDS_AT, header.first, header.seed());
+        let torn = loop {
+            records.extend(chain.records.drain(..).map(|(head, at)| (head, Some(bytes[at].to_vec()))));
+            let damage = match end_of(&chain, &bytes, header, follower) {
+                Ok(torn) => break torn,
+                Err(proof) => {
+                    Damage::new(&file, chain.end as u64, Fault::Record { sequence: chain.next, proof })
+                }
+            };
+            // No checkpoint replaces a record of slot 0.
+            let replaced =
+                chain.damaged(&bytes, header.seed()).filter(|(head, _)| (1..=covered).contains(&head.slot));
+            let Some((head, place)) = replaced else { return Err(OpenError::Damaged(damage)) };
+            records.push((head, None));
+            // An earlier opening has reported the damage behind a placeholder.
+            lost.extend((!place.is_empty()).then_some(damage));
+            chain = Chain::read(&bytes, record::padded(place.end), chain.next + 1, header.seed());
         };
-        let mut torn = None;
-        if let Some(follower) = follower {
-            if chain.next != follower.first {
-                return lost(Proof::NextSegment);
-            }
-        } else {
-            let beyond = chain.beyond(&bytes, header.seed());
-            if chain.next <= header.settled {
-                return lost(Proof::Header);
-            }
-            if let Some(at) = beyond.proof {
-                return lost(Proof::Later(at));
-            }
+        if follower.is_none() {
             self.check_is_last(&bytes, header.number)?;
-            torn = (beyond.begun || beyond.behind > 0).then(|| Torn {
-                file: file.clone(),
-                offset: end,
-                sequence: chain.next,
-                behind: beyond.behind,
-            });
         }
-        let records = chain.records.into_iter().map(|(head, at)| (head, bytes[at].to_vec())).collect();
-        Ok(Segment { records, next: chain.next, torn })
+        Ok(Segment { records, lost, next: chain.next, torn })
     }
 
     fn check_is_last(&self, bytes: &[u8], number: u64) -> Result<(), OpenError> {
@@ -321,6 +327,7 @@ impl<D: Disk> Opening<D> {
             checkpoints: Vec::new(),
             skipped: Vec::new(),
             records: Vec::new(),
+            lost: Vec::new(),
             pruned: 0,
             torn: None,
         };
@@ -334,7 +341,10 @@ impl<D: Disk> Opening<D> {
         let header = Header { number, settled: last.next - 1, salt, ..newest.clone() };
         let mut records = Vec::new();
         for (head, record) in &last.records {
-            record::encode(&mut records, header.seed(), *head, record);
+            match record {
+                Some(record) => record::encode(&mut records, header.seed(), *head, record),
+                None => record::encode_lost(&mut records, header.seed(), *head),
+            }
         }
         let header = segment::make(&mut self.disk, &self.config, &header, &records)?;
         Ok(Current::new(&header, (RECORDS_AT + records.len()) as u64, last.slot_max()))
@@ -374,4 +384,29 @@ impl<D: Disk> Opening<D> {
         self.disk.write(&made, 0, &bytes).map_err(|e| StoreError::io(&made, "writing", e))?;
         segment::publish(&mut self.disk, &made, names::OWNER)
     }
+}
+
+/// The torn tail at the end of a chain, if there is one. `Err` proves that the next record was durable.
+fn end_of(
+    chain: &Chain,
+    bytes: &[u8],
+    header: &Header,
+    follower: Option<&Header>,
+) -> Result<Option<Torn>, Proof> {
+    if let Some(follower) = follower {
+        return if chain.next == follower.first { Ok(None) } else { Err(Proof::NextSegment) };
+    }
+    if chain.next <= header.settled {
+        return Err(Proof::Header);
+    }
+    let beyond = chain.beyond(bytes, header.seed());
+    if let Some(at) = beyond.proof {
+        return Err(Proof::Later(at));
+    }
+    Ok((beyond.begun || beyond.behind > 0).then(|| Torn {
+        file: names::segment(header.number),
+        offset: chain.end as u64,
+        sequence: chain.next,
+        behind: beyond.behind,
+    }))
 }

@@ -45,6 +45,8 @@ pub struct Found {
     pub skipped: Vec<Damage>,
     /// The remaining records in order, including the `head` records of [`Store::prune`].
     pub records: Vec<Vec<u8>>,
+    /// Damage of records that are left out, since each of the `checkpoints` replaces them.
+    pub lost: Vec<Damage>,
     /// Records up to this slot may be missing. Unless it is 0, there is a checkpoint at this slot or above.
     pub pruned: u64,
     /// The tail that was cut from the log.

@@ -3,5 +3,6 @@
 
 mod checkpoints;
 mod common;
+mod damaged_records;
 mod format;
 mod salvage;

@@ -197,6 +197,10 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
         warn!(%damage, "a checkpoint on disk is damaged; using the previous one");
         Damages::note(replica, damage);
     }
+    if let Some(damage) = found.lost.last() {
+        warn!(%damage, records = found.lost.len(), "the log is damaged below its checkpoint; no vote is lost");
+        Damages::note(replica, damage);
+    }
     let foreign = |error: String| DiskError::Foreign { dir: dir.clone(), error };
     let records = found.records.iter().map(|bytes| smr_wire::decode::<Written>(bytes, bytes.len()));
     let records = records.collect::<Result<Vec<_>, _>>().map_err(|error| foreign(error.to_string()))?;

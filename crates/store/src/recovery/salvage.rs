@@ -32,7 +32,9 @@ pub fn salvage<D: Disk>(disk: D, owner: &[u8; 32]) -> Result<Salvaged, OpenError
     let opening = Opening { disk, config: StoreConfig::with_salt(0), owner: *owner, files };
     let mut damages = Vec::new();
     note(opening.check_owner(), &mut damages)?;
-    note(opening.read_log(), &mut damages)?;
+    let log =
+        opening.read_log(0).map(|(_, log)| damages.extend(log.into_iter().flat_map(|segment| segment.lost)));
+    note(log, &mut damages)?;
     let (checkpoints, skipped) = opening.find_checkpoints()?;
     damages.extend(skipped);
     let mut records = Vec::new();

@@ -136,6 +136,9 @@ impl Expected {
 
     /// Compares the contents of an opened store, and adopts them for the next calls.
     pub(super) fn check<D: Disk>(&mut self, found: &Found, disk: &D, allowed: Allowed) -> Result<(), String> {
+        if !found.lost.is_empty() {
+            self.drop_replaced(found);
+        }
         let durable = match allowed {
             Allowed::Nothing => self.durable,
             Allowed::TheLastGroup => self.proven,
@@ -171,6 +174,26 @@ impl Expected {
         (self.durable, self.proven) = (self.records.len(), self.records.len());
         self.needed_from = needed_from.saturating_sub(begin);
         Ok(())
+    }
+
+    /// After reported damage, the log may lack records that every checkpoint found replaces.
+    fn drop_replaced(&mut self, found: &Found) {
+        let oldest = found.checkpoints.last().map_or(0, |checkpoint| checkpoint.slot);
+        self.kept.retain(|slot| *slot >= found.pruned);
+        let is_gone = |record: &Record| {
+            record.slot.is_some_and(|slot| (1..=oldest).contains(&slot))
+                && !found.records.contains(&record.bytes)
+        };
+        while let Some(gone) = self.records.iter().position(is_gone) {
+            self.records.remove(gone);
+            let pruning = self
+                .pruning
+                .iter_mut()
+                .flat_map(|it| [&mut it.head.start, &mut it.head.end, &mut it.needed_from]);
+            for index in pruning.chain([&mut self.durable, &mut self.proven, &mut self.needed_from]) {
+                *index -= usize::from(*index > gone);
+            }
+        }
     }
 
     /// The index of the first record found. Records are unique, so its bytes determine the index.
