@@ -19,11 +19,13 @@
 mod command;
 
 use crate::application::{Application, Context, RestoreError};
+use crate::behaviour::Behaviour;
 use crate::state::{Counter, State, Table};
 use crate::text::write_word;
 use crate::usage::{Part, Usage};
 use command::{BadCommand, Command};
 
+/// Before release 0.4.0. Since then, only the service's `state_bytes_max` limits the accounts.
 const ACCOUNTS_MAX: u64 = 1 << 16;
 
 /// The built-in `bank`: named accounts with balances.
@@ -46,12 +48,13 @@ impl Default for Bank {
 }
 
 impl Bank {
-    async fn open(&self, name: &[u8]) -> Vec<u8> {
+    async fn open(&self, ctx: &Context, name: &[u8]) -> Vec<u8> {
         let mut account = self.accounts.lock(name).await;
         if account.is_some() {
             return b"exists".to_vec();
         }
-        if self.opened.add_up_to(1, ACCOUNTS_MAX).await.is_none() {
+        let accounts_max = if ctx.behaviour() < Behaviour::V0_4_0 { ACCOUNTS_MAX } else { u64::MAX };
+        if self.opened.add_up_to(1, accounts_max).await.is_none() {
             return BadCommand::Full.reply();
         }
         *account = Some(0);
@@ -150,7 +153,7 @@ impl Application for Bank {
     async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
         match Command::parse(command) {
             Err(error) => error.reply(),
-            Ok(Command::Open { name }) => self.open(&name).await,
+            Ok(Command::Open { name }) => self.open(ctx, &name).await,
             Ok(Command::Deposit { name, amount }) => self.deposit(&name, amount).await,
             Ok(Command::Withdraw { name, amount }) => self.withdraw(&name, amount).await,
             Ok(Command::Transfer { from, to, amount }) => self.transfer(&from, &to, amount).await,
@@ -184,8 +187,8 @@ impl Application for Bank {
 
     fn restored(&self) -> Result<(), RestoreError> {
         let accounts = self.accounts.view_at_rest().load().entries;
-        if accounts > ACCOUNTS_MAX || self.opened.at_rest() != accounts {
-            return Err(RestoreError::new("it does not have as many accounts as were opened, or too many"));
+        if self.opened.at_rest() != accounts {
+            return Err(RestoreError::new("it does not have as many accounts as were opened"));
         }
         Ok(())
     }

@@ -29,6 +29,7 @@ use smr_uds::Mutex;
 use smr_wire::ClientId;
 
 use crate::application::{Application, Context, RestoreError};
+use crate::behaviour::Behaviour;
 use crate::state::{Entry, Load, State, Table};
 use crate::text::{write_quoted, write_word};
 use crate::usage::{Part, Usage};
@@ -40,6 +41,8 @@ use text_value::Text;
 #[derive(Debug)]
 pub struct Kv {
     limits: Limits,
+    /// From this behaviour on, `store_bytes_max` does not apply.
+    unlimited_from: Option<Behaviour>,
     portions: Portions,
     state: State,
     entries: Table<Vec<u8>, Text>,
@@ -55,26 +58,31 @@ impl Kv {
         let portions = Portions::of(&limits);
         let mut state = State::new();
         let entries = state.table("entries");
-        Kv { limits, portions, state, entries, free: Mutex::new(portions.all(&limits)) }
+        Kv { limits, unlimited_from: None, portions, state, entries, free: Mutex::new(portions.all(&limits)) }
     }
 
-    async fn apply(&self, command: Command<'_>) -> Vec<u8> {
+    /// From release 0.4.0 on, only the service's `state_bytes_max` limits the size of this store.
+    pub(super) fn limited_by_service(self) -> Kv {
+        Kv { unlimited_from: Some(Behaviour::V0_4_0), ..self }
+    }
+
+    async fn apply(&self, ctx: &Context, command: Command<'_>) -> Vec<u8> {
         match command {
             Command::Get { key } => self.entries.get(&key).await.map_or_else(none, |Text(value)| value),
-            Command::Put { key, value } => self.put(self.entries.lock(&key).await, &key, value).await,
+            Command::Put { key, value } => self.put(ctx, self.entries.lock(&key).await, &key, value).await,
             Command::Delete { key } => {
                 let mut entry = self.entries.lock(&key).await;
                 if entry.stored_bytes().is_none() {
                     return none();
                 }
-                self.take(entry.load().bytes, bytes_without(&entry, &key)).await;
+                self.take(ctx, entry.load().bytes, bytes_without(&entry, &key)).await;
                 entry.clear();
                 ok()
             }
             Command::Cas { key, expected, new } => {
                 let entry = self.entries.lock(&key).await;
                 if entry.stored() == expected.as_deref() {
-                    return self.put(entry, &key, new).await;
+                    return self.put(ctx, entry, &key, new).await;
                 }
                 let mut reply = b"differs ".to_vec();
                 match entry.stored() {
@@ -90,9 +98,9 @@ impl Kv {
         }
     }
 
-    async fn put(&self, mut entry: Entry<'_, Text>, key: &[u8], value: &[u8]) -> Vec<u8> {
+    async fn put(&self, ctx: &Context, mut entry: Entry<'_, Text>, key: &[u8], value: &[u8]) -> Vec<u8> {
         let after = bytes_without(&entry, key) + (key.len() + value.len()) as u64;
-        if !self.take(entry.load().bytes, after).await {
+        if !self.take(ctx, entry.load().bytes, after).await {
             return BadCommand::StoreFull { bytes_max: self.limits.store_bytes_max }.reply();
         }
         entry.set(Text(value.to_vec()));
@@ -129,9 +137,9 @@ impl Kv {
 
     /// Reserves the portions that a stripe needs to grow from `before` to `after` bytes, or frees those that
     /// it no longer needs. Returns false if the store is full.
-    async fn take(&self, before: u64, after: u64) -> bool {
+    async fn take(&self, ctx: &Context, before: u64, after: u64) -> bool {
         let (has, needs) = (self.portions.taken(before), self.portions.taken(after));
-        if has == needs {
+        if has == needs || self.unlimited_from.is_some_and(|first| ctx.behaviour() >= first) {
             return true;
         }
         let mut free = self.free.lock().await;
@@ -190,10 +198,10 @@ impl Default for Limits {
 }
 
 impl Application for Kv {
-    async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
         // Parsing needs no lock, so it runs concurrently with other commands.
         match Command::parse(command, &self.limits) {
-            Ok(command) => self.apply(command).await,
+            Ok(command) => self.apply(ctx, command).await,
             Err(error) => error.reply(),
         }
     }
@@ -228,7 +236,7 @@ impl Application for Kv {
     fn restored(&self) -> Result<(), RestoreError> {
         let view = self.entries.view_at_rest();
         let taken: u64 = view.loads().map(|Load { bytes, .. }| self.portions.taken(bytes)).sum();
-        let free = self.portions.all(&self.limits).checked_sub(taken);
+        let free = self.portions.all(&self.limits).checked_sub(taken).or(self.unlimited_from.map(|_| 0));
         let free = free.ok_or_else(|| RestoreError::new(TOO_LARGE))?;
         self.free.at_rest(|old| *old = free).expect("no command runs meanwhile, and none leaks its guard");
         Ok(())

@@ -9,12 +9,21 @@ use super::threads::Threads;
 
 #[derive(Clone, Default)]
 pub struct Applications {
-    known: Vec<(String, Start)>,
+    known: Vec<(String, Start, Commands)>,
     /// Threads that execute commands. `None`: as many as the replica has workers.
     pub(crate) threads: Option<Threads>,
 }
 
 type Start = Arc<dyn Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync>;
+
+/// Whether replicas have to watch the commands of an application.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Commands {
+    #[default]
+    MayBeEndless,
+    /// Those of the built-in applications. Their time may grow with the state, as that of a deletion does.
+    Finite,
+}
 
 impl Applications {
     /// The built-in applications.
@@ -23,7 +32,7 @@ impl Applications {
         let entry = |builtin: &builtin::Builtin| {
             let builtin = *builtin;
             let start: Start = Arc::new(move |config, sink| builtin.start(config, sink));
-            (builtin.name.to_owned(), start)
+            (builtin.name.to_owned(), start, Commands::Finite)
         };
         Applications { known: builtin::registry().iter().map(entry).collect(), threads: None }
     }
@@ -40,7 +49,10 @@ impl Applications {
     where
         F: Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync + 'static,
     {
-        Applications { known: vec![(name.to_owned(), Arc::new(start))], threads: None }
+        Applications {
+            known: vec![(name.to_owned(), Arc::new(start), Commands::MayBeEndless)],
+            threads: None,
+        }
     }
 
     /// These applications and the `others`.
@@ -51,12 +63,19 @@ impl Applications {
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.known.iter().map(|(name, _)| name.as_str())
+        self.known.iter().map(|(name, ..)| name.as_str())
     }
 
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         self.names().any(|known| known == name)
+    }
+
+    pub(crate) fn commands(&self, name: &str) -> Commands {
+        self.known
+            .iter()
+            .find(|(known, ..)| known == name)
+            .map_or(Commands::MayBeEndless, |(.., commands)| *commands)
     }
 
     /// Starts a host for a new instance; `None` if the application is unknown.
@@ -66,7 +85,7 @@ impl Applications {
         config: HostConfig,
         sink: EventSink,
     ) -> Option<Result<Box<dyn AnyHost>, BadHostConfig>> {
-        let (_, start) = self.known.iter().find(|(known, _)| known == name)?;
+        let (_, start, _) = self.known.iter().find(|(known, ..)| known == name)?;
         Some(start(config, sink))
     }
 }

@@ -19,6 +19,8 @@ struct Store {
     events: Receiver<HostEvent>,
     slot: Slot,
     time: Timestamp,
+    /// Of the last operation of the host.
+    polls: std::cell::Cell<u64>,
 }
 
 impl Store {
@@ -26,11 +28,11 @@ impl Store {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
         let host = Host::new(Etcd::default(), HostConfig::new(preset::sequential()), sink).unwrap();
-        Store { host, events, slot: Slot(0), time: Timestamp(1_000_000) }
+        Store { host, events, slot: Slot(0), time: Timestamp(1_000_000), polls: 0.into() }
     }
 
     fn run(&self) -> HostEvent {
-        Seeded::new(1).run(self.host.scheduler());
+        self.polls.set(Seeded::new(1).run(self.host.scheduler()));
         self.events.try_recv().unwrap()
     }
 
@@ -216,4 +218,15 @@ fn an_import_closes_the_store_until_it_ends_above_its_source() {
     assert_eq!((store.keys(50), store.keys(52)), (Err(Refusal::Compacted), Err(Refusal::FutureRevision)));
     assert_eq!(store.call::<()>(Command::BeginImport), Err(Refusal::Used));
     store.lasts(5000);
+}
+
+#[test]
+fn the_operations_of_a_deletion_do_not_grow_with_its_leased_keys() {
+    let polls = |keys: u32| {
+        let mut store = Store::leased(0);
+        (0..keys).for_each(|key| store.write(put(&key.to_string(), 1, 7)));
+        store.write(Op::Delete(range("", "\0")));
+        store.polls.get()
+    };
+    assert_eq!(polls(5), polls(50));
 }

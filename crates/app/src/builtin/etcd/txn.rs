@@ -8,6 +8,7 @@ use super::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
 use super::{
     EVENT_BYTES, INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, STEPS_MAX, Step, WRITE_BYTES,
 };
+use crate::behaviour::Behaviour;
 
 impl Step<'_> {
     pub(super) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {
@@ -157,6 +158,10 @@ impl Step<'_> {
     /// changed before. Watchers read the others from the history.
     async fn change(&mut self, entry: Entry, last: Option<Point>, previous: Option<Entry>) {
         if let Some(lease) = previous.as_ref().map(|it| it.lease).filter(|id| *id != 0) {
+            // With a lock for each key, a large deletion would exceed the host's limit of operations.
+            if self.changed > 0 && self.ctx.behaviour() >= Behaviour::V0_4_0 {
+                self.etcd.attached.view().await;
+            }
             self.etcd.attached.remove(&(lease, &entry.key)).await;
         }
         let event =

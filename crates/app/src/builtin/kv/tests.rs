@@ -184,3 +184,13 @@ fn commands_that_change_the_store_do_not_only_read() {
         assert!(!store.only_reads(command.as_bytes()), "{command}");
     }
 }
+
+#[test]
+fn the_built_in_store_grows_beyond_its_own_limit_from_release_0_4_0_on() {
+    use crate::builtin::tests::{after, reply_under};
+    let store = || Kv::new(Limits { store_bytes_max: 4, ..Limits::default() }).limited_by_service();
+    assert!(reply_under(Behaviour::V0_3_0, store(), "put a 12345").starts_with("error: the store holds 4"));
+    assert_eq!(reply_under(Behaviour::V0_4_0, store(), "put a 12345"), "ok");
+    let (large, _) = after(store(), &["put a 12345"]);
+    assert_eq!(store().restore_chunks(&Section::flat(&large.cut().sections().unwrap())), Ok(()));
+}

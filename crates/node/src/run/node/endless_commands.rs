@@ -8,17 +8,24 @@ use smr_replica::Event;
 use smr_replica::config::{COMMAND_MS, ENDLESS_MS};
 use tokio::time::Instant;
 
+use crate::run::applications::Commands;
+
 /// Time between two looks at the threads that execute commands.
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// The commands that computed at the last look, each with the time for which it has done so.
 #[derive(Debug, Default)]
 pub(super) struct Overtime {
+    commands: Commands,
     last: Option<Instant>,
     computing: BTreeMap<Computing, Duration>,
 }
 
 impl Overtime {
+    pub(super) fn of(commands: Commands) -> Overtime {
+        Overtime { commands, ..Overtime::default() }
+    }
+
     /// The time of the next look, while the application has work.
     pub(super) fn next(&self, now: Instant) -> Instant {
         self.last.map_or(now, |last| last + PERIOD)
@@ -30,6 +37,9 @@ impl Overtime {
     /// for an endless one.
     pub(super) fn look(&mut self, now: Instant, computing: Vec<Computing>) -> Vec<Event> {
         let passed = self.last.replace(now).map_or(Duration::ZERO, |last| (now - last).min(2 * PERIOD));
+        if self.commands == Commands::Finite {
+            return Vec::new();
+        }
         let mut events = Vec::new();
         let before = std::mem::take(&mut self.computing);
         for command in computing {
@@ -60,6 +70,7 @@ mod tests {
     use smr_wire::Slot;
 
     use super::*;
+    use crate::run::applications::Applications;
 
     fn command(operations: u64) -> Computing {
         let place = Place { slot: Slot(1), position: 0, path: vec![], history: Digest::default() };
@@ -90,5 +101,15 @@ mod tests {
     #[test]
     fn a_machine_that_slept_for_an_hour_takes_no_command_for_endless() {
         assert_eq!(reports(Duration::from_secs(3600), 3, |_| 3), []);
+    }
+
+    #[test]
+    fn a_command_of_a_built_in_application_may_take_any_time() {
+        let reports = |applications: Applications| {
+            let (began, mut overtime) = (Instant::now(), Overtime::of(applications.commands("etcd")));
+            (0..60).flat_map(|look| overtime.look(began + PERIOD * look, vec![command(3)])).count()
+        };
+        assert_eq!(reports(Applications::builtin()), 0);
+        assert_eq!(reports(Applications::of("etcd", smr_app::builtin::bank::Bank::default)), 2);
     }
 }

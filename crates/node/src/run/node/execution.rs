@@ -73,6 +73,7 @@ impl Execution {
     ) -> Result<Execution, StartError> {
         let scheduling = runtime.genesis.scheduling.clone();
         let hosted = Hosted::start(&runtime, applications, &scheduling)?;
+        let overtime = Overtime::of(applications.commands(&runtime.genesis.application));
         Ok(Execution {
             workers: Workers::start(hosted.host.scheduler(), workers).map_err(StartError::Threads)?,
             runtime,
@@ -82,7 +83,7 @@ impl Execution {
             held: VecDeque::new(),
             in_host: 0,
             care: Care::default(),
-            overtime: Overtime::default(),
+            overtime,
             times: SlotTimes::default(),
             endless: 0,
         })
