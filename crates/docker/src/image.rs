@@ -4,12 +4,12 @@
 //!   /program                    the entry point
 //!   /usr/bin/kubectl            only for the operator
 //!   its loader and libraries    at the paths of this machine, or else in /libraries
-//!   /etc                        users, groups, and how names are resolved
+//!   /etc                        users, groups, how names are resolved, and root certificates
 //!   /tmp  /data                 for a temporary file system and a volume; nothing else is written to
 //! ```
 //!
 //! The archive has the format of `docker save`: `manifest.json` names the configuration and the layer. Equal
-//! programs and libraries give equal bytes.
+//! programs, libraries and certificates give equal bytes.
 //!
 //! A recipe with a *base* adds to an image that exists. The base keeps its C library, which may not fit the
 //! program. So the program is started by its own loader, which lies in /smrcloud with its libraries.
@@ -54,6 +54,16 @@ pub const DATA: &str = "/data";
 
 /// User and group of the program. No system gives this number to a person or to a service of its own.
 pub const USER: u32 = 10001;
+
+/// Where systems keep their root certificates: Debian and Alpine, Red Hat, SUSE, and others. An image has
+/// those of this machine at the first path.
+const ROOTS: [&str; 5] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 
 /// Largest image. It is in memory while it is made.
 pub const IMAGE_BYTES_MAX: u64 = 1 << 30;
@@ -239,6 +249,12 @@ impl Recipe {
         &self.files
     }
 
+    /// Whether a program in the image can verify servers of HTTPS.
+    #[must_use]
+    pub fn has_root_certificates(&self) -> bool {
+        self.files.contains_key(Path::new(ROOTS[0]))
+    }
+
     /// Whether an image with these labels has the same contents.
     pub(crate) fn is_in<'a>(&self, mut labels: impl Iterator<Item = (&'a String, &'a String)>) -> bool {
         let contents = self.contents.to_string();
@@ -356,6 +372,9 @@ impl Layer {
         self.file(Path::new("/etc/passwd"), users.as_bytes(), 0o644);
         self.file(Path::new("/etc/group"), format!("root:x:0:\nsmrcloud:x:{USER}:\n").as_bytes(), 0o644);
         self.file(Path::new("/etc/nsswitch.conf"), b"hosts: files dns\n", 0o644);
+        if let Some(roots) = ROOTS.iter().find_map(|file| read(Path::new(file)).ok()) {
+            self.file(Path::new(ROOTS[0]), &roots, 0o644);
+        }
     }
 
     /// Adds a file and the folders above it.

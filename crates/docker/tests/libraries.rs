@@ -23,3 +23,12 @@ fn a_library_behind_two_dots_is_in_the_image_unless_the_program_names_that_path(
     let refused = Recipe::new(&dir.path().join("opt/bin/names"));
     assert!(matches!(refused, Err(ImageError::LibraryPath { .. })), "{refused:?}");
 }
+
+#[test]
+fn an_image_has_the_root_certificates_of_this_machine_unless_it_has_a_base() {
+    let (program, roots) = (Path::new("/bin/sh"), Path::new("/etc/ssl/certs/ca-certificates.crt"));
+    if let Ok(file) = roots.metadata() {
+        assert_eq!(Recipe::new(program).expect("an image").files().get(roots), Some(&file.len()));
+    }
+    assert!(!Recipe::over(Some("debian"), program).expect("an image").has_root_certificates());
+}

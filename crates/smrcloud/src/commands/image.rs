@@ -62,6 +62,11 @@ impl Image {
         let recipe =
             if self.operator { Recipe::of_operator(&program, &kubectl()?) } else { Recipe::new(&program) };
         let recipe = recipe.map_err(Trouble::new)?;
+        if !recipe.has_root_certificates() {
+            output.warning(
+                "this machine has no root certificates, so the image cannot use HTTPS; install `ca-certificates`",
+            );
+        }
         let channel = self.output.as_ref().map_or(Ok(Channel::Stdout), |file| write(&recipe, file))?;
         let address = match (self.engine, &self.output) {
             (None, None) => Some(Context::current().map_err(Trouble::new)?.address),
