@@ -74,7 +74,7 @@ pub struct Program {
 
 impl Program {
     /// The running program, called as `trusted-core`. The path leads to the running executable, even if
-    /// another file has replaced it meanwhile. The user of the core need not have access to its directory.
+    /// another file has replaced it meanwhile.
     #[must_use]
     pub fn this() -> Program {
         let words = program::command_line(&program::this());

@@ -228,6 +228,7 @@ fn is_apart(pid: u64, core: &serde_json::Value) {
     let user = |pid| proc_line(pid, "status", "Uid:");
     let apart = user(pid) != user(std::process::id().into());
     assert_eq!(precautions.has(Precaution::OwnUser), apart, "{precautions}");
+    assert!(user(pid).split_whitespace().all(|id| id != "0"), "the core is root: {precautions}");
 }
 
 /// No file of the replica may contain a seed of the core's key, and no unknown file may exist.

@@ -8,8 +8,10 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use landlock::{ABI, Access, AccessFs, AccessNet, Ruleset, RulesetAttr, RulesetStatus, Scope};
 use rustix::io::Errno;
 use rustix::mm::{MlockAllFlags, mlockall};
-use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
-use rustix::thread::set_no_new_privs;
+use rustix::process::{
+    DumpableBehavior, Gid, Resource, Rlimit, Uid, geteuid, set_dumpable_behavior, setrlimit,
+};
+use rustix::thread::{set_no_new_privs, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
 };
@@ -107,7 +109,9 @@ type Step = fn() -> Result<(), String>;
 /// Takes the precautions that come before the secrets are made. Tests leave out those in `but`.
 #[must_use]
 pub(super) fn before_the_key(but: &[Precaution]) -> Precautions {
-    let steps: [(Precaution, Step); 5] = [
+    let steps: [(Precaution, Step); 6] = [
+        // First, because a change of the user resets whether the process can be traced.
+        (Precaution::OwnUser, leave_root),
         (Precaution::Untraceable, || set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(words)),
         (Precaution::NoCoreDump, || {
             setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).map_err(words)
@@ -125,6 +129,25 @@ pub(super) fn before_the_key(but: &[Precaution]) -> Precautions {
 
 fn words(error: Errno) -> String {
     error.to_string()
+}
+
+/// User ids that systems reserve for services without an account, so no account has one of them. Source:
+/// systemd, "Users, Groups, UIDs and GIDs".
+const USERS: std::ops::Range<u32> = 61_184..65_520;
+
+/// Changes the user of the one thread of this process. The replica cannot start the process as that user,
+/// because only the owner may execute the program of a service.
+fn leave_root() -> Result<(), String> {
+    if !geteuid().is_root() {
+        return Err("only a replica that runs as root may choose another user".to_owned());
+    }
+    // Most other cores on the machine get another user. Those that share one still cannot trace each other.
+    let id = USERS.start + std::process::id() % (USERS.end - USERS.start);
+    let (user, group) = (Uid::from_raw(id), Gid::from_raw(id));
+    set_thread_groups(&[])
+        .and_then(|()| set_thread_res_gid(group, group, group))
+        .and_then(|()| set_thread_res_uid(user, user, user))
+        .map_err(|error| format!("{error}: root may not become user {id} here; run the replica without root"))
 }
 
 /// Locks present and future memory, since both may contain secrets.

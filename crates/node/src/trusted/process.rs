@@ -30,7 +30,7 @@ impl Unjoined {
     pub(super) fn start(program: &Program) -> Result<(Unjoined, PublicKey, Precautions), CoreError> {
         let (ours, theirs) = pair().map_err(talk)?;
         set_socket_timeout(&ours, Timeout::Recv, Some(TIMEOUT)).map_err(talk)?;
-        let (child, own_user) = spawn(program, theirs)?;
+        let child = spawn(program, theirs)?;
         let unjoined = Unjoined { link: Link(Arc::new(ours)), child };
         // Lets the process lock all of its memory. If the replica may not raise this limit, the core notices
         // and reports that.
@@ -38,7 +38,7 @@ impl Unjoined {
         let _ = prlimit(Pid::from_child(&unjoined.child).into(), Resource::Memlock, unlimited);
         match unjoined.ask(&Ask::Begin) {
             Ok(Said::Born { key, precautions }) => {
-                let precautions = seen_from_outside(precautions, own_user);
+                let precautions = seen_from_outside(precautions);
                 Ok((unjoined, key, precautions))
             }
             other => Err(unjoined.given_up(other)),
@@ -244,48 +244,19 @@ fn talk(error: Errno) -> CoreError {
     CoreError::Talk(error.into())
 }
 
-/// User ids that systems reserve for services without an account, so no account has one of them. Source:
-/// systemd, "Users, Groups, UIDs and GIDs".
-const USERS: std::ops::Range<u32> = 61_184..65_520;
-
-/// Starts the process, as a user of its own if the replica may choose one. The second result indicates
-/// whether it could.
-fn spawn(program: &Program, socket: OwnedFd) -> Result<(Child, Result<(), String>), CoreError> {
-    let start = |socket: OwnedFd, user: Option<u32>| {
-        let mut command = Command::new(&program.path);
-        command.args(&program.arguments).env_clear().envs(ENVIRONMENT).current_dir("/");
-        command.stdin(Stdio::from(socket)).stdout(Stdio::null());
-        // Signals from a terminal, or to the process group, reach only the replica. The core ends with the
-        // replica.
-        command.process_group(0);
-        if let Some(user) = user {
-            command.uid(user).gid(user);
-        }
-        command.spawn()
-    };
-    if !geteuid().is_root() {
-        let why = "only a replica that runs as root may choose another user";
-        let child = start(socket, None).map_err(CoreError::Start)?;
-        return Ok((child, Err(why.to_owned())));
-    }
-    let spare = socket.try_clone().map_err(CoreError::Start)?;
-    match start(socket, Some(user())) {
-        Ok(child) => Ok((child, Ok(()))),
-        // For example in a user namespace that does not contain this user.
-        Err(error) => Ok((start(spare, None).map_err(CoreError::Start)?, Err(error.to_string()))),
-    }
-}
-
-/// The user of this replica's core. Most other cores on the machine get another one; those that share a user
-/// still cannot trace each other.
-fn user() -> u32 {
-    USERS.start + std::process::id() % (USERS.end - USERS.start)
+fn spawn(program: &Program, socket: OwnedFd) -> Result<Child, CoreError> {
+    let mut command = Command::new(&program.path);
+    command.args(&program.arguments).env_clear().envs(ENVIRONMENT).current_dir("/");
+    command.stdin(Stdio::from(socket)).stdout(Stdio::null());
+    // Signals from a terminal, or to the process group, reach only the replica. The core ends with the
+    // replica.
+    command.process_group(0);
+    command.spawn().map_err(CoreError::Start)
 }
 
 /// The list of the core, corrected by what only the replica knows.
-fn seen_from_outside(inside: Precautions, own_user: Result<(), String>) -> Precautions {
+fn seen_from_outside(inside: Precautions) -> Precautions {
     let mut precautions = Precautions::default();
-    precautions.note(Precaution::OwnUser, own_user);
     for what in inside.taken {
         let holds = match what {
             Precaution::Untraceable if geteuid().is_root() => {
