@@ -197,7 +197,8 @@ impl Blueprint {
     }
 
     pub(crate) fn headline(&self) -> String {
-        let wished = &self.wishes.survives;
+        let mut wished = self.wishes.survives.clone();
+        wished.retain(|hazard| !self.do_cores_fail(*hazard));
         let promise = match (self.faults, self.against) {
             _ if !wished.is_empty() => {
                 let apart = if wished.len() > 1 { ", one at a time" } else { "" };
@@ -209,7 +210,7 @@ impl Blueprint {
                 format!(
                     "{} replicas, which survive {}{apart}{trial}",
                     self.replicas,
-                    Hazard::in_words(wished)
+                    Hazard::in_words(&wished)
                 )
             }
             (0, _) => "one replica, which survives nothing".to_owned(),

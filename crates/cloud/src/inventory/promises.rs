@@ -127,10 +127,15 @@ impl Evidence<'_> {
     }
 
     fn survives(&self, hazard: Hazard) -> Finding {
+        let blueprint = &self.record.blueprint;
+        if blueprint.do_cores_fail(hazard) {
+            let finding =
+                Finding::measured(Amount::Flag(false), "trusted cores in software do not stop root");
+            return finding.broken(Remedy::ChangeWish, blueprint.intruder_advice());
+        }
         if self.record.stopped || self.diagnosis.is_blind() {
             return Finding::unmeasured("the service is stopped, or out of reach from here");
         }
-        let blueprint = &self.record.blueprint;
         let survives = self.diagnosis.survives(blueprint, hazard);
         let note = match (self.diagnosis.absent.is_empty(), blueprint.is_trial()) {
             (false, _) => "one more such event, now that replicas are missing",

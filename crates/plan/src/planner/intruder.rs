@@ -1,4 +1,5 @@
-//! What a plan adds against an intruder: rejuvenation, and a warning about replicas that are alike.
+//! What a plan adds against an intruder: rejuvenation, and warnings about trusted cores and about replicas
+//! that are alike.
 
 use smr_predict::layout::Level;
 
@@ -6,6 +7,32 @@ use super::choice;
 use super::sites::Sites;
 use crate::blueprint::{Blueprint, Choice};
 use crate::units::Kind;
+use crate::wishes::Hazard;
+
+impl Blueprint {
+    /// Whether the service counts on trusted cores that `hazard` defeats. They are processes, also with a
+    /// TPM. The search for a plan ignores this, so that such a description deploys.
+    #[must_use]
+    pub fn do_cores_fail(&self, hazard: Hazard) -> bool {
+        hazard == Hazard::Intruder && self.trusted_hardware.is_some() && self.replicas <= 3 * self.faults
+    }
+
+    /// Why trusted cores do not keep the wish `"intruder"`, and the cure.
+    #[must_use]
+    pub fn intruder_advice(&self) -> String {
+        format!(
+            "\"intruder\" is not kept, and needs {} replicas without trusted_hardware: root on one machine can \
+             read the key of a trusted core in software. Remove trusted_hardware and any [protocol] from the \
+             description, and apply it. Or wish for \"bit-flips\" instead.",
+            3 * self.faults + 1
+        )
+    }
+}
+
+pub(super) fn unkept(blueprint: &Blueprint) -> Option<String> {
+    let mut wished = blueprint.wishes.survives.iter();
+    wished.any(|hazard| blueprint.do_cores_fail(*hazard)).then(|| blueprint.intruder_advice())
+}
 
 pub(super) fn rejuvenation(blueprint: &Blueprint) -> Option<Choice> {
     let every = Kind::Duration.show(blueprint.wishes.rejuvenation_ms()?);

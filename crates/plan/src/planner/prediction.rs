@@ -121,7 +121,7 @@ pub fn predict(description: &Description, facts: &Facts, blueprint: &Blueprint) 
     let has_prices = description.places.iter().any(|place| place.traits.price_cents.is_some());
     let (measured, assumptions) = assumptions::of(model, &chosen, cores);
     Some(Prediction {
-        survives: chosen.survives.clone(),
+        survives: chosen.survives.iter().copied().filter(|it| !blueprint.do_cores_fail(*it)).collect(),
         is_trial,
         availability: availability(model, &chosen),
         outage: outage(model, &chosen),

@@ -265,6 +265,21 @@ fn an_intruder_brings_rejuvenation_and_platforms_and_a_loss_brings_backups() {
 }
 
 #[test]
+fn trusted_cores_are_planned_against_an_intruder_but_do_not_keep_that_wish() {
+    for (cores, is_kept) in [("", true), ("trusted_hardware = \"software\"", false)] {
+        let (blueprint, prediction) = predicted(&format!("survives = \"intruder\"\n{cores}"), &zones("abcd"));
+        let claims = [
+            blueprint.survives(Hazard::Intruder, &BTreeSet::new()),
+            prediction.survives.contains(&Hazard::Intruder),
+            blueprint.headline().contains("intruder"),
+            !blueprint.warnings.contains(&blueprint.intruder_advice()),
+        ];
+        assert_eq!(claims, [is_kept; 4]);
+        assert!(prediction.survives.contains(&Hazard::BitFlips));
+    }
+}
+
+#[test]
 fn long_commands_need_an_atomic_program_and_cores() {
     let mut description = described("load = \"2k/s\"\ncommand_takes = \"2 ms\"", &zones("a"));
     assert!(plan(&description, &facts()).is_ok_and(|builtin| builtin.scheduler.is_auto()));

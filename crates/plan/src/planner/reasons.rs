@@ -266,6 +266,7 @@ pub(super) fn warnings(
         }
         return warnings;
     }
+    warnings.extend(intruder::unkept(blueprint));
     warnings.extend(placement::warnings(blueprint, description, facts));
     warnings.extend(too_few_builds(blueprint));
     warnings.extend(intruder::monoculture(blueprint));

@@ -164,7 +164,7 @@ impl Blueprint {
         let up: Vec<usize> =
             spread.filter(|(replica, _)| !down.contains(replica)).map(|(_, site)| site).collect();
         let spare = usize::from(self.faults).saturating_sub(usize::from(self.replicas) - up.len());
-        !up.is_empty() && sites.survives(hazard, self.against, spare, &up)
+        !up.is_empty() && !self.do_cores_fail(hazard) && sites.survives(hazard, self.against, spare, &up)
     }
 }
 

@@ -89,6 +89,15 @@ fn a_missing_or_cut_off_replica_breaks_what_the_service_survives() {
 }
 
 #[test]
+fn trusted_cores_in_software_break_the_promise_to_survive_an_intruder() {
+    let mut case = Case::wishing(|wishes| wishes.survives = [Hazard::Intruder].into());
+    assert_eq!(case.verdict(), Kept);
+    case.record.blueprint.trusted_hardware = Some(smr_plan::TrustedHardware::Software);
+    case.record.blueprint.replicas = 3;
+    case.assert_broken(Remedy::ChangeWish, "4 replicas without trusted_hardware");
+}
+
+#[test]
 fn availability_is_judged_by_the_outage_that_a_whole_period_allows() {
     let mut case = Case::wishing(|wishes| wishes.availability_ppb = Some(999_900_000));
     case.observe(298_000, 2000);
