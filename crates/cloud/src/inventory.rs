@@ -20,6 +20,7 @@ pub mod promises;
 pub(crate) mod replays;
 pub(crate) mod replica_health;
 pub(crate) mod reports;
+pub mod risks;
 mod shares;
 pub mod status;
 pub(crate) mod targets;

@@ -48,7 +48,7 @@ pub use inventory::memory::{Shortage, StateUse};
 pub use inventory::problem::{self, Verdict};
 pub use inventory::replica_health::{ReplicaHealth, ReplicaState};
 pub use inventory::usage::{ProcessUse, Usage};
-pub use inventory::{logs, losses, promises, status};
+pub use inventory::{logs, losses, promises, risks, status};
 pub use planner::news::{Progress, Repair};
 pub use planner::preparation::Preparation;
 pub use planner::stages::Stage;

@@ -176,7 +176,7 @@ impl Observer for Watcher<'_, '_> {
         let diagnosis =
             self.trend.step(record, Watch::Kept, inventory.replicas.clone(), self.began.elapsed());
         let diagnosis = diagnosis.unless(inventory.behind.as_ref());
-        self.is_healthy = diagnosis.verdict == crate::Verdict::Healthy;
+        self.is_healthy = diagnosis.replication == crate::Verdict::Healthy;
         if inventory.behind.is_none() {
             self.backups.tick(record).into_iter().for_each(&mut *self.events.on_event);
             self.cores.tick(record).into_iter().for_each(|error| self.events.report(News::Failed(error)));

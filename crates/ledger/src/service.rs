@@ -111,6 +111,17 @@ pub struct Status {
     pub state_bytes: Option<u64>,
     /// Why its replicas cannot leave a drained place.
     pub obstacle: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<Risk>,
+}
+
+/// Why a service may stop, or leaves work undone, although its replicas run.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Risk {
+    /// As in `smrcloud status --json`, such as `timers_parked` or `stream_full`.
+    pub kind: String,
+    pub cause: String,
+    pub cure: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

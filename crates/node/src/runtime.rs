@@ -111,6 +111,7 @@ pub(crate) struct Standing {
     pub(crate) is_atomic: bool,
     pub(crate) recent_slots: RecentSlots,
     pub(crate) consumers: Vec<smr_wire::stream::ConsumerStatus>,
+    pub(crate) vitals: smr_replica::vitals::Vitals,
 }
 
 /// The receiving ends of the queues of a [`Runtime`].

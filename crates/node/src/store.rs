@@ -38,6 +38,16 @@ pub(crate) const DAMAGED_DIR: &str = "store-damaged";
 /// Names the incarnation of the store; empty until the replica is readmitted.
 pub(crate) const LIFE_FILE: &str = "life";
 
+/// Whether the replica with this process id waits for its disk at this moment. A replica cannot report that
+/// itself once its other threads wait too. The state `D` follows the name of a thread; see proc(5).
+#[must_use]
+pub fn waits_for_disk(pid: u32) -> bool {
+    let waits = format!("({}) D ", writer::LOG_THREAD);
+    let mut threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    threads
+        .any(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(&waits)))
+}
+
 /// Size of a replica's store in bytes. The replica reads all of it at its start. 0 if the size is unknown.
 #[must_use]
 pub fn stored_bytes(dir: &Path) -> u64 {

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use serde_json::json;
 use smr_cloud::promises::Promise;
 use smr_cloud::releases::Listed;
+use smr_cloud::risks::Risk;
 use smr_cloud::status::{ReplicaStatus, ServiceStatus};
 use smr_cloud::{Diagnosis, Places, ProcessUse, Record, ServiceDir, Usage};
 use smr_ledger::{Name, Process, Reading, Release, Replica, Status};
@@ -25,6 +26,12 @@ pub(crate) fn status(
     diagnosis: Diagnosis,
     shown: &dyn Fn(&str) -> String,
 ) -> Status {
+    let risk = |Risk { kind, cause, cure }: &Risk| smr_ledger::Risk {
+        kind: kind.to_string(),
+        cause: shown(cause),
+        cure: shown(cure),
+    };
+    let risks = diagnosis.risks.iter().map(risk).collect();
     let (blueprint, shown) = (&record.blueprint, |text: &str| line(&shown(text)));
     let promise = |promise: Promise| smr_ledger::Promise {
         verdict: json!(promise.verdict).as_str().unwrap_or_default().to_owned(),
@@ -64,6 +71,7 @@ pub(crate) fn status(
         promises,
         state_bytes: state.map(|state| state.bytes),
         obstacle: None,
+        risks,
     }
 }
 

@@ -89,7 +89,8 @@ impl Status {
         if let Stage::Applied { warnings } = &change.stage {
             next.warnings.clone_from(warnings);
         }
-        let facts = facts(&change.stage, health.map(|health| (health.group.verdict, &*health.group.summary)));
+        let facts =
+            facts(&change.stage, health.map(|health| (health.group.replication, &*health.group.summary)));
         let condition = |(kind, (is_true, reason, message)): (&str, Fact<'_>)| {
             let status = if is_true { "True" } else { "False" };
             let before = self.conditions.iter().find(|it| it.r#type == kind && it.status == status);

@@ -4,3 +4,4 @@ pub mod effect;
 pub mod gate;
 pub mod message;
 pub mod status;
+pub mod vitals;

@@ -70,7 +70,7 @@ mod state;
 pub mod witness;
 
 pub use checkpoints::{checkpoint, transfer};
-pub use interface::{effect, gate, message, status};
+pub use interface::{effect, gate, message, status, vitals};
 pub use membership::{
     incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
 };

@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::future::{join_all, select_all, try_join_all};
 use smr_node::operator::{Client, OperatorError};
 use smr_node::{Cause, ExitReport, NodeStatus, clock};
+use smr_replica::vitals::{LOG_STALLS_MS, Vitals};
 use smr_transport::dial::dial;
 use smr_transport::tls::ChannelKey;
 use smr_wire::{ReplicaId, Timestamp};
@@ -26,9 +27,9 @@ use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::targets::metrics_of;
 use crate::inventory::trend::Trend;
-use crate::provider::Provider;
 use crate::provider::machine::{Location, Seen};
 use crate::provider::process::is_seen;
+use crate::provider::{Handle, Provider};
 use crate::state::blueprint::{is_on_disk, needed};
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
@@ -48,6 +49,9 @@ const PROBE_AFTER: Duration = Duration::from_millis(100);
 const SEARCH_TIMEOUT: Duration = Duration::from_millis(700);
 
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
+
+const DISK_LOOKS: usize = 8;
+const DISK_LOOK_PAUSE: Duration = Duration::from_millis(10);
 
 /// Damage counts for 90 days. Afterwards the disk may have been replaced.
 const DAMAGE_COUNTS_MS: u64 = 90 * 24 * 3_600_000;
@@ -133,7 +137,7 @@ struct Asking<'a> {
 }
 
 /// The report of a replica, or why there is none. `None` if it was not asked.
-type Report = Option<Result<NodeStatus, OperatorError>>;
+type Report = Option<Result<(NodeStatus, Vitals), OperatorError>>;
 
 impl Asking<'_> {
     async fn collect(&self) -> Result<Inventory, ServiceError> {
@@ -200,7 +204,7 @@ impl Asking<'_> {
         // A replica that has moved answers at its new address only.
         let address = seen.current().map_or(&public.address, |current| &current.replica.address);
         let client = Client::connect(address, public.channel, key?, self.time_limit);
-        Some(async { client.await?.status().await }.await)
+        Some(async { client.await?.report().await }.await)
     }
 }
 
@@ -234,18 +238,28 @@ async fn inventory(
     for ((replica, kept), seen) in record.replica_ids().zip(&record.replicas).zip(&machines) {
         let is_away = is_keyless || seen.location.is_away();
         let down = |reason| ReplicaState::Down { reason, is_away };
+        let mut vitals = Vitals::default();
         let state = match reports.next().flatten() {
             // A replica writes its exit report before it exits.
             _ if !seen.location.runs() => ReplicaState::Ended { last: exit_report(&record, replica, seen) },
             None if is_keyless => down("the administrator's key is not here".to_owned()),
             None => down("it has not published its keys".to_owned()),
-            Some(Ok(status)) => ReplicaState::answered(replica, status),
+            Some(Ok((status, reported))) => {
+                vitals = reported;
+                ReplicaState::answered(replica, status)
+            }
+            // A busy replica often waits for its disk, so one look is not enough.
+            Some(Err(_)) if seen.waits_for_disk && keeps_waiting(provider, &kept.handle).await => {
+                vitals.log_write_ms = LOG_STALLS_MS;
+                down("it waits for its disk, and does not answer".to_owned())
+            }
             Some(Err(error)) => down(seen.obstacle.clone().unwrap_or_else(|| error.to_string())),
         };
         let mut health = ReplicaHealth {
             address: kept.public.as_ref().map(|public| public.address.clone()),
             metrics: metrics_of(service, replica, seen),
             damages: seen.damages.clone().filter(|damages| clock().since(damages.last) < DAMAGE_COUNTS_MS),
+            vitals,
             ..ReplicaHealth::new(replica, state)
         };
         let its_clock = health.status().and_then(|status| status.clock);
@@ -277,6 +291,17 @@ async fn inventory(
         }
     }
     Ok(inventory)
+}
+
+/// Whether each of several looks finds a replica waiting for its disk.
+async fn keeps_waiting(provider: &dyn Provider, handle: &Handle) -> bool {
+    for _ in 0..DISK_LOOKS {
+        sleep(DISK_LOOK_PAUSE).await;
+        if !provider.look(handle).await.is_ok_and(|seen| seen.waits_for_disk) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Checks that the machines of a service show no later change that its record lacks.

@@ -9,6 +9,7 @@ use smr_crypto::threshold::ServiceKey;
 use smr_node::{NodeStatus, ProgramFault};
 use smr_plan::words::counted;
 use smr_plan::{Blueprint, FaultModel, Hazard, ServiceName};
+use smr_replica::vitals::RiskKind;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::{BrokenLinks, Link};
@@ -17,6 +18,7 @@ use crate::inventory::outliers::{dissent, wrong_clocks};
 use crate::inventory::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
 use crate::inventory::reports::Reports;
+use crate::inventory::risks::Risk;
 use crate::inventory::shares;
 use crate::provider::back_off::is_cured_by_restart;
 use crate::state::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
@@ -44,6 +46,11 @@ pub struct Diagnosis {
     /// Replicas that stay behind the others, though they report that they are ready.
     pub lagging: BTreeSet<ReplicaId>,
     pub verdict: Verdict,
+    /// The verdict without the risks that affect only the work of the application, such as its timers.
+    /// Maintenance and releases go by this one.
+    #[serde(skip)]
+    pub replication: Verdict,
+    pub risks: Vec<Risk>,
     /// The state in a sentence.
     pub summary: String,
     /// Advice in whole sentences.
@@ -111,13 +118,23 @@ impl Diagnosis {
         if let Some(Problem::Dissent { replicas, .. }) = &dissent {
             absent.extend(replicas);
         }
-        let verdict = match up {
+        let mut risks = Risk::all(blueprint, &replicas);
+        risks.retain(|risk| up >= needed || !risk.follows_from_stop());
+        let stalled_logs = replicas.iter().filter(|health| health.vitals.is_log_stalled()).count();
+        let replication = match up {
             _ if matches!(dissent, Some(Problem::Dissent { is_survived: false, .. })) => Verdict::Split,
             up if up < needed && up + replicas.iter().filter(is_unseen).count() >= needed => Verdict::Unknown,
+            up if up < needed && up + stalled_logs >= needed => Verdict::Stalled,
             up if up < needed => Verdict::Stopped,
             _ if is_forming => Verdict::Forming,
             _ if linked < n || dissent.is_some() => Verdict::Degraded,
+            _ if risks.iter().any(Risk::affects_replication) => Verdict::Degraded,
             _ => Verdict::Healthy,
+        };
+        let verdict = if replication == Verdict::Healthy && !risks.is_empty() {
+            Verdict::Degraded
+        } else {
+            replication
         };
         let mut problems = problems(record, watch, verdict, &replicas, &clocks);
         problems.splice(..0, dissent);
@@ -135,8 +152,10 @@ impl Diagnosis {
             cut_off,
             lagging,
             verdict,
+            replication,
+            risks,
             summary: String::new(),
-            advice: problems.iter().filter_map(|problem| problem.advice(blueprint, watch, verdict)).collect(),
+            advice: Vec::new(),
             service_key: record.descriptor.as_ref().map(|descriptor| descriptor.service_key),
             program_faults: program_faults(blueprint, &replicas),
             watch,
@@ -146,7 +165,21 @@ impl Diagnosis {
             replicas,
         };
         diagnosis.summary = diagnosis.summary(blueprint, late);
-        diagnosis
+        diagnosis.advised(blueprint)
+    }
+
+    /// Writes the advice, and adds the first risk to the summary.
+    fn advised(mut self, blueprint: &Blueprint) -> Diagnosis {
+        let advice = |problem: &Problem| problem.advice(blueprint, self.watch, self.verdict);
+        self.advice =
+            self.problems.iter().filter_map(advice).chain(self.risks.iter().map(Risk::advice)).collect();
+        self.summary.extend(self.risks.first().map(|risk| format!("; {}", risk.headline())));
+        self
+    }
+
+    /// Whether no checkpoint can form. A change of members needs one, so it would stop the service.
+    pub(crate) fn do_states_differ(&self) -> bool {
+        self.risks.iter().any(|risk| risk.kind == RiskKind::StatesDiffer)
     }
 
     /// A record that is `behind` says nothing about the health of its service.
@@ -154,6 +187,8 @@ impl Diagnosis {
         let Some(behind) = behind else { return self };
         Diagnosis {
             verdict: Verdict::Unknown,
+            replication: Verdict::Unknown,
+            risks: Vec::new(),
             summary: "unknown, because the record here is behind".to_owned(),
             advice: vec![behind.to_string().replacen("the", "The", 1) + "."],
             is_behind: true,
@@ -187,6 +222,7 @@ impl Diagnosis {
         };
         match (self.verdict, state_lost) {
             (Verdict::Split, _) => format!("{head}, and they do not agree on what happened"),
+            (Verdict::Stalled, _) => format!("{head}: stalled"),
             (Verdict::Forming, _) => format!("{head}, making the service's key"),
             (Verdict::Unknown, _)
                 if self.replicas.iter().any(|health| is_away(blueprint, health.replica)) =>
@@ -242,11 +278,14 @@ impl Diagnosis {
 
     /// The same diagnosis, after no command was decided for too long.
     pub(super) fn stalled(mut self, blueprint: &Blueprint) -> Diagnosis {
-        self.verdict = Verdict::Stalled;
+        (self.verdict, self.replication) = (Verdict::Stalled, Verdict::Stalled);
         self.summary = format!("{} of {} up: stalled; commands wait, and none is decided", self.up, self.n);
-        self.advice.extend(Problem::Stalled.advice(blueprint, self.watch, self.verdict));
-        self.problems.push(Problem::Stalled);
-        self
+        self.risks.retain(|risk| risk.can_stall() || !risk.follows_from_stop());
+        if !self.risks.iter().any(Risk::can_stall) {
+            let executes = self.reports().confirm(|status| status.executed < status.decided);
+            self.problems.push(if executes { Problem::ExecutionStalled } else { Problem::Stalled });
+        }
+        self.advised(blueprint)
     }
 }
 
@@ -358,7 +397,9 @@ fn problems(
     // If the state is lost, waking these replicas would not help.
     if !is_lost {
         problems.extend(some(Problem::Silent, &|health| {
-            matches!(health.state, ReplicaState::Down { is_away: false, .. }) && !joins(health)
+            matches!(health.state, ReplicaState::Down { is_away: false, .. })
+                && !joins(health)
+                && !health.vitals.is_log_stalled()
         }));
         problems.extend(statuses(replicas).filter_map(|status| {
             let pid = status.core.as_ref().and_then(|core| core.pid);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use smr_crypto::Digest;
 use smr_node::operator::NodePhase;
 use smr_node::{Cause, Damages, ExitReport, NodeStatus};
+use smr_replica::vitals::Vitals;
 use smr_wire::ReplicaId;
 
 use crate::provider::machine::Seen;
@@ -24,6 +25,7 @@ pub struct ReplicaHealth {
     /// Difference between the clocks of the replica and of this machine, positive if the replica's clock is
     /// ahead.
     pub clock_ahead_ms: Option<i64>,
+    pub vitals: Vitals,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,7 +62,15 @@ impl ReplicaState {
 
 impl ReplicaHealth {
     pub(crate) fn new(replica: ReplicaId, state: ReplicaState) -> ReplicaHealth {
-        ReplicaHealth { replica, address: None, metrics: None, state, damages: None, clock_ahead_ms: None }
+        ReplicaHealth {
+            replica,
+            address: None,
+            metrics: None,
+            state,
+            damages: None,
+            clock_ahead_ms: None,
+            vitals: Vitals::default(),
+        }
     }
 
     /// Whether clients can use the replica.
@@ -77,9 +87,11 @@ impl ReplicaHealth {
     }
 
     pub(crate) fn part(&self) -> Part {
-        // A replica does not vote without its trusted core, nor while the others know a different incarnation
-        // of it.
-        let votes = |status: &&NodeStatus| status.votes && status.core_stall.is_none();
+        // A replica does not vote without its trusted core or its disk, nor while the others know a different
+        // incarnation of it.
+        let votes = |status: &&NodeStatus| {
+            status.votes && status.core_stall.is_none() && !self.vitals.is_log_stalled()
+        };
         match self.status().filter(votes).map(|status| status.phase) {
             Some(_) if self.is_unreleased() => Part::Late,
             Some(NodePhase::Ready | NodePhase::ChangingView | NodePhase::GeneratingKey) => Part::Full,

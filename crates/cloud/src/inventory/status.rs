@@ -159,6 +159,7 @@ fn replica(
     let (state, trouble, ended, again_at) = match &seen.state {
         ReplicaState::Up { status } => {
             let state = match status.core_stall {
+                None if seen.vitals.is_log_stalled() => "disk stalled".to_owned(),
                 None if diagnosis.cut_off.contains(&seen.replica) => "cut off".to_owned(),
                 None if diagnosis.lagging.contains(&seen.replica) => "lagging".to_owned(),
                 None => status.phase.to_string(),

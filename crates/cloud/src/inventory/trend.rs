@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smr_node::NodeStatus;
+use smr_replica::vitals::LOG_STALLS_MS;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot, View};
 
 use crate::inventory::diagnosis::Diagnosis;
@@ -24,6 +25,9 @@ const LAGS_AFTER: Duration = Duration::from_secs(2);
 
 /// Time for the links of a replica that has just started or joined.
 const LINKED_AFTER: Duration = Duration::from_millis(500);
+
+/// A write to the log that has lasted so long may be the start of a stall.
+const SLOW_WRITE_MS: u64 = 500;
 
 /// Remembers earlier looks. Times are monotonic.
 #[derive(Debug, Default)]
@@ -76,8 +80,11 @@ impl Trend {
     pub(crate) fn is_in_doubt(&self, diagnosis: &Diagnosis, now: Duration) -> bool {
         let may_stall = self.stalls.is_some_and(|(_, since)| since.is_zero());
         let may_lag = self.behind.values().any(|(_, since)| since.is_zero());
+        let is_slow =
+            |health: &ReplicaHealth| (SLOW_WRITE_MS..LOG_STALLS_MS).contains(&health.vitals.log_write_ms);
         (may_stall && diagnosis.verdict != Verdict::Stalled)
             || (may_lag && now < LAGS_AFTER)
+            || (diagnosis.replicas.iter().any(is_slow) && now < STALLED_AFTER)
             || (!diagnosis.broken_links.is_empty() && now < LINKED_AFTER)
     }
 }

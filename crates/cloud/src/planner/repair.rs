@@ -170,7 +170,11 @@ impl Round<'_> {
     /// Restarts a replica in which a command computes without end: one at a time, while no other is away.
     fn end_computation(&mut self, replica: ReplicaId, diagnosis: &Diagnosis) -> Planned {
         let is_calm = self.memory.restarts.attempts.is_empty() && self.record.change.is_none();
-        if is_calm && !self.is_zone && diagnosis.verdict == Verdict::Healthy && self.taken_away().is_empty() {
+        if is_calm
+            && !self.is_zone
+            && diagnosis.replication == Verdict::Healthy
+            && self.taken_away().is_empty()
+        {
             self.take_away(replica, Absence::Restart)?;
         }
         Ok(())
@@ -196,7 +200,10 @@ impl Round<'_> {
 
     /// Stores the wishes of the supervisor itself: for new replicas, and for new shares.
     fn ask_for_renewals(&mut self, diagnosis: &Diagnosis) -> Planned {
-        let (now, is_healthy) = (self.now.clock, diagnosis.verdict == Verdict::Healthy);
+        if diagnosis.do_states_differ() {
+            return Ok(());
+        }
+        let (now, is_healthy) = (self.now.clock, diagnosis.replication == Verdict::Healthy);
         let is_older = |last: Option<&Timestamp>, age_ms| last.is_none_or(|last| now.since(*last) >= age_ms);
         for problem in &diagnosis.problems {
             if let Problem::Broken { replica, last } = problem

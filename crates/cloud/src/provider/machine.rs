@@ -126,6 +126,9 @@ pub struct Seen {
     pub has_genesis: bool,
     /// Free space on the disk of the replica.
     pub free_bytes: u64,
+    /// See [`smr_node::store::waits_for_disk`]. Agents of earlier releases do not report it.
+    #[serde(default)]
+    pub waits_for_disk: bool,
     /// The current process, or the last one.
     pub pid: u32,
     /// The same, distinguished from others with its number. `None` if that is not known.
@@ -150,6 +153,7 @@ impl Seen {
             damages: None,
             has_genesis: true,
             free_bytes: u64::MAX,
+            waits_for_disk: false,
             pid: 0,
             process: None,
             dir: PathBuf::new(),

@@ -188,7 +188,9 @@ pub async fn examine(
     let genesis = genesis.ok_or_else(|| ServiceError::NotBegun { name: name() })?;
     let directories = Directories::gather(service, &record, provider, &choices.without).await?;
     let stores = Stores::read(service, &record, directories, genesis, &choices.without);
-    let judgement = judge(Size::of(stores.group()), &stores.remains);
+    let mut judgement = judge(Size::of(stores.group()), &stores.remains);
+    // If a program gives each replica another state, only a single replay leads to a common one.
+    judgement.is_needed |= matches!(choices.log, Log::Accepted);
     let mut report = Report {
         name: name(),
         service: stores.genesis.service(),

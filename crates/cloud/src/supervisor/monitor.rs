@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use smr_node::monitoring::{Endpoint, Exposition, Monitored, MonitoringAddress, process_metrics};
 use smr_node::{ExitReport, clock};
+use smr_replica::vitals::RiskKind;
 use tokio::time::Instant;
 
 use super::promises::add_promises;
@@ -118,6 +119,10 @@ fn page(record: &Record, diagnosis: &Diagnosis) -> Exposition {
     )
     .is(clock().0 / 1000);
     add_contact(&mut page, diagnosis);
+    let mut risks = page.gauge("smrcloud_service_risk", "Whether `smrcloud status` reports the risk.");
+    for kind in RiskKind::ALL {
+        risks.value(&[("risk", kind)], u8::from(diagnosis.risks.iter().any(|risk| risk.kind == *kind)));
+    }
     let mut restarts = page.counter("smrcloud_service_restarts_total", "Restarts of the replica.");
     for (replica, kept) in diagnosis.replicas.iter().zip(&record.replicas) {
         restarts.value(&[("replica", &replica.replica)], kept.restarts);

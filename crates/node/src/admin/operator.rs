@@ -14,6 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::programs::{Programs, Release};
+use smr_replica::vitals::Vitals;
 use smr_replica::witness::{Accepted, Difference};
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Event, NewAdministrator, NewRights, NewScheduling, NewSettings,
@@ -87,6 +88,18 @@ impl LaterAsk {
             LaterAsk::Order(order) => Event::Order(order),
         }
     }
+}
+
+/// [`Answer::Status`] with a further field, which earlier releases ignore. [`NodeStatus`] is released, so it
+/// gets no further fields itself.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum LaterAnswer {
+    Status {
+        #[serde(flatten)]
+        status: NodeStatus,
+        vitals: Vitals,
+    },
 }
 
 /// The orders of release 0.2.0. [`Client::submit`] sends any order for the log, also later ones.
@@ -404,7 +417,8 @@ impl NodeStatus {
     }
 
     fn new(runtime: &Runtime, standing: Standing) -> NodeStatus {
-        let Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers } = standing;
+        let Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers, .. } =
+            standing;
         let voters = status.voters;
         NodeStatus {
             service: runtime.service,
@@ -526,6 +540,13 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
         let answer = match (serde_json::from_slice(&bytes), asker) {
             // The key was replaced since the connection began.
             (_, Asker::Administrator(key)) if *key != runtime.known().administrator => return,
+            (Ok(Ask::Status), Asker::Administrator(_)) => {
+                let Some((status, vitals)) = report(runtime).await else { return };
+                match send(&mut writer, &LaterAnswer::Status { status, vitals }, None).await {
+                    Ok(()) => continue,
+                    Err(_) => return,
+                }
+            }
             (Ok(ask), Asker::Administrator(_)) => answer(runtime, &mut backup, ask).await,
             (Ok(ask), Asker::Zone(grant)) => zone::answer(runtime, grant, ask).await,
             (Err(_), Asker::Administrator(_)) if let Ok(ask) = serde_json::from_slice(&bytes) => {
@@ -547,7 +568,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
 /// Sends an answer, and the data that belong to it.
 async fn send<W: AsyncWrite + Unpin>(
     writer: &mut W,
-    answer: &Answer,
+    answer: &impl Serialize,
     data: Option<Vec<u8>>,
 ) -> io::Result<()> {
     write_frame(writer, &serde_json::to_vec(answer).expect("an answer has text keys only")).await?;
@@ -633,9 +654,16 @@ fn adapt(runtime: &Runtime, change: impl FnOnce(&mut Local)) {
 
 /// `None` if the replica is ending.
 pub(crate) async fn status(runtime: &Runtime) -> Option<NodeStatus> {
+    report(runtime).await.map(|(status, _)| status)
+}
+
+/// `None` if the replica is ending.
+pub(crate) async fn report(runtime: &Runtime) -> Option<(NodeStatus, Vitals)> {
     let (reply, answer) = oneshot::channel();
     runtime.control.send(Control::Status(reply)).await.ok()?;
-    Some(NodeStatus::new(runtime, answer.await.ok()?))
+    let mut standing = answer.await.ok()?;
+    let vitals = std::mem::take(&mut standing.vitals);
+    Some((NodeStatus::new(runtime, standing), vitals))
 }
 
 fn service(runtime: &Runtime) -> Option<SignedServiceStatement> {

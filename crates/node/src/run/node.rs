@@ -37,6 +37,7 @@ use crate::dir::addresses::Addresses;
 use crate::dir::identity::Identity;
 use crate::dir::local::Local;
 use crate::dir::public_file::PublicFile;
+use crate::metrics::waits::TimerDelay;
 use crate::net::channel::Acceptor;
 use crate::net::limits::Limits;
 use crate::run::applications::Applications;
@@ -163,6 +164,7 @@ impl Node {
             secrets: identity.secrets(),
             trusted,
             silence: Silence::default(),
+            timer_delay: TimerDelay::default(),
             replica,
             peers: Peers::dial(&runtime, identity.channel()),
             execution,

@@ -16,6 +16,7 @@ use smr_store::{Disk, FileEntry, is_damaged, last_record};
 
 use crate::dir::files::{FileError, private_dir};
 use crate::dir::locks;
+use crate::metrics::waits::DiskWait;
 
 /// Locked while the directory is in use. The system releases the lock when the process ends, even by a crash.
 const LOCK: &str = "lock";
@@ -42,6 +43,8 @@ pub struct Files {
     /// The file that was used last, with its name at that time, because commits go to one file for long.
     open: Option<(String, File)>,
     mark: Option<Mark>,
+    /// Each clone has its own.
+    wait: DiskWait,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -105,7 +108,7 @@ impl Files {
 
     fn with(path: &Path, lock: File) -> io::Result<Files> {
         let directory = Directory { path: path.to_owned(), itself: File::open(path)?, _lock: lock };
-        Ok(Files { directory: Arc::new(directory), open: None, mark: None })
+        Ok(Files { directory: Arc::new(directory), open: None, mark: None, wait: DiskWait::default() })
     }
 
     /// Accepts the log as it is, though records may be missing.
@@ -129,6 +132,11 @@ impl Files {
     /// The lock file, which exists while the directory is in use.
     pub(crate) fn lock(&self) -> PathBuf {
         self.path(LOCK)
+    }
+
+    /// Shows for how long the current write through this handle has lasted.
+    pub(crate) fn wait(&self) -> DiskWait {
+        self.wait.clone()
     }
 
     /// The parent directory.
@@ -211,7 +219,7 @@ pub(crate) fn stamp(path: &Path) -> io::Result<Digest> {
 
 impl Clone for Files {
     fn clone(&self) -> Files {
-        Files { directory: self.directory.clone(), open: None, mark: None }
+        Files { directory: self.directory.clone(), open: None, mark: None, wait: DiskWait::default() }
     }
 }
 
@@ -246,6 +254,7 @@ impl Disk for Files {
     }
 
     fn create(&mut self, name: &str, bytes: u64) -> io::Result<()> {
+        let _call = self.wait.begin();
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(self.path(name))?;
         let mut filled = 0;
         while filled < bytes {
@@ -258,29 +267,35 @@ impl Disk for Files {
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let _call = self.wait.begin();
         self.file(name)?.write_all_at(bytes, offset)
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
+        let _call = self.wait.begin();
         self.file(name)?.sync_data()
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        let _call = self.wait.begin();
         // Another file may take the name of the open one.
         self.open = None;
         fs::rename(self.path(from), self.path(to))
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
+        let _call = self.wait.begin();
         self.open = None;
         fs::remove_file(self.path(name))
     }
 
     fn sync_directory(&mut self) -> io::Result<()> {
+        let _call = self.wait.begin();
         self.directory.itself.sync_all()
     }
 
     fn mark(&mut self, sequence: u64) {
+        let _call = self.wait.begin();
         // Otherwise the directory is being deleted, and a file with a new name would make that fail.
         if statat(&self.directory.itself, LOCK, AtFlags::empty()).is_err() {
             return;

@@ -15,11 +15,16 @@ use super::files::Files;
 use super::writer::{Report, Writer};
 use crate::alarm::{Alarm, Ended};
 use crate::dir::damages::Damages;
+use crate::metrics::waits::DiskWait;
 use crate::net::inbox::Results;
 
 /// The disk of a running replica. Dropping this writes everything in the queues; then `durable` closes.
 #[derive(Debug)]
-pub(crate) struct Keeper(Writer);
+pub(crate) struct Keeper {
+    writer: Writer,
+    pub(crate) log_wait: DiskWait,
+    pub(crate) checkpoint_wait: DiskWait,
+}
 
 impl Keeper {
     /// Starts the threads. `durable` shows the highest ticket whose records are on disk, and `results` gets
@@ -48,30 +53,31 @@ impl Keeper {
             Report::NotKept { error, .. } | Report::Failed(error) => alarm.raise(Ended::Disk(error)),
             Report::Panicked(what) => alarm.raise(Ended::Panicked(what)),
         };
-        Writer::start(store, disk, Arc::new(on_report)).map(Keeper)
+        let (log_wait, checkpoint_wait) = (store.disk().wait(), disk.wait());
+        Ok(Keeper { writer: Writer::start(store, disk, Arc::new(on_report))?, log_wait, checkpoint_wait })
     }
 
     /// Queues a record. If later effects have to wait for it, returns the ticket that `durable` must reach.
     pub(crate) fn append(&mut self, written: &Written) -> Option<u64> {
         let (slot, record) = (written.record.slot().unwrap_or_default().0, smr_wire::encode(written));
         if written.record.is_promise() {
-            Some(self.0.append(slot, record))
+            Some(self.writer.append(slot, record))
         } else if matches!(written.record, Record::Executed(_)) {
-            Some(self.0.append_unsynced(slot, record))
+            Some(self.writer.append_unsynced(slot, record))
         } else {
-            self.0.append_soon(slot, record);
+            self.writer.append_soon(slot, record);
             None
         }
     }
 
     /// Deletes records up to `slot`.
     pub(crate) fn prune(&mut self, slot: Slot, standing: &[Written]) {
-        self.0.prune(slot.0, standing.iter().map(smr_wire::encode).collect());
+        self.writer.prune(slot.0, standing.iter().map(smr_wire::encode).collect());
     }
 
     pub(crate) fn keep(&self, certificate: &CheckpointCertificate, image: Arc<Snapshot>) {
         let header = image.header(certificate);
-        self.0.keep(certificate.checkpoint.slot.0, header, Box::new(State(image)));
+        self.writer.keep(certificate.checkpoint.slot.0, header, Box::new(State(image)));
     }
 }
 

@@ -23,6 +23,9 @@ use smr_store::{CheckpointWriter, Chunks, Disk, Kept, Store, StoreConfig, StoreE
 
 use crate::alarm::caught;
 
+/// The name of the thread that writes the log.
+pub(super) const LOG_THREAD: &str = "store log";
+
 /// Maximum size of the queued records in bytes. Beyond it, `append` blocks: the disk is slower than the
 /// network, and further records would only wait in the queue.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
@@ -98,7 +101,7 @@ impl Writer {
         let queue = Arc::new(Queue::default());
         let log =
             Log { store, queue: queue.clone(), chores: chores.clone(), asked, on_report: on_report.clone() };
-        let log = start("store log", on_report, move || log.run())?;
+        let log = start(LOG_THREAD, on_report, move || log.run())?;
         Ok(Writer { queue, last_ticket: 0, chores, threads: vec![log, doer] })
     }
 

@@ -39,6 +39,8 @@ pub struct Checkpoints {
     pin_periods: u64,
     stable: Option<CheckpointCertificate>,
     own: Option<(Checkpoint, Signature)>,
+    /// Periods with a snapshot above the stable checkpoint, since that became stable.
+    waited_periods: u64,
 }
 
 /// A snapshot of this replica, with its certificate once it is stable.
@@ -65,6 +67,7 @@ impl Checkpoints {
             pin_periods: config.image_pin_ms.div_ceil(config.repeat_ms),
             stable: None,
             own: None,
+            waited_periods: 0,
         }
     }
 
@@ -146,6 +149,7 @@ impl Checkpoints {
             kept.certificate = Some(certificate.clone());
         }
         self.stable = Some(certificate);
+        self.waited_periods = 0;
         for votes in self.votes.values_mut() {
             votes.retain(|voted, _| *voted > slot);
         }
@@ -217,13 +221,33 @@ impl Checkpoints {
         }
     }
 
-    /// Ends pins that are too old. Called every `repeat_ms`.
+    /// Counts the wait for a certificate, and ends pins that are too old. Called every `repeat_ms`.
     pub fn period_passed(&mut self) {
+        self.waited_periods = if self.unstable().next().is_some() { self.waited_periods + 1 } else { 0 };
         self.pins.retain(|_, pin| {
             pin.periods_left = pin.periods_left.saturating_sub(1);
             pin.periods_left > 0
         });
         self.prune();
+    }
+
+    pub fn waited_periods(&self) -> u64 {
+        self.waited_periods
+    }
+
+    /// Whether a snapshot of this replica can get no certificate, however the remaining members vote. The
+    /// votes of f faulty members cannot cause that.
+    pub fn are_votes_split(&self, group: &Group) -> bool {
+        self.unstable().any(|slot| {
+            let votes = || self.votes.values().filter_map(|votes| Some(votes.get(&slot)?.0));
+            let equal = votes().map(|vote| votes().filter(|other| *other == vote).count()).max();
+            equal.unwrap_or(0) + group.size().saturating_sub(votes().count()) < group.checkpoint_votes()
+        })
+    }
+
+    /// The slots of this replica's snapshots above the stable checkpoint.
+    fn unstable(&self) -> impl Iterator<Item = Slot> {
+        self.images.range(self.stable().next()..).map(|(slot, _)| *slot)
     }
 
     /// The digest of this replica's snapshot after `slot`, if it is stored.
@@ -319,6 +343,25 @@ mod tests {
         let certificate = checkpoints.certified(&members[0].group).expect("n-f votes");
         assert_eq!(certificate.checkpoint.slot, Slot(slot));
         checkpoints.stabilise(certificate);
+    }
+
+    #[test]
+    fn votes_are_split_if_more_than_f_differ_and_until_a_later_checkpoint_is_stable() {
+        let (members, mut checkpoints) = (members(), checkpoints());
+        let group = &members[0].group;
+        checkpoints.period_passed();
+        vote(4, &members[0], &mut checkpoints);
+        for (other, state, is_split) in [(&members[1], 101, false), (&members[2], 102, true)] {
+            let checkpoint = Checkpoint { slot: Slot(4), digest: image(state).digest() };
+            checkpoints.add(other.me, checkpoint, other.sign(&checkpoint.statement(group)));
+            checkpoints.period_passed();
+            assert_eq!(checkpoints.are_votes_split(group), is_split);
+        }
+        assert_eq!(checkpoints.waited_periods(), 2);
+        vote(8, &members[0], &mut checkpoints);
+        members[1..].iter().for_each(|other| vote_of(other, 8, &mut checkpoints));
+        checkpoints.stabilise(checkpoints.certified(group).unwrap());
+        assert_eq!((checkpoints.are_votes_split(group), checkpoints.waited_periods()), (false, 0));
     }
 
     #[test]

@@ -3,15 +3,29 @@
 use smr_app::state::Taken;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{EngineEvent, Record};
-use smr_wire::Slot;
+use smr_wire::{Slot, Timestamp};
 
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::status::Flaw;
+use crate::interface::vitals::Vitals;
 use crate::state::snapshot::Snapshot;
 use crate::state::state_size::StateSize;
 
 impl Replica {
+    /// The figures on checkpoints and the agreed time. The runtime adds those of disk and application.
+    pub fn vitals(&self, clock: Timestamp) -> Vitals {
+        Vitals {
+            checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
+            are_votes_split: self.checkpoints.are_votes_split(&self.local.group),
+            state_bytes: self.system.size.bytes(),
+            agreed_time: self.system.time,
+            time_ahead_ms: self.system.time.since(clock),
+            skew_max_ms: self.config.consensus.skew_max_ms,
+            ..Vitals::default()
+        }
+    }
+
     /// Asks the application for its state after `slot`. No later slot is admitted until it has answered.
     pub(super) fn begin_checkpoint(&mut self, slot: Slot) {
         self.draining = Some(slot);

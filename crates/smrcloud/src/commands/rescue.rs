@@ -37,6 +37,7 @@ pub(crate) struct Rescue {
     #[arg(long)]
     pub(super) from_checkpoint: bool,
     /// Continue though the commands above the last checkpoint get other results than clients received.
+    /// It also gives one state to replicas whose states differ, though none is lost.
     #[arg(long, conflicts_with = "from_checkpoint")]
     pub(super) accept_replay: bool,
     /// Make a new service key, though enough shares of the old one are left.

@@ -83,14 +83,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         peers: Vec::new(),
     };
     let state = ReplicaState::Up { status: Box::new(status) };
-    ReplicaHealth {
-        replica: ReplicaId(replica),
-        address: Some("x:1".to_owned()),
-        metrics: None,
-        state,
-        damages: None,
-        clock_ahead_ms: None,
-    }
+    ReplicaHealth { address: Some("x:1".to_owned()), ..ReplicaHealth::new(ReplicaId(replica), state) }
 }
 
 /// Four replicas that answer, each with this change of its status.
@@ -117,14 +110,7 @@ fn silent(replica: u16) -> ReplicaHealth {
 }
 
 fn without_answer(replica: u16, state: ReplicaState) -> ReplicaHealth {
-    ReplicaHealth {
-        replica: ReplicaId(replica),
-        address: None,
-        metrics: None,
-        state,
-        damages: None,
-        clock_ahead_ms: None,
-    }
+    ReplicaHealth::new(ReplicaId(replica), state)
 }
 
 fn changed(mut health: ReplicaHealth, change: impl FnOnce(&mut NodeStatus)) -> ReplicaHealth {

@@ -325,3 +325,23 @@ fn a_wish_to_survive_an_intruder_replaces_a_replica_each_day() {
         assert_eq!(repairs.contains(&Repair::Replace { replica: ReplicaId(0) }), is_due, "after {hours} h");
     }
 }
+
+#[test]
+fn rejuvenation_waits_for_checkpoints_and_disks_but_not_for_the_application() {
+    use smr_replica::vitals::RiskKind::{self, CheckpointLate, DiskStalled, StatesDiffer, TimeAhead};
+    for &kind in RiskKind::ALL {
+        let facts = seen(&blueprint("kv", 1), crate::inventory::risks::tests::showing(kind, 4));
+        let (mut supervisor, machines) = (Supervisor::new(), vec![machine(0, None); 4]);
+        let inventory =
+            Inventory { replicas: facts.replicas, machines, watch: Watch::Kept, ..Inventory::default() };
+        let record = Record {
+            service: Some(ServiceId(Digest::default())),
+            replicas: supervisor.replicas,
+            rejuvenation: Some(Rejuvenation { every_ms: 1000, next: ReplicaId(0), at: Timestamp(0) }),
+            ..facts.record
+        };
+        let (_, _, repairs) = round(&mut supervisor.planner, record, &inventory, Duration::ZERO);
+        let waits = matches!(kind, CheckpointLate | DiskStalled | StatesDiffer | TimeAhead);
+        assert_eq!(repairs.is_empty(), waits, "{kind}: {repairs:?}");
+    }
+}

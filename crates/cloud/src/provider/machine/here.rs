@@ -11,7 +11,7 @@ use smr_node::log::LOG_FILE;
 use smr_node::node::finished::finished;
 use smr_node::running::runs;
 use smr_node::serve::{GENESIS_FILE, PublicFile};
-use smr_node::store::{adopt, discard, is_copy, stored_bytes};
+use smr_node::store::{adopt, discard, is_copy, stored_bytes, waits_for_disk};
 use smr_node::trusted::boots::BOOTS_FILE;
 use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
 use tokio::net::TcpStream;
@@ -97,6 +97,7 @@ fn seen(processes: &Processes, handle: &Handle, dir: &Path) -> Seen {
     let public = PublicFile::read(dir).ok().flatten();
     let report = ExitReport::read(dir, handle.pid());
     Seen {
+        waits_for_disk: location == Location::Here && waits_for_disk(handle.pid()),
         location,
         is_current: public.as_ref().is_some_and(|public| public.pid == handle.pid()),
         metrics: public.as_ref().and_then(|public| public.metrics).map(|at| reachable(at).to_string()),

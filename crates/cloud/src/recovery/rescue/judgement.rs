@@ -66,7 +66,7 @@ impl Size {
 pub struct Judgement {
     /// Replicas that cannot resume from their stores.
     pub lost: BTreeSet<ReplicaId>,
-    /// Whether so many are lost that the others cannot continue the service.
+    /// Whether so many are lost that the others cannot continue the service, or a new replay is asked for.
     pub is_needed: bool,
     /// The newest state to which all evidence leads. `None` if nothing is proven.
     pub state: Option<Proven>,

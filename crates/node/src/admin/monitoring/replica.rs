@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use smr_replica::vitals::{RiskKind, Vitals};
 use smr_wire::stream::ConsumerStatus;
 use tokio::time::timeout;
 
@@ -35,9 +36,9 @@ impl ReplicaMonitor {
         runtime.upgrade().ok_or_else(|| "it is ending".to_owned())
     }
 
-    async fn status(&self) -> Result<NodeStatus, String> {
+    async fn status(&self) -> Result<(NodeStatus, Vitals), String> {
         let runtime = self.runtime()?;
-        match timeout(ANSWER_TIME_MAX, operator::status(&runtime)).await {
+        match timeout(ANSWER_TIME_MAX, operator::report(&runtime)).await {
             Ok(status) => status.ok_or_else(|| "it is ending".to_owned()),
             Err(_) => Err(format!("its event loop gives no answer within {ANSWER_TIME_MAX:?}")),
         }
@@ -52,8 +53,9 @@ impl Monitored for ReplicaMonitor {
         let mut page = Exposition::new(&[("service", service), ("replica", &replica)]);
         page.gauge("smrcloud_responsive", "Whether the event loop of the replica answers.")
             .is(u8::from(status.is_some()));
-        if let Some(status) = &status {
-            of_status(&mut page, status);
+        if let Some((status, vitals)) = &status {
+            of_status(&mut page, status, vitals);
+            of_vitals(&mut page, vitals);
             of_consumers(&mut page, &status.consumers);
         }
         of_metrics(&mut page, &runtime.metrics);
@@ -66,13 +68,14 @@ impl Monitored for ReplicaMonitor {
     }
 
     async fn readiness(&self) -> Result<(), String> {
-        obstacle(&self.status().await?).map_or(Ok(()), Err)
+        let (status, vitals) = self.status().await?;
+        obstacle(&status, &vitals).map_or(Ok(()), Err)
     }
 }
 
 /// Why a replica does not serve clients. The text contains no part of the state, which other users of the
 /// machine may not know.
-fn obstacle(status: &NodeStatus) -> Option<String> {
+fn obstacle(status: &NodeStatus, vitals: &Vitals) -> Option<String> {
     let name = &status.name;
     if status.phase == NodePhase::Halted {
         return Some(format!("it has halted; `smrcloud status {name}` shows why"));
@@ -82,6 +85,9 @@ fn obstacle(status: &NodeStatus) -> Option<String> {
     }
     if status.core_stall.is_some() {
         return Some("its trusted core does not answer".to_owned());
+    }
+    if vitals.is_log_stalled() {
+        return Some("its disk has stalled".to_owned());
     }
     if let Some(why) = lacks_quorum(&status.peers, status.faults) {
         return Some(why);
@@ -111,9 +117,10 @@ const PHASES: [NodePhase; 7] = [
     NodePhase::Halted,
 ];
 
-fn of_status(page: &mut Exposition, status: &NodeStatus) {
+fn of_status(page: &mut Exposition, status: &NodeStatus, vitals: &Vitals) {
     let flag = |holds: bool| u8::from(holds);
-    page.gauge("smrcloud_ready", "Whether the replica serves clients.").is(flag(obstacle(status).is_none()));
+    page.gauge("smrcloud_ready", "Whether the replica serves clients.")
+        .is(flag(obstacle(status, vitals).is_none()));
     page.gauge("smrcloud_phase", "1 for the phase of the replica.").state("phase", &PHASES, &status.phase);
     page.gauge("smrcloud_votes", "Whether the votes of the replica count.").is(flag(status.votes));
     page.gauge("smrcloud_view", "Current view, or the next one during a view change.").is(status.view);
@@ -159,6 +166,20 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
         "Value of each setting that the replica has raised above its default, in the unit of its name.";
     let mut gauge = page.gauge("smrcloud_tuned_setting", help);
     status.tuned.iter().for_each(|tuned| gauge.value(&[("setting", &tuned.setting)], tuned.value));
+}
+
+fn of_vitals(page: &mut Exposition, vitals: &Vitals) {
+    let mut risks = page.gauge("smrcloud_risk", "Whether the replica sees the risk.");
+    RiskKind::ALL.iter().for_each(|risk| risks.value(&[("risk", risk)], u8::from(vitals.shows(*risk))));
+    let write_ms = vitals.log_write_ms.max(vitals.checkpoint_write_ms);
+    for (name, help, ms) in [
+        ("smrcloud_checkpoint_wait_seconds", "Wait for a stable checkpoint.", vitals.checkpoint_wait_ms),
+        ("smrcloud_time_ahead_seconds", "Lead of the agreed time over the clock.", vitals.time_ahead_ms),
+        ("smrcloud_disk_wait_seconds", "Age of the oldest write that has not ended.", write_ms),
+        ("smrcloud_timer_delay_seconds", "Time for which the first timer is due.", vitals.timer_delay_ms),
+    ] {
+        page.gauge(name, help).is(ms as f64 / 1e3);
+    }
 }
 
 fn of_consumers(page: &mut Exposition, consumers: &[ConsumerStatus]) {

@@ -3,8 +3,10 @@
 use std::io;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
+use smr_replica::vitals::Vitals;
 use smr_replica::witness::Accepted;
 use smr_replica::{ReadmissionCertificate, ZoneGrant};
 use smr_transport::frame::{read_frame, write_frame};
@@ -71,8 +73,20 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn status(&mut self) -> Result<NodeStatus, OperatorError> {
-        match self.ask(Ask::Status).await? {
-            Answer::Status(status) => Ok(sanitized(*status)),
+        self.report().await.map(|(status, _)| status)
+    }
+
+    /// As [`Client::status`], with the vitals of the same moment. Their type is internal to SMRCloud.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica refuses.
+    pub async fn report(&mut self) -> Result<(NodeStatus, Vitals), OperatorError> {
+        let bytes = self.exchange(Ask::Status).await?;
+        match parsed(&bytes)? {
+            Answer::Status(status) => {
+                let Further::Status { vitals } = parsed(&bytes)?;
+                Ok((sanitized(*status), vitals))
+            }
             other => Err(unexpected(other)),
         }
     }
@@ -174,14 +188,17 @@ impl Client {
     }
 
     async fn ask(&mut self, ask: impl Serialize) -> Result<Answer, OperatorError> {
+        parsed(&self.exchange(ask).await?)
+    }
+
+    async fn exchange(&mut self, ask: impl Serialize) -> Result<Vec<u8>, OperatorError> {
         let sending = async {
             write_frame(&mut self.writer, &serde_json::to_vec(&ask)?).await?;
             self.writer.flush().await
         };
         let sent = timeout(self.time_limit, sending).await;
         sent.map_err(|_| OperatorError::Silent(self.time_limit))?.map_err(OperatorError::Broken)?;
-        let bytes = self.frame().await?;
-        serde_json::from_slice(&bytes).map_err(|error| OperatorError::Unexpected(error.to_string()))
+        self.frame().await
     }
 
     async fn frame(&mut self) -> Result<Vec<u8>, OperatorError> {
@@ -205,6 +222,20 @@ impl OperatorError {
         // The words of serde for a name that its enum does not have.
         matches!(self, OperatorError::Refused(why) if why.starts_with("unknown variant"))
     }
+}
+
+/// The fields of an answer that [`Answer`] lacks.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Further {
+    Status {
+        #[serde(default)]
+        vitals: Vitals,
+    },
+}
+
+fn parsed<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, OperatorError> {
+    serde_json::from_slice(bytes).map_err(|error| OperatorError::Unexpected(error.to_string()))
 }
 
 /// `status` with all its texts as single lines: a faulty replica may send any text.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use smr_replica::vitals::Vitals;
 use smr_replica::{Effect, Event, Gate, Halt, Incoming, Input, Observation, Replica, Secrets, Snapshot};
 use smr_wire::ReplicaId;
 use tokio::sync::{mpsc, watch};
@@ -20,6 +21,7 @@ use crate::alarm::Ended;
 use crate::clock::clock;
 use crate::dir::identity::change_keys;
 use crate::metrics::RefusalKind;
+use crate::metrics::waits::TimerDelay;
 use crate::net::inbox::Waiting;
 use crate::run::allocator;
 #[cfg(feature = "misbehave")]
@@ -59,6 +61,7 @@ pub(super) struct EventLoop {
     /// Prevents equivocation even if this process is compromised.
     pub(super) trusted: TrustedCore,
     pub(super) silence: Silence,
+    pub(super) timer_delay: TimerDelay,
     pub(super) peers: Peers,
     pub(super) execution: Execution,
     pub(super) jobs: Jobs,
@@ -156,6 +159,7 @@ impl EventLoop {
             if timer == smr_replica::Timer::Repeat {
                 allocator::return_free_memory();
                 self.execution.tick_threads(now);
+                self.timer_delay.look(now, clock(), self.execution.host().due());
             }
             self.step(Event::Timer(timer));
         }
@@ -202,7 +206,8 @@ impl EventLoop {
                     let is_atomic = self.execution.host().is_atomic();
                     let recent_slots = self.execution.recent_slots();
                     let consumers = self.execution.host().containers().map(smr_app::state::State::consumers).unwrap_or_default();
-                    let standing = Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers };
+                    let vitals = self.vitals();
+                    let standing = Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers, vitals };
                     let _ = reply.send(standing);
                 }
                 Control::Step(event) => self.step(event),
@@ -223,6 +228,16 @@ impl EventLoop {
             () = tokio::time::sleep_until(timer.unwrap_or_else(Instant::now)), if timer.is_some() => {}
         }
         ControlFlow::Continue(())
+    }
+
+    fn vitals(&self) -> Vitals {
+        let (now, disk) = (Instant::now(), self.disk.as_ref());
+        Vitals {
+            log_write_ms: disk.map_or(0, |disk| disk.log_wait.ms(now)),
+            checkpoint_write_ms: disk.map_or(0, |disk| disk.checkpoint_wait.ms(now)),
+            timer_delay_ms: self.timer_delay.ms(),
+            ..self.replica.vitals(clock())
+        }
     }
 
     /// Hands the role of the primary to another replica, if this one has it. Returns whether that takes

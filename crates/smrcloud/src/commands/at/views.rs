@@ -154,7 +154,8 @@ fn words(Details { service, status, .. }: &Details) -> String {
             .as_ref()
             .map(|why| fitted(&format!("The provider drains one of its places, but {why}."))),
     ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join("\n\n")
+    let risks = status.risks.iter().map(|risk| fitted(&format!("{} {}", risk.cause, risk.cure)));
+    parts.into_iter().flatten().chain(risks).collect::<Vec<_>>().join("\n\n")
 }
 
 fn age_ms(status: &Status) -> u64 {

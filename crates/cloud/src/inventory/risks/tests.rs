@@ -1,0 +1,81 @@
+use smr_wire::Slot;
+
+use super::*;
+use crate::inventory::diagnosis::Diagnosis;
+use crate::inventory::diagnosis::tests::{four_with, gone};
+use crate::inventory::problem::{Verdict, Watch};
+use crate::state::record::Record;
+use crate::state::service::tests::blueprint;
+
+/// Four replicas, of which the first `count` show this risk.
+pub(crate) fn showing(kind: RiskKind, count: usize) -> Vec<ReplicaHealth> {
+    let mut replicas = four_with(|_| {});
+    for ReplicaHealth { vitals, .. } in &mut replicas[..count] {
+        match kind {
+            RiskKind::DiskStalled => vitals.log_write_ms = 4000,
+            RiskKind::StatesDiffer => (vitals.are_votes_split, vitals.checkpoint_wait_ms) = (true, 90_000),
+            RiskKind::CheckpointLate => vitals.checkpoint_wait_ms = 90_000,
+            RiskKind::TimeAhead => (vitals.time_ahead_ms, vitals.agreed_time) = (1, Timestamp(u64::MAX)),
+            RiskKind::TimersOverdue => vitals.timer_delay_ms = 90_000,
+        }
+    }
+    replicas
+}
+
+fn judged(replicas: Vec<ReplicaHealth>) -> Diagnosis {
+    Diagnosis::of(&Record::new(blueprint("kv", 1)), Watch::Kept, replicas)
+}
+
+#[test]
+fn each_risk_of_the_service_needs_f_plus_1_reports_and_has_its_own_advice() {
+    for &kind in RiskKind::ALL.iter().filter(|kind| **kind != RiskKind::DiskStalled) {
+        let one = judged(showing(kind, 1));
+        assert_eq!((one.verdict, one.advice.len()), (Verdict::Healthy, 0), "{kind}");
+        let two = judged(showing(kind, 2));
+        assert_eq!((two.verdict, two.spare, two.risks[0].kind), (Verdict::Degraded, 1, kind));
+        assert_eq!(two.advice, [two.risks[0].advice()]);
+        assert!(two.summary.ends_with(two.risks[0].headline()), "{}", two.summary);
+    }
+}
+
+#[test]
+fn a_large_and_busy_service_has_no_risk() {
+    let vitals = Vitals {
+        state_bytes: 2 << 30,
+        checkpoint_wait_ms: 120_000,
+        checkpoint_write_ms: 20_000,
+        log_write_ms: 900,
+        timer_delay_ms: 10_000,
+        time_ahead_ms: 15_000,
+        skew_max_ms: 10_000,
+        ..Vitals::default()
+    };
+    let replicas = four_with(|_| {}).into_iter().map(|it| ReplicaHealth { vitals: vitals.clone(), ..it });
+    assert_eq!(judged(replicas.collect()).verdict, Verdict::Healthy);
+}
+
+#[test]
+fn a_stalled_disk_costs_its_replica_and_too_many_stall_the_service() {
+    let one = judged(showing(RiskKind::DiskStalled, 1));
+    assert_eq!((one.verdict, one.spare), (Verdict::Degraded, 0));
+    assert!(one.advice[0].ends_with("`smrcloud replace kv 0`."), "{:?}", one.advice);
+    let two = judged(showing(RiskKind::DiskStalled, 2));
+    assert_eq!((two.verdict, two.advice.len()), (Verdict::Stalled, 1));
+    assert!(!two.advice[0].contains("replace"), "no quorum could order that");
+}
+
+#[test]
+fn a_stall_is_blamed_on_its_cause_and_not_on_its_effects() {
+    let behind = four_with(|status| status.decided = Slot(status.executed.0 + 16));
+    for (replicas, cause) in [
+        (showing(RiskKind::StatesDiffer, 4), "different states"),
+        (behind, "does not finish"),
+        (showing(RiskKind::TimersOverdue, 4), "cut off"),
+    ] {
+        let advice = judged(replicas).stalled(&blueprint("kv", 1)).advice;
+        assert!(advice.len() == 1 && advice[0].contains(cause), "{advice:?}");
+    }
+    let mut stopped = showing(RiskKind::TimersOverdue, 2);
+    stopped.splice(2.., [gone(2), gone(3)]);
+    assert_eq!(judged(stopped).risks, []);
+}

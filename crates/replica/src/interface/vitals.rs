@@ -1,0 +1,98 @@
+//! The figures of a replica that show whether its service will keep running, and their limits. `status` and
+//! the alerts both judge by [`Vitals::shows`].
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use smr_wire::Timestamp;
+
+/// A write to the log that takes this long has cost the replica its votes. It equals the time after which
+/// `status` calls a service stalled, so the cause is known by then.
+pub const LOG_STALLS_MS: u64 = 3_000;
+
+/// One sync of a checkpoint may have to write a large file.
+const CHECKPOINT_STALLS_MS: u64 = 60_000;
+
+/// States also differ for a moment before the log corrects a differing value.
+const DIFFERS_MS: u64 = 2_000;
+
+/// Time for the other replicas to vote for a snapshot, apart from hashing it.
+const LATE_MS: u64 = 30_000;
+
+/// Hashing on a slow and busy machine.
+const HASHED_BYTES_PER_MS: u64 = 10_000;
+
+const OVERDUE_MS: u64 = 30_000;
+
+/// Earlier releases report none of these. The default shows no risk.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Vitals {
+    /// For how long the replica has had a snapshot while no checkpoint became stable.
+    pub checkpoint_wait_ms: u64,
+    /// Whether the votes for such a snapshot differ so much that it can get no certificate.
+    pub are_votes_split: bool,
+    pub state_bytes: u64,
+    pub agreed_time: Timestamp,
+    /// How far the agreed time is ahead of the replica's clock.
+    pub time_ahead_ms: u64,
+    pub skew_max_ms: u64,
+    /// For how long the current write to the log has lasted.
+    pub log_write_ms: u64,
+    /// The same for the files of checkpoints.
+    pub checkpoint_write_ms: u64,
+    /// For how long the first timer has been due while this process ran.
+    pub timer_delay_ms: u64,
+}
+
+impl Vitals {
+    pub fn shows(&self, risk: RiskKind) -> bool {
+        match risk {
+            RiskKind::DiskStalled => {
+                self.is_log_stalled() || self.checkpoint_write_ms >= CHECKPOINT_STALLS_MS
+            }
+            RiskKind::StatesDiffer => self.are_votes_split && self.checkpoint_wait_ms >= DIFFERS_MS,
+            RiskKind::CheckpointLate => {
+                !self.are_votes_split
+                    && self.checkpoint_wait_ms >= LATE_MS + self.state_bytes / HASHED_BYTES_PER_MS
+            }
+            // A proposal may be one skew ahead of a voter, whose clock may be one ahead of this one.
+            RiskKind::TimeAhead => self.time_ahead_ms > self.skew_max_ms.saturating_mul(2),
+            RiskKind::TimersOverdue => self.timer_delay_ms >= OVERDUE_MS,
+        }
+    }
+
+    /// Whether the replica cannot vote, because its promises do not reach the disk.
+    pub fn is_log_stalled(&self) -> bool {
+        self.log_write_ms >= LOG_STALLS_MS
+    }
+}
+
+/// A reason why a service may stop, or leaves work undone, although its replicas run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RiskKind {
+    DiskStalled,
+    StatesDiffer,
+    CheckpointLate,
+    TimeAhead,
+    TimersOverdue,
+}
+
+impl RiskKind {
+    /// A cause comes before its effects.
+    pub const ALL: &[RiskKind] = &[
+        RiskKind::DiskStalled,
+        RiskKind::StatesDiffer,
+        RiskKind::CheckpointLate,
+        RiskKind::TimeAhead,
+        RiskKind::TimersOverdue,
+    ];
+}
+
+impl fmt::Display for RiskKind {
+    /// The same word as in JSON.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
