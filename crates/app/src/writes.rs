@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::stream::Appended;
 
+use crate::behaviour::Behaviour;
+
 /// A write of a command to an entry of a table.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Write {
@@ -24,6 +26,7 @@ pub(crate) struct Writes(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
+    behaviour: Behaviour,
     writes: Mutex<Vec<Write>>,
     appended: Mutex<ByStream>,
     /// Whether the command tried to read an entry on which replicas differ.
@@ -43,6 +46,10 @@ thread_local! {
 }
 
 impl Writes {
+    pub(crate) fn under(behaviour: Behaviour) -> Writes {
+        Writes(Arc::new(Inner { behaviour, ..Inner::default() }))
+    }
+
     /// Adds the writes of this thread to these, until the result is dropped.
     pub(crate) fn record(&self) -> Recording {
         RUNNING.set(Some(self.clone()));
@@ -93,6 +100,11 @@ pub(crate) fn note(table: &Arc<str>, key: &[u8], value: Option<Vec<u8>>) {
             writes.all().push(Write { table: Arc::clone(table), key: key.to_vec(), value });
         }
     });
+}
+
+/// The behaviour of the command that this thread executes.
+pub(crate) fn behaviour() -> Option<Behaviour> {
+    RUNNING.with_borrow(|writes| writes.as_ref().map(|Writes(inner)| inner.behaviour))
 }
 
 /// Notes that the running command cannot read an entry, since replicas differ on it.

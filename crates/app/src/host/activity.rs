@@ -14,6 +14,7 @@ use super::meter::{Failed, Measured, Meter};
 use super::pending::PendingCommand;
 use super::{CommandFault, CommandOutcome};
 use crate::application::{Place, declared};
+use crate::behaviour::Behaviour;
 use crate::writes::{Recording, Write, Writes, hashed};
 
 /// A command that a thread executes, and its last operation.
@@ -72,7 +73,12 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    pub(super) fn new(block: Slot, pending: Arc<PendingCommand>, may: May) -> Arc<Activity> {
+    pub(super) fn new(
+        block: Slot,
+        pending: Arc<PendingCommand>,
+        may: May,
+        behaviour: Behaviour,
+    ) -> Arc<Activity> {
         Arc::new(Activity {
             block,
             pending,
@@ -83,7 +89,7 @@ impl Activity {
                 May::LockOften => OPERATIONS_MAX,
                 May::Unlimited => u64::MAX,
             },
-            writes: Writes::default(),
+            writes: Writes::under(behaviour),
             outcome: AtomicU64::new(0),
             started_us: AtomicU64::new(0),
             repeats: AtomicU32::new(0),

@@ -169,7 +169,8 @@ impl ExecutionQueue {
         let known = running.activity.take().filter(|activity| activity.block() == block);
         let pending = &running.pending;
         let new = || {
-            let activity = Activity::new(block, Arc::clone(pending), open.may(&pending.place));
+            let activity =
+                Activity::new(block, Arc::clone(pending), open.may(&pending.place), open.behaviour);
             self.meter.iter().for_each(|meter| activity.note_start(&**meter));
             activity
         };
@@ -188,7 +189,8 @@ impl ExecutionQueue {
         self.joins(parent);
         let open = self.block_of(parent).map(|index| &mut self.open[index]);
         let may = open.as_ref().map_or(May::NotBegin, |open| open.may(&pending.place));
-        let activity = Activity::new(block, Arc::new(pending), may);
+        let behaviour = open.as_ref().map_or(Behaviour::LATEST, |open| open.behaviour);
+        let activity = Activity::new(block, Arc::new(pending), may, behaviour);
         if let Some(open) = open {
             open.activities.push(Arc::clone(&activity));
         }

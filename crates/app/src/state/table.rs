@@ -11,7 +11,7 @@ use super::key::{Key, KeyBytes, Prefix};
 use super::key_range::{EVERYTHING, beginning_with, bounds};
 use super::many::Many;
 use super::stripes::Stripes;
-use super::value::{TOO_LONG, Value, decode, fits, writable};
+use super::value::{Value, decode, encode, writable};
 use super::view::{RangeView, View, Whole};
 use crate::writes::note;
 
@@ -80,8 +80,7 @@ impl<K: Key, V: Value> Table<K, V> {
             return transaction.write(&self.stripes, &key, Some(value));
         }
         // Encoding needs no lock, so it runs concurrently with other commands.
-        let Ok(value) = borsh::to_vec(value) else { return };
-        assert!(fits(&value), "{TOO_LONG}");
+        let Some(value) = encode(&self.stripes.name, value) else { return };
         let mut tree = self.stripes.of(writable(&key)).tree.lock().await;
         tree.set(&key, &value);
         note(&self.stripes.name, &key, Some(value));

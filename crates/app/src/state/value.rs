@@ -7,9 +7,11 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use super::differing::readable;
 use super::stripes::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use super::tree::Tree;
-use crate::writes::note;
+use crate::behaviour::Behaviour;
+use crate::writes::{behaviour, note};
 
-/// A type that containers can store. Equal values must have equal encodings.
+/// A type that containers can store. Equal values must have equal encodings. A write of a value
+/// without an encoding, such as NaN, ends the command with a fault.
 pub trait Value: BorshSerialize + BorshDeserialize + Send + Sync + 'static {}
 
 impl<T: BorshSerialize + BorshDeserialize + Send + Sync + 'static> Value for T {}
@@ -31,17 +33,27 @@ pub(super) fn fits(value: &[u8]) -> bool {
 
 pub(super) const TOO_LONG: &str = "a value has more than VALUE_BYTES_MAX = 1 MiB bytes";
 
-/// Writes the value of a guard back. An unchanged value writes nothing. A value that is too long ends the
-/// command with a fault, and the entry stays unchanged.
+/// Ends the command with a fault if the value cannot be stored. `None` if the write is dropped instead:
+/// during a panic, since dropping a guard must not panic again, and as releases before 0.4.0 did.
+pub(super) fn encode<V: Value>(table: &str, value: &V) -> Option<Vec<u8>> {
+    match borsh::to_vec(value) {
+        Ok(bytes) if fits(&bytes) => Some(bytes),
+        _ if smr_uds::executor::is_panicking() => None,
+        Ok(_) => panic!("{TOO_LONG}"),
+        Err(_) if behaviour() < Some(Behaviour::V0_4_0) => None,
+        Err(error) => panic!("a value for `{table}` cannot be encoded: {error}"),
+    }
+}
+
+/// Writes the value of a guard back. An unchanged value writes nothing. After a value that [`encode`]
+/// refuses, the entry stays unchanged.
 pub(super) fn write_back<V: Value>(table: &Arc<str>, tree: &mut Tree, key: &[u8], value: Option<&V>) {
-    match value.map(borsh::to_vec) {
-        // Dropping a guard during a panic must not panic again.
-        Some(Ok(value)) if !fits(&value) => assert!(smr_uds::executor::is_panicking(), "{TOO_LONG}"),
-        Some(Ok(value)) => {
+    match value.map(|value| encode(table, value)) {
+        Some(Some(value)) => {
             tree.set(key, &value);
             note(table, key, Some(value));
         }
-        Some(Err(_)) => {}
+        Some(None) => {}
         None => {
             if tree.get(key).is_some() {
                 tree.remove(key);

@@ -12,7 +12,7 @@ use super::scan::Scan;
 use super::stripes::Stripes;
 use super::transaction::{Transaction, Written};
 use super::tree::{Load, Tree};
-use super::value::{TOO_LONG, Value, decode, fits, writable};
+use super::value::{Value, decode, encode, writable};
 use crate::writes::note;
 
 /// A consistent view of all entries of a table. Later writes do not change it.
@@ -148,8 +148,7 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
                 return transaction.write(self.stripes, writable(&key), Some(value));
             }
         };
-        if let Ok(value) = borsh::to_vec(value) {
-            assert!(fits(&value), "{TOO_LONG}");
+        if let Some(value) = encode(&self.stripes.name, value) {
             trees[self.stripes.place_of(writable(&key))].set(&key, &value);
             note(&self.stripes.name, &key, Some(value));
         }

@@ -10,8 +10,8 @@ use smr_uds::{Seeded, Workers, preset};
 use super::*;
 use crate::host::tests::latest;
 use crate::{
-    AnyHost, Application, CheckpointFailure, CommandOutcome, Host, HostCommand, HostConfig, HostEvent,
-    Rulings, SlotWork, Strategy,
+    AnyHost, Application, Behaviour, CheckpointFailure, CommandOutcome, Host, HostCommand, HostConfig,
+    HostEvent, Rulings, SlotRules, SlotWork, Strategy,
 };
 
 /// An application whose commands use every operation of the containers.
@@ -352,4 +352,37 @@ fn a_key_or_value_that_is_too_long_ends_its_command_and_nothing_else() {
     let fault = || Some(CommandOutcome::Fault(smr_uds::Fault::Panicked.into()));
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
     assert_eq!(outcomes, [fault(), fault(), fault(), answer("ok"), answer("0")], "and no note was written");
+}
+
+struct Rates(State, Table<u64, f64>);
+
+impl Application for Rates {
+    async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
+        match command {
+            b"insert" => self.1.insert(&1_u64, &f64::NAN).await,
+            b"entry" => self.1.lock(&1_u64).await.set(f64::NAN),
+            _ => self.1.lock_all().await.insert(&1_u64, &f64::NAN),
+        }
+        Vec::new()
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.0)
+    }
+}
+
+#[test]
+fn a_value_without_an_encoding_is_a_fault_and_was_dropped_before_0_4_0() {
+    let fault = CommandOutcome::Fault(smr_uds::Fault::Panicked.into());
+    let earlier = SlotRules::of(Behaviour::V0_3_0);
+    for (rules, expected) in [(latest(), fault), (earlier, CommandOutcome::Answer(Vec::new()))] {
+        let (mut state, (sender, events)) = (State::new(), channel());
+        let rates = state.table("rates");
+        let sink = Arc::new(move |event| sender.send(event).unwrap());
+        let host = Host::new(Rates(state, rates), HostConfig::new(preset::sequential()), sink).unwrap();
+        host.execute_under(work(1, ["insert", "entry", "all"].map(str::to_owned).to_vec()), rules).unwrap();
+        Seeded::new(1).run(host.scheduler());
+        let Ok(HostEvent::Executed { outcomes, .. }) = events.try_recv() else { panic!("not executed") };
+        assert_eq!(outcomes, vec![Some(expected); 3]);
+    }
 }
