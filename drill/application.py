@@ -1,23 +1,37 @@
-"""The application of the drill: `application.py BUILD MIGRATIONS`.
+"""The application of the drill: `application.py BUILD MIGRATIONS FIELDS`.
 
 It hides no fault of the service: a command that runs twice leaves two entries, and a migration that runs
-twice doubles the balances twice. Arguments are text, so its many processes need not load pydantic.
+twice doubles the balances twice. Arguments are text, so its many processes load pydantic only with FIELDS.
+It takes times and ids from the standard library, as ordinary programs do.
 """
 
 import json
 import sys
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
 from smrcloud import Application, Context
 
-BUILD, MIGRATIONS = map(int, sys.argv[1:])
+BUILD, MIGRATIONS, FIELDS = map(int, sys.argv[1:])
 UNIT = 2**MIGRATIONS
 PAGE_ENTRIES = 1000
+
+
+@dataclass
+class Patient:
+    bed: str
+
+
+@dataclass
+class AllergicPatient(Patient):
+    allergy: str = ""
+
 
 app = Application("drill", atomic=True)
 balances = app.table("balances")
 journal = app.table("journal")
+patients = app.table("patients", [None, Patient, AllergicPatient][FIELDS])
 length = app.counter("length")
 entries = app.stream("entries", readable=True, until_acknowledged=True)
 
@@ -62,7 +76,7 @@ def remind(ctx: Context, name: str) -> None:
 def audit(ctx: Context) -> str:
     """The state at one moment, without the journal."""
     state = {
-        "version": [BUILD, MIGRATIONS],
+        "version": [BUILD, MIGRATIONS, FIELDS],
         "length": length.get(ctx),
         "balances": dict(balances.scan(ctx)),
         "timers": {timer.name: timer.due_ms for timer in ctx.timers()},
@@ -76,6 +90,18 @@ def page(ctx: Context, first: str, last: str) -> str:
     """The first entries of the journal between two positions."""
     found = journal.scan(ctx, f"{int(first):09}", f"{int(last) + 1:09}", PAGE_ENTRIES)
     return json.dumps([entry for _, entry in found])
+
+
+@app.command
+def admit(ctx: Context, name: str, bed: str, allergy: str) -> None:
+    patients.put(ctx, name, AllergicPatient(bed, allergy))
+
+
+@app.command
+def move(ctx: Context, name: str, bed: str) -> None:
+    patient: Any = patients.get(ctx, name)
+    patient.bed = bed
+    patients.put(ctx, name, patient)
 
 
 app.run()

@@ -10,6 +10,7 @@ from typing import Any
 from .model.facts import Audit, require
 from .model.health import Health, verify_no_masked_fault
 from .model.readers import verify_stream
+from .project import NAME
 from .service import Service
 
 
@@ -23,6 +24,7 @@ def after_step(service: Service, random: Random) -> None:
     audit, timers = _audit(service)
     _events_arrive(service, audit)
     _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})
+    _patients_are_whole(service)
     verify_no_masked_fault(service.status()[1], service.logs())
 
 
@@ -56,13 +58,13 @@ def _checkpoint_forms(service: Service, replicas: list[Any]) -> None:
     slot = max(replica["slot"] for replica in replicas)
 
     def problem() -> str | None:
-        late = next((replica for replica in replicas if _stable_slot(replica["metrics"]) <= slot), None)
+        late = next((replica for replica in replicas if stable_slot(replica["metrics"]) <= slot), None)
         return None if late is None else f"replica {late['id']} shows no stable checkpoint after slot {slot}"
 
     service.clients.wait(problem)
 
 
-def _stable_slot(address: str) -> float:
+def stable_slot(address: str) -> float:
     try:
         with closing(HTTPConnection(address, timeout=10)) as connection:
             connection.request("GET", "/metrics")
@@ -80,6 +82,13 @@ def _audit(service: Service) -> tuple[Audit, dict[str, int]]:
     require(audit.version == model.version, f"{audit.version} answers; the model has {model.version}")
     with service.clients.lock:
         return audit, model.history.verify(audit, seen_before=seen)
+
+
+def _patients_are_whole(service: Service) -> None:
+    """Reads the stored rows, since the running type may hide a field."""
+    if service.model.ward.patients:
+        rows = service.command.run("inspect", NAME, "patients", "--limit", "1000")["entries"]["items"]
+        service.model.ward.verify({row["key"]["text"]: row["value"]["json"] for row in rows})
 
 
 def _events_arrive(service: Service, audit: Audit) -> None:

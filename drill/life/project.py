@@ -1,6 +1,7 @@
 """The files that a user would write: application, virtual environment, passphrase and description."""
 
 import importlib.util
+import json
 import shutil
 import venv
 from pathlib import Path
@@ -13,6 +14,7 @@ PASSPHRASE = "passphrase"
 
 # Each release copies the whole environment, so it has only the modules that the application imports.
 _MODULES = ("smrcloud", "grpc", "google", "typing_extensions")
+_MODULES_FOR_TYPES = ("pydantic", "pydantic_core", "annotated_types", "typing_inspection")
 
 _CRASH, _BYZANTINE, _CORES = 'against = "crash"', 'against = "byzantine"', 'trusted_hardware = "software"'
 _WISHES = {"paxos": _CRASH, "mencius": _CRASH, "pbft": _BYZANTINE, "minbft": _CORES, "ebawa": _CORES}
@@ -23,8 +25,14 @@ def create(folder: Path) -> None:
     (folder / PASSPHRASE).touch(0o600)
     (folder / PASSPHRASE).write_text("the passphrase of the drill\n")
     venv.create(folder / "venv", symlinks=True)
+    _install(folder, _MODULES)
+
+
+def _install(folder: Path, modules: tuple[str, ...]) -> None:
     [site] = folder.glob("venv/lib/*/site-packages")
-    for module in _MODULES:
+    for link in filter(Path.is_symlink, list(site.iterdir())):
+        link.unlink()
+    for module in modules:
         spec = importlib.util.find_spec(module)
         assert spec, f"sdk/python/build installs {module}"
         source = Path(next(iter(spec.submodule_search_locations or [str(spec.origin)])))
@@ -32,11 +40,16 @@ def create(folder: Path) -> None:
 
 
 def describe(folder: Path, version: Version, protocol: str) -> None:
+    _install(folder, _MODULES + (_MODULES_FOR_TYPES if version.fields else ()))
+    describe_command(folder, ["venv/bin/python", "application.py", *map(str, version)], protocol)
+
+
+def describe_command(folder: Path, command: list[str], protocol: str) -> None:
     (folder / DESCRIPTION).write_text(f"""\
 name = "{NAME}"
 
 [application]
-command = ["venv/bin/python", "application.py", "{version.build}", "{version.migrations}"]
+command = {json.dumps(command)}
 fuzz = "off"
 
 [wish]

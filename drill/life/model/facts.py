@@ -16,6 +16,8 @@ def require(condition: object, otherwise: str) -> None:
 class Version(NamedTuple):
     build: int
     migrations: int
+    # The fields that its type of patients has. With 0, the table has no type.
+    fields: int = 0
 
     def __str__(self) -> str:
         return f"build {self.build} at migration {self.migrations}"

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from .facts import Version
 from .history import History, Prefix
 from .readers import Consumer, Subscriber
+from .ward import Ward
 
 # The number of replicas that survive one fault.
 REPLICAS = {"paxos": 3, "mencius": 3, "minbft": 3, "ebawa": 3, "pbft": 4}
@@ -16,6 +17,7 @@ class Backup:
     contents: Prefix
     version: Version
     protocol: str
+    ward: Ward
 
 
 @dataclass
@@ -27,6 +29,7 @@ class Model:
     history: History = field(default_factory=History)
     subscriber: Subscriber = field(default_factory=Subscriber)
     consumer: Consumer = field(default_factory=Consumer)
+    ward: Ward = field(default_factory=Ward)
 
     @property
     def version(self) -> Version:
@@ -36,13 +39,14 @@ class Model:
     def replicas(self) -> int:
         return REPLICAS[self.protocol]
 
-    def release(self, *, new_migrations: int) -> None:
+    def release(self, *, new_migrations: int, fields: int = 0) -> None:
         build = max(version.build for version in self.releases) + 1
-        self.releases.append(Version(build, self.version.migrations + new_migrations))
+        self.releases.append(Version(build, self.version.migrations + new_migrations, fields))
 
     def restore(self, backup: Backup) -> None:
         """For a time at which neither the old nor the restored service runs."""
         self.protocol, self.releases = backup.protocol, [backup.version]
         self.history = self.history.restored(backup.contents)
+        self.ward = backup.ward
         self.subscriber.restore()
         self.consumer.restore()

@@ -17,4 +17,4 @@ def run(service: Service, random: Random) -> None:
     length = service.command.run("inspect", f"./{file}", "journal", "--limit", "1")["entries"]["total"]
     with service.clients.lock:
         contents = model.history.prefix(length, seen_before=seen)
-    model.backups.append(Backup(file, contents, model.version, model.protocol))
+    model.backups.append(Backup(file, contents, model.version, model.protocol, model.ward))

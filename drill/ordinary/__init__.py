@@ -1,0 +1,1 @@
+"""Programs that use the plain clock and random ids lose nothing."""
