@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::stream::{self, Answer, StreamError};
-use smr_wire::{ClientId, Slot, Timestamp};
+use smr_wire::{ClientId, Slot, Timestamp, delivery};
 
 pub use crate::application::JsonNumbers;
 use crate::application::{
@@ -483,8 +483,18 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
             return Err(CommandFault::ReadsOnly);
         }
         return Ok(match atomic.zip(application.state()) {
-            Some((atomic, state)) => Box::pin(atomic.serve(state, request, context.now())).await.reply(),
+            Some((atomic, state)) => Box::pin(atomic.serve(state, request, &context)).await.reply(),
             None => Answer::Refused(StreamError::NoSuchStream).reply(),
+        });
+    }
+    if let Some(request) = delivery::Request::of(command).filter(|_| context.behaviour() >= Behaviour::V0_4_0)
+    {
+        if !allowed.includes_delivery(&request.verb) {
+            return Err(CommandFault::ReadsOnly);
+        }
+        return Ok(match atomic.zip(application.state()) {
+            Some((atomic, state)) => Box::pin(atomic.deliver(state, request, context.now())).await.reply(),
+            None => delivery::Answer::Refused(StreamError::NoSuchStream).reply(),
         });
     }
     if declared::is_undeclared(&*application, &context, command) {

@@ -60,6 +60,8 @@ pub(crate) struct Ring {
 pub(crate) struct Shown {
     pub(crate) event: StreamEvent,
     key: String,
+    /// As the caller sees it.
+    cursor: String,
     /// As a server-sent event.
     pub(crate) text: String,
 }
@@ -153,15 +155,19 @@ impl Ring {
 
 impl Shown {
     pub(crate) fn new(stream: &str, event: StreamEvent) -> Shown {
-        let text = format!("id: {}\ndata: {}\n\n", event.cursor, event_json(stream, &event));
-        Shown { key: event.key(stream), text, event }
+        Shown::at(event.cursor.to_string(), stream, event)
+    }
+
+    pub(crate) fn at(cursor: String, stream: &str, event: StreamEvent) -> Shown {
+        let text = format!("id: {cursor}\ndata: {}\n\n", json_at(&cursor, stream, &event));
+        Shown { key: event.key(stream), cursor, text, event }
     }
 
     pub(crate) fn message(&self) -> Event {
         let StreamEvent { cursor, record } = &self.event;
         Event {
             number: cursor.number,
-            cursor: cursor.to_string(),
+            cursor: self.cursor.clone(),
             key: self.key.clone(),
             time_ms: record.time.0,
             value_json: record.value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned()),
@@ -172,8 +178,13 @@ impl Shown {
 /// An event as one line of JSON. Its value stands there as the service has stored it, with all its digits.
 #[must_use]
 pub fn event_json(stream: &str, event: &StreamEvent) -> String {
-    let (cursor, record) = (event.cursor, &event.record);
-    let head = json!({ "number": cursor.number, "cursor": cursor.to_string(), "key": event.key(stream), "time_ms": record.time.0 });
+    json_at(&event.cursor.to_string(), stream, event)
+}
+
+fn json_at(cursor: &str, stream: &str, event: &StreamEvent) -> String {
+    let (number, record) = (event.cursor.number, &event.record);
+    let head =
+        json!({ "number": number, "cursor": cursor, "key": event.key(stream), "time_ms": record.time.0 });
     let head = head.to_string();
     let open = head.trim_end_matches('}');
     match &record.value {

@@ -54,6 +54,7 @@ impl Routes {
             .route("/v1/streams/{stream}", get(streams::subscribe).route_layer(whole.clone()))
             .route("/v1/streams/{stream}/consumers", get(streams::consumers).route_layer(whole.clone()))
             .route(&format!("{CONSUMER}/claim"), post(streams::claim).route_layer(whole.clone()))
+            .route(&format!("{CONSUMER}/attempt"), post(streams::attempt).route_layer(whole.clone()))
             .route(&format!("{CONSUMER}/acknowledge"), post(streams::acknowledge).route_layer(whole.clone()))
             .method_not_allowed_fallback(json::not_found)
             .route("/v1/commands/{verb}", named.fallback(commands::wrong_method))

@@ -1,5 +1,6 @@
 //! Streams: server-sent events, their form in gRPC, and the routes of consumers.
 
+mod bookmark;
 mod reader;
 
 use std::convert::Infallible;
@@ -18,7 +19,8 @@ use serde_json::json;
 use smr_crypto::Digest;
 use smr_proto::v1::streams_server::{self, StreamsServer};
 use smr_proto::v1::{Event, SubscribeRequest};
-use smr_wire::stream::{Answer, ConsumerVerb, Start, Verb};
+use smr_wire::delivery::{self, Backlog, Failures, Report};
+use smr_wire::stream::{Answer, ConsumerVerb, Cursor, Verb};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -45,7 +47,7 @@ pub(crate) async fn subscribe(
             .ok_or_else(|| Code::Invalid.because("the only parameter is `from`"))?,
     };
     let last = headers.get("last-event-id").map(|id| id.to_str().unwrap_or("?")).filter(|id| !id.is_empty());
-    let reader = Reader::open(gateway, &name, start(last.unwrap_or(from))?).await?;
+    let reader = Reader::open(gateway, &name, last.unwrap_or(from)).await?;
     let open = format!("id: {0}\nevent: open\ndata: {{\"cursor\":\"{0}\"}}\n\n", reader.cursor());
     let events = stream::unfold(Some(reader), async |reader| {
         let mut reader = reader?;
@@ -54,8 +56,7 @@ pub(crate) async fn subscribe(
                 (Vec::from_iter(events.iter().map(|it| it.text.as_bytes())).concat(), Some(reader))
             }
             Ok(Err(Error { code, text })) => {
-                let end =
-                    json!({ "code": code.forms().0, "error": text, "cursor": reader.cursor().to_string() });
+                let end = json!({ "code": code.forms().0, "error": text, "cursor": reader.cursor() });
                 (format!("event: end\ndata: {end}\n\n").into_bytes(), None)
             }
             Err(_) => (b":\n\n".to_vec(), Some(reader)),
@@ -86,12 +87,42 @@ pub(crate) async fn claim(
     body: Bytes,
 ) -> Result<Response, Error> {
     let Claim { worker, lease_ms } = parse(&headers, &body)?;
-    answer(
-        &gateway,
-        &name,
-        Verb::Consumer(consumer, ConsumerVerb::Claim { worker: number(&worker), lease_ms }),
-    )
-    .await
+    let (lease, backlog) = gateway.streams().claim(&name, &consumer, number(&worker), lease_ms).await?;
+    let cursor = match backlog {
+        Some(Backlog { has_redeliveries: true, .. }) => bookmark::write(Cursor::default(), Some(&consumer)),
+        _ => lease.cursor.to_string(),
+    };
+    Ok(response(&json!({ "epoch": lease.epoch, "cursor": cursor, "counts_attempts": backlog.is_some() })))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Attempt {
+    worker: String,
+    epoch: u64,
+    cursor: String,
+    failure: Option<String>,
+}
+
+pub(crate) async fn attempt(
+    State(gateway): State<Arc<Gateway>>,
+    Path((name, consumer)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Error> {
+    let Attempt { worker, epoch, cursor, failure } = parse(&headers, &body)?;
+    let report = failure.map_or(Report::Begins, |reason| Report::Failed { reason, pause_ms: 0 });
+    let (worker, number) = (number(&worker), cursor_in(&cursor)?.number);
+    match gateway
+        .streams()
+        .delivery(&name, &consumer, delivery::Verb::Attempt { worker, epoch, number, report })
+        .await?
+    {
+        Some(delivery::Answer::Failures(Failures { count, reason })) => {
+            Ok(response(&json!({ "failures": count, "reason": reason })))
+        }
+        _ => Err(Code::LeaseLost.because("the service counts no attempts; claim the consumer again")),
+    }
 }
 
 #[derive(Deserialize)]
@@ -110,7 +141,7 @@ pub(crate) async fn acknowledge(
     body: Bytes,
 ) -> Result<Response, Error> {
     let Acknowledge { worker, epoch, cursor, aside } = parse(&headers, &body)?;
-    let cursor = cursor.parse().map_err(|why| Code::Invalid.because(why))?;
+    let cursor = cursor_in(&cursor)?;
     let verb = ConsumerVerb::Acknowledge { worker: number(&worker), epoch, cursor, aside };
     answer(&gateway, &name, Verb::Consumer(consumer, verb)).await
 }
@@ -130,8 +161,8 @@ impl streams_server::Streams for Methods {
         request: tonic::Request<SubscribeRequest>,
     ) -> Result<tonic::Response<Self::SubscribeStream>, Status> {
         let SubscribeRequest { stream, from } = request.into_inner();
-        let reader = Reader::open(Arc::clone(&self.0), &stream, start(&from)?).await?;
-        let cursor = reader.cursor().to_string().parse().expect("a cursor is ASCII");
+        let reader = Reader::open(Arc::clone(&self.0), &stream, &from).await?;
+        let cursor = reader.cursor().parse().expect("a cursor is ASCII");
         let events = stream::unfold(Some(reader), async |reader| {
             let mut reader = reader?;
             Some(match reader.next().await {
@@ -147,18 +178,13 @@ impl streams_server::Streams for Methods {
 
 async fn answer(gateway: &Gateway, stream: &str, verb: Verb) -> Result<Response, Error> {
     Ok(response(&match gateway.streams().stream(stream, verb).await? {
-        Answer::Lease(lease) => json!({ "epoch": lease.epoch, "cursor": lease.cursor.to_string() }),
         Answer::Consumers(consumers) => json!({ "consumers": consumers }),
         _ => json!({}),
     }))
 }
 
-fn start(text: &str) -> Result<Start, Error> {
-    if text.is_empty() {
-        Ok(Start::Newest)
-    } else {
-        text.parse().map_err(|why| Code::Invalid.because(format!("no place to begin: {why}")))
-    }
+fn cursor_in(text: &str) -> Result<Cursor, Error> {
+    bookmark::split(text).0.parse().map_err(|why| Code::Invalid.because(why))
 }
 
 fn parse<T: DeserializeOwned>(headers: &HeaderMap, body: &[u8]) -> Result<T, Error> {

@@ -4,10 +4,12 @@
 //! - [`codec`]: encodes and decodes values;
 //! - [`client`]: requests, replies and their proofs, the service descriptor, the endpoint certificate;
 //! - [`idempotency`]: commands with a key;
-//! - [`stream`]: events, their cursors and consumers.
+//! - [`stream`]: events, their cursors and consumers;
+//! - [`delivery`]: attempts at events, skips and redeliveries.
 
 pub mod client;
 pub mod codec;
+pub mod delivery;
 pub mod idempotency;
 pub mod ids;
 pub mod stream;

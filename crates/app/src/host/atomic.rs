@@ -16,9 +16,9 @@ use std::pin::Pin;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use smr_uds::{Access, Condvar, KeyRequest, Mutex, Span};
-use smr_wire::Timestamp;
 use smr_wire::client::{ERROR_PREFIX, is_error};
 use smr_wire::stream::{Answer, Request};
+use smr_wire::{Timestamp, delivery};
 
 use super::Correction;
 use super::activity::{Activity, watched};
@@ -94,13 +94,29 @@ impl Atomic {
         &self,
         state: &State,
         Request { stream, verb }: Request,
-        now: Timestamp,
+        context: &Context,
     ) -> Answer {
         let _commits = self.commits.lock().await;
         let stream = state.readable_stream(&stream);
         stream
-            .and_then(|it| it.serve(verb, now, page_room(self.reply_bytes_max)))
+            .and_then(|it| {
+                it.serve(verb, context.behaviour(), context.now(), page_room(self.reply_bytes_max))
+            })
             .unwrap_or_else(Answer::Refused)
+    }
+
+    /// As [`Atomic::serve`].
+    pub(super) async fn deliver(
+        &self,
+        state: &State,
+        delivery::Request { stream, consumer, verb }: delivery::Request,
+        now: Timestamp,
+    ) -> delivery::Answer {
+        let _commits = self.commits.lock().await;
+        let stream = state.readable_stream(&stream);
+        stream
+            .and_then(|it| it.deliver(&consumer, verb, now, page_room(self.reply_bytes_max)))
+            .unwrap_or_else(delivery::Answer::Refused)
     }
 
     /// Locks the entries of `corrections`, and excludes commits until the guard is dropped.

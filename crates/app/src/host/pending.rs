@@ -54,6 +54,14 @@ impl Allowed {
             Allowed::Reading => verb.only_reads(),
         }
     }
+
+    pub(super) fn includes_delivery(self, verb: &smr_wire::delivery::Verb) -> bool {
+        match self {
+            Allowed::All => true,
+            Allowed::ReadingOrFreeing => !matches!(verb, smr_wire::delivery::Verb::Skip { .. }),
+            Allowed::Reading => verb.only_reads(),
+        }
+    }
 }
 
 impl PendingCommand {

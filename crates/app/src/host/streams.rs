@@ -45,8 +45,7 @@ impl Admitted {
             if !events.stream.can_take(&events.values) {
                 return Err(NoRoom::TooMany(name()));
             }
-            let room =
-                events.stream.with(|log| log.room_for(&events.values)).ok_or_else(|| NoRoom::Full(name()))?;
+            let room = events.stream.room_for(&events.values).ok_or_else(|| NoRoom::Full(name()))?;
             Ok((events, room))
         };
         all.into_iter().map(admit).collect::<Result<_, _>>().map(Admitted)

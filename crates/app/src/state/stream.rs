@@ -4,22 +4,27 @@
 //! takes no key lock, and commands that append to one stream run side by side.
 //!
 //! - `log`: the events, their chain of digests, and retention;
-//! - `consumers`: cursors and leases of workers.
+//! - `consumers`: cursors and leases of workers;
+//! - `deliveries`: attempts at events, skips and redeliveries.
 
 mod consumers;
+mod deliveries;
 mod log;
 #[cfg(test)]
 mod tests;
 
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 use smr_wire::Timestamp;
+use smr_wire::delivery::{self, StreamStatus};
 use smr_wire::stream::{Answer, ConsumerStatus, EVENT_BYTES_MAX, NAME_BYTES_MAX, StreamError, Verb};
 
 use super::State;
 use super::stripes::Stripes;
+use crate::behaviour::Behaviour;
 pub(crate) use log::{Log, Room, event_key};
 pub use log::{is_event_key, stream_entry};
 
@@ -140,7 +145,8 @@ impl State {
             name.len() <= NAME_BYTES_MAX,
             "the name of stream {name} has more than {NAME_BYTES_MAX} bytes"
         );
-        let shared = Arc::new(Shared { table: Arc::new(Stripes::new(name, 1, log::fits)), options });
+        let table = Arc::new(Stripes::new(name, 1, log::fits));
+        let shared = Arc::new(Shared { table, options, wanted_bytes: AtomicU64::new(0) });
         self.add(&shared.table);
         self.streams.insert(name.to_owned(), Arc::clone(&shared));
         Stream { shared, events: PhantomData }
@@ -154,6 +160,12 @@ impl State {
             stream.with(|log| log.statuses(stream.name()))
         };
         self.streams.values().filter(|stream| stream.is_readable()).flat_map(of).collect()
+    }
+
+    /// All readable streams. It depends on timing as [`State::consumers`] does.
+    #[must_use]
+    pub fn streams(&self) -> Vec<StreamStatus> {
+        self.streams.values().filter(|stream| stream.is_readable()).map(|stream| stream.status()).collect()
     }
 
     pub(crate) fn has_streams(&self) -> bool {
@@ -170,6 +182,8 @@ impl State {
 pub(crate) struct Shared {
     table: Arc<Stripes>,
     options: StreamOptions,
+    /// Of the last command that has tried to append in this process, or 0. Only reports depend on it.
+    wanted_bytes: AtomicU64,
 }
 
 impl Shared {
@@ -182,6 +196,19 @@ impl Shared {
         log::bytes_of(values) <= self.options.bytes_max
     }
 
+    /// `None` if the stream cannot take these events now.
+    pub(crate) fn room_for(&self, values: &[Vec<u8>]) -> Option<Room> {
+        let bytes = log::bytes_of(values);
+        self.wanted_bytes.store(bytes, Ordering::Relaxed);
+        self.with(|log| log.room_for(bytes))
+    }
+
+    fn status(&self) -> StreamStatus {
+        let _outside = self.table.at(0).outside();
+        let wanted = Some(self.wanted_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0);
+        self.with(|log| log.status(self.name(), wanted))
+    }
+
     pub(crate) fn is_readable(&self) -> bool {
         self.options.is_readable
     }
@@ -192,13 +219,33 @@ impl Shared {
     }
 
     /// Answers a client at the agreed time `now`, with about `room` bytes at most.
-    pub(crate) fn serve(&self, verb: Verb, now: Timestamp, room: usize) -> Result<Answer, StreamError> {
+    pub(crate) fn serve(
+        &self,
+        verb: Verb,
+        behaviour: Behaviour,
+        now: Timestamp,
+        room: usize,
+    ) -> Result<Answer, StreamError> {
         self.with(|log| match verb {
             Verb::Read(start) => log.read(start, room).map(Answer::Page),
             Verb::Consumers => Ok(Answer::Consumers(log.statuses(self.name()))),
+            Verb::Consumer(name, verb) if behaviour >= Behaviour::V0_4_0 => {
+                log.consume_tracked(&name, verb, now, room)
+            }
             Verb::Consumer(name, verb) => log.consume(&name, verb, now, room),
             _ => Err(unknown_verb()),
         })
+    }
+
+    /// As [`Shared::serve`].
+    pub(crate) fn deliver(
+        &self,
+        consumer: &str,
+        verb: delivery::Verb,
+        now: Timestamp,
+        room: usize,
+    ) -> Result<delivery::Answer, StreamError> {
+        self.with(|log| log.deliver(consumer, verb, now, room))
     }
 }
 

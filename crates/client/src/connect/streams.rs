@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_wire::stream::{Answer, Cursor, Push, Request, Start, StreamError, Verb};
+use smr_wire::delivery::{self, Backlog};
+use smr_wire::stream::{Answer, ConsumerVerb, Cursor, Lease, Push, Request, Start, StreamError, Verb};
 use smr_wire::{Slot, Timestamp};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
@@ -90,6 +91,72 @@ impl Client {
     /// The service refuses it, or has not answered. Each operation may be repeated.
     pub async fn stream(&self, stream: &str, verb: Verb) -> Result<Answer, StreamFailure> {
         Ok(self.request(&Request { stream: stream.to_owned(), verb }).await?.1)
+    }
+
+    /// Performs one operation on the deliveries of a consumer. Returns `None` if the service has the rules of
+    /// a release before 0.4.0.
+    ///
+    /// # Errors
+    /// As [`Client::stream`].
+    pub async fn delivery(
+        &self,
+        stream: &str,
+        consumer: &str,
+        verb: delivery::Verb,
+    ) -> Result<Option<delivery::Answer>, StreamFailure> {
+        if !self.follows_0_3(self.limit).await? {
+            return Ok(None);
+        }
+        let is_always_allowed = verb.only_reads();
+        let request = delivery::Request { stream: stream.to_owned(), consumer: consumer.to_owned(), verb };
+        match self.call(request.command()).await.map(|certified| delivery::Answer::of(&certified.outcome)) {
+            Ok(Some(delivery::Answer::Refused(error))) => Err(error.into()),
+            Err(Failure::Forbidden { .. }) if is_always_allowed => Ok(None),
+            answer => Ok(answer?),
+        }
+    }
+
+    /// Takes or renews the lease of a consumer. Only a service that counts attempts names a backlog.
+    ///
+    /// # Errors
+    /// As [`Client::stream`].
+    pub async fn claim(
+        &self,
+        stream: &str,
+        consumer: &str,
+        worker: u64,
+        lease_ms: u64,
+    ) -> Result<(Lease, Option<Backlog>), StreamFailure> {
+        match self.delivery(stream, consumer, delivery::Verb::Claim { worker, lease_ms }).await {
+            Ok(Some(delivery::Answer::Lease(lease, backlog))) => return Ok((lease, Some(backlog))),
+            // A full service forbids commands that it does not know.
+            Ok(_) | Err(StreamFailure::Call(Failure::Forbidden { .. })) => {}
+            Err(failure) => return Err(failure),
+        }
+        let claim = Verb::Consumer(consumer.to_owned(), ConsumerVerb::Claim { worker, lease_ms });
+        match self.stream(stream, claim).await? {
+            Answer::Lease(lease) => Ok((lease, None)),
+            _ => Err(StreamError::NoSuchStream.into()),
+        }
+    }
+
+    /// The first events above the number `after` that wait for their redelivery, and the consumer's cursor.
+    ///
+    /// # Errors
+    /// As [`Client::stream`].
+    pub async fn redeliveries(
+        &self,
+        stream: &str,
+        consumer: &str,
+        after: u64,
+    ) -> Result<(Vec<StreamEvent>, Cursor), StreamFailure> {
+        match self.delivery(stream, consumer, delivery::Verb::Redeliveries { after }).await? {
+            Some(delivery::Answer::Redeliveries(events, cursor)) => Ok((
+                events.into_iter().map(|(cursor, record)| StreamEvent { cursor, record }).collect(),
+                cursor,
+            )),
+            _ => Err(StreamError::Diverged.into()),
+        }
     }
 
     async fn request(&self, request: &Request) -> Result<(Slot, Answer), StreamFailure> {

@@ -9,6 +9,7 @@ use smr_wire::stream::{Answer, Cursor, Record, Start, StreamError, Verb};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+use super::bookmark;
 use crate::error::{Code, Error};
 use crate::feed::{Feed, Ring, Shown};
 use crate::gateway::{DEADLINE_MAX, Gateway};
@@ -26,6 +27,8 @@ pub(super) struct Reader {
     _feed: Arc<Feed>,
     /// After the last event that it has returned.
     cursor: Cursor,
+    /// The consumer whose redeliveries come first.
+    consumer: Option<String>,
     /// The rest of its last page.
     page: VecDeque<Record>,
     ends: Instant,
@@ -45,7 +48,11 @@ enum Position {
 }
 
 impl Reader {
-    pub(super) async fn open(gateway: Arc<Gateway>, stream: &str, start: Start) -> Result<Reader, Error> {
+    pub(super) async fn open(gateway: Arc<Gateway>, stream: &str, from: &str) -> Result<Reader, Error> {
+        let (from, consumer) = bookmark::split(from);
+        let start = if from.is_empty() { Ok(Start::Newest) } else { from.parse() };
+        let start = start.map_err(|why| Code::Invalid.because(format!("no place to begin: {why}")))?;
+        let consumer = consumer.filter(|_| matches!(start, Start::After(_)));
         let feed = gateway.feeds.join(gateway.streams(), stream)?;
         let mut ring = feed.ring.subscribe();
         let known = {
@@ -53,6 +60,7 @@ impl Reader {
             ring.end.clone().map_or(Ok(()), Err)?;
             match start {
                 Start::Newest => ring.last(),
+                Start::After(cursor) if consumer.is_some() => Some(cursor),
                 Start::After(cursor) => matches!(position(&ring, cursor), Position::At(_)).then_some(cursor),
                 _ => None,
             }
@@ -64,6 +72,7 @@ impl Reader {
             ring,
             _feed: feed,
             cursor,
+            consumer,
             page,
             ends: Instant::now() + LIFE_MAX,
             is_live: false,
@@ -75,8 +84,8 @@ impl Reader {
         Ok(reader)
     }
 
-    pub(super) fn cursor(&self) -> Cursor {
-        self.cursor
+    pub(super) fn cursor(&self) -> String {
+        bookmark::write(self.cursor, self.consumer.as_deref())
     }
 
     /// Waits for at least one event. Dropping the future loses none.
@@ -89,6 +98,9 @@ impl Reader {
     }
 
     async fn wait(&mut self) -> Result<Vec<Arc<Shown>>, Error> {
+        if let Some(events) = self.redeliveries().await? {
+            return Ok(events);
+        }
         if self.is_current {
             self.gateway.feeds.turn().await;
         }
@@ -134,6 +146,24 @@ impl Reader {
                 None => self.ring.changed().await.expect(KEPT),
             }
         }
+    }
+
+    /// After the last of them, the reader continues at the cursor of the consumer.
+    async fn redeliveries(&mut self) -> Result<Option<Vec<Arc<Shown>>>, Error> {
+        let Some(consumer) = &self.consumer else { return Ok(None) };
+        let _turn = self.gateway.feeds.pages.acquire().await;
+        let (events, cursor) =
+            self.gateway.streams().redeliveries(&self.stream, consumer, self.cursor.number).await?;
+        let show = |event: StreamEvent| {
+            Shown::at(bookmark::write(event.cursor, Some(consumer)), &self.stream, event)
+        };
+        let events = batch(events.into_iter().map(show).map(Arc::new));
+        let Some(last) = events.last() else {
+            (self.cursor, self.consumer) = (cursor, None);
+            return Ok(None);
+        };
+        self.cursor = last.event.cursor;
+        Ok(Some(events))
     }
 
     async fn read(&mut self, start: Start) -> Result<(), Error> {

@@ -1,5 +1,4 @@
-//! `smrcloud consumers`: shows and deletes the consumers of a stream, and the events that they have set
-//! aside.
+//! `smrcloud consumers`: shows and deletes the consumers of a stream, and skips and redelivers their events.
 
 use std::process::ExitCode;
 
@@ -10,25 +9,40 @@ use smr_cloud::words::utc;
 use smr_gateway::event_json;
 use smr_transport::untrusted::one_line;
 use smr_wire::Timestamp;
+use smr_wire::delivery::{self, DeliveryStatus};
 use smr_wire::stream::{Answer, ConsumerStatus, ConsumerVerb, SetAside, Verb};
 
 use super::watch::line;
-use crate::output::{Output, Trouble, print, table};
+use crate::output::{Output, Trouble, fitted, print, table};
 use crate::streams::StreamArgs;
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("verb").args(["aside", "clear", "forget"])))]
+#[command(group(ArgGroup::new("verb").args(["aside", "skip", "retry", "redeliver", "clear", "forget"])))]
+#[command(group(ArgGroup::new("one").args(["skip", "redeliver"])))]
+#[command(group(ArgGroup::new("many").args(["clear", "redeliver"])))]
 pub(crate) struct Consumers {
     #[command(flatten)]
     of: StreamArgs,
     /// Print the events that this consumer has set aside.
     #[arg(long, value_name = "CONSUMER")]
     aside: Option<String>,
+    /// Set the next event of this consumer aside, so that it continues with the later ones.
+    #[arg(long, value_name = "CONSUMER")]
+    skip: Option<String>,
+    /// Let this consumer repeat its failed event now, without the rest of its pause.
+    #[arg(long, value_name = "CONSUMER")]
+    retry: Option<String>,
+    /// Deliver the events again that this consumer has set aside.
+    #[arg(long, value_name = "CONSUMER")]
+    redeliver: Option<String>,
+    /// The only event that --skip or --redeliver may take.
+    #[arg(long, value_name = "NUMBER", requires = "one", conflicts_with = "through")]
+    event: Option<u64>,
     /// Delete the events that this consumer has set aside, up to the number of --through.
     #[arg(long, value_name = "CONSUMER", requires = "through")]
     clear: Option<String>,
-    /// The number of the last event that --clear deletes.
-    #[arg(long, value_name = "NUMBER", requires = "clear")]
+    /// The number of the last event that --clear or --redeliver takes.
+    #[arg(long, value_name = "NUMBER", requires = "many")]
     through: Option<u64>,
     /// Delete this consumer, so that the stream no longer keeps events for it. Stop its workers first.
     #[arg(long, value_name = "CONSUMER")]
@@ -38,6 +52,7 @@ pub(crate) struct Consumers {
 #[derive(Serialize)]
 struct Listed {
     consumers: Vec<ConsumerStatus>,
+    deliveries: Vec<DeliveryStatus>,
 }
 
 impl Consumers {
@@ -54,10 +69,31 @@ impl Consumers {
         if let Some((consumer, verb)) = clear.or(self.forget.clone().zip(Some(ConsumerVerb::Forget))) {
             self.ask(client, self.verb(&consumer, verb)).await?;
         }
+        if let Some(consumer) = &self.skip {
+            let next = self.direct(client, consumer, delivery::Verb::Status).await?.number;
+            let number = self.event.unwrap_or(next);
+            let next = self.direct(client, consumer, delivery::Verb::Skip { number }).await?.number;
+            output.note(&format!("event {number} is skipped; the consumer continues with event {next}"));
+        }
+        if let Some(consumer) = &self.retry {
+            self.direct(client, consumer, delivery::Verb::Retry).await?;
+        }
+        if let Some(consumer) = &self.redeliver {
+            let (from, through) = (self.event.unwrap_or(0), self.event.or(self.through).unwrap_or(u64::MAX));
+            self.direct(client, consumer, delivery::Verb::Redeliver { from, through }).await?;
+        }
+        self.list(client, output).await
+    }
+
+    async fn list(&self, client: &Client, output: Output) -> Result<(), Trouble> {
         let Answer::Consumers(consumers) = self.ask(client, Verb::Consumers).await? else { return Ok(()) };
-        Ok(output.result(&Listed { consumers }, |listed| match &listed.consumers[..] {
+        let mut deliveries = Vec::new();
+        for it in &consumers {
+            deliveries.extend(self.delivery(client, &it.consumer, delivery::Verb::Status).await?);
+        }
+        Ok(output.result(&Listed { consumers, deliveries }, |listed| match &listed.consumers[..] {
             [] => "The stream has no consumer.".to_owned(),
-            all => render(all),
+            all => render(all, |_| &listed.deliveries),
         })?)
     }
 
@@ -84,9 +120,38 @@ impl Consumers {
     }
 
     /// The table shows the stream before each name.
+    fn name<'a>(&self, consumer: &'a str) -> &'a str {
+        consumer.strip_prefix(&format!("{}/", self.of.stream)).unwrap_or(consumer)
+    }
+
     fn verb(&self, consumer: &str, verb: ConsumerVerb) -> Verb {
-        let name = consumer.strip_prefix(&format!("{}/", self.of.stream)).unwrap_or(consumer);
-        Verb::Consumer(name.to_owned(), verb)
+        Verb::Consumer(self.name(consumer).to_owned(), verb)
+    }
+
+    async fn direct(
+        &self,
+        client: &Client,
+        consumer: &str,
+        verb: delivery::Verb,
+    ) -> Result<DeliveryStatus, Trouble> {
+        self.delivery(client, consumer, verb).await?.ok_or_else(|| {
+            Trouble::new("--skip, --retry and --redeliver need a service with the rules of release 0.4.0")
+                .help("docs/operations/change.md says how to upgrade a service")
+        })
+    }
+
+    /// `None` under the rules of an earlier release.
+    async fn delivery(
+        &self,
+        client: &Client,
+        consumer: &str,
+        verb: delivery::Verb,
+    ) -> Result<Option<DeliveryStatus>, Trouble> {
+        match client.delivery(&self.of.stream, self.name(consumer), verb).await {
+            Ok(Some(delivery::Answer::Status(status))) => Ok(Some(status)),
+            Ok(_) => Ok(None),
+            Err(failure) => Err(self.of.trouble(&failure)),
+        }
     }
 
     async fn ask(&self, client: &Client, verb: Verb) -> Result<Answer, Trouble> {
@@ -94,12 +159,44 @@ impl Consumers {
     }
 }
 
-pub(super) fn render(consumers: &[ConsumerStatus]) -> String {
+/// `deliveries` gives those of a stream.
+pub(super) fn render<'a>(
+    consumers: &[ConsumerStatus],
+    deliveries: impl Fn(&str) -> &'a [DeliveryStatus],
+) -> String {
     let row = |it: &ConsumerStatus| {
         let lost = if it.behind > 0 { "events were trimmed" } else { "" };
         let since = it.waiting_since_ms.map_or_else(|| lost.to_owned(), |ms| utc(Timestamp(ms)));
         let name = format!("{}/{}", it.stream, it.consumer);
         [name, it.acknowledged.to_string(), it.behind.to_string(), it.aside.to_string(), since]
     };
-    table(["consumer", "acknowledged", "behind", "aside", "waiting since (UTC)"], consumers.iter().map(row))
+    let head = ["consumer", "acknowledged", "behind", "aside", "waiting since (UTC)"];
+    let mut lines = vec![table(head, consumers.iter().map(row))];
+    for it in consumers {
+        let delivery = deliveries(&it.stream).iter().filter(|delivery| delivery.consumer == it.consumer);
+        let remarks = delivery.flat_map(|delivery| remarks(it, delivery));
+        lines.extend(remarks.map(|remark| fitted(&format!("{}/{}: {remark}", it.stream, it.consumer))));
+    }
+    lines.join("\n")
+}
+
+fn remarks(consumer: &ConsumerStatus, delivery: &DeliveryStatus) -> Vec<String> {
+    let DeliveryStatus { number, failures, reason, retry_at_ms, redeliveries, .. } = delivery;
+    let mut remarks = Vec::new();
+    if *failures > 0 {
+        let next = retry_at_ms.map(|ms| format!(" The next one is due at {} UTC.", utc(Timestamp(ms))));
+        remarks.push(format!(
+            "attempt {failures} at event {number} failed: {}.{} `smrcloud consumers --skip` sets the event aside.",
+            one_line(reason),
+            next.unwrap_or_default()
+        ));
+    }
+    if *redeliveries > 0 {
+        remarks.push(format!("events that wait for their redelivery: {redeliveries}"));
+    }
+    if u64::from(consumer.aside) > *redeliveries {
+        let advice = "`smrcloud consumers --aside` lists them, and `--redeliver` delivers them again.";
+        remarks.push(format!("events are set aside. {advice}"));
+    }
+    remarks
 }

@@ -1,5 +1,6 @@
 //! `smrcloud deliver`: posts the events of a stream as webhooks, in order and each at least once.
 
+mod retries;
 mod webhook;
 
 use std::num::NonZeroU32;
@@ -11,20 +12,27 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 use smr_client::{Client, StreamEvent, StreamFailure, Worker};
+use smr_cloud::words::span;
+use smr_plan::units::{Kind, Quantity};
+use smr_transport::tls::system_seed;
+use smr_transport::untrusted::one_line;
+use smr_wire::delivery::{Failures, PAUSE_MS_MAX};
+use smr_wire::stream::StreamError;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
+use crate::arguments::duration;
 use crate::input;
 use crate::output::{Output, Trouble};
 use crate::stop::Stop;
 use crate::streams::StreamArgs;
+use retries::Schedule;
 use webhook::{Receiver, Rejection};
 
-/// The pause after a failed attempt doubles between these.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+const PAUSE: Quantity = Quantity { kind: Kind::Duration, bare: None, range: 1..=PAUSE_MS_MAX, example: "5s" };
 
-const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+/// From this pause on, the warning says how to cut it short.
+const LONG_PAUSE: Duration = Duration::from_mins(1);
 
 /// The pause after the service has failed to answer.
 const SERVICE_PAUSE: Duration = Duration::from_secs(1);
@@ -44,9 +52,14 @@ pub(crate) struct Deliver {
     /// The name under which the service keeps the cursor. Give each receiver its own.
     #[arg(long, value_name = "NAME", default_value = "deliver")]
     consumer: String,
-    /// Set an event aside after so many failed attempts. Without it, later events wait until it is delivered.
+    /// Set an event aside after so many failed attempts; ten span two days. Without it, later events wait
+    /// until it is delivered.
     #[arg(long, value_name = "COUNT")]
     attempts: Option<NonZeroU32>,
+    /// The pauses between the attempts at an event, such as `5s,5m,30m`. The last one repeats.
+    #[arg(long, value_name = "TIMES", value_delimiter = ',')]
+    #[arg(value_parser = duration(PAUSE), allow_hyphen_values = true)]
+    pauses: Vec<Duration>,
 }
 
 #[derive(Serialize)]
@@ -56,6 +69,21 @@ struct Passed {
     attempts: u32,
     /// The reason, if the event was set aside.
     aside: Option<String>,
+    /// The receiver's wish for a pause holds for the next event too.
+    #[serde(skip)]
+    pause: Duration,
+}
+
+/// The reason why an event has not passed.
+enum Interruption {
+    Service(StreamFailure),
+    Fatal(Trouble),
+}
+
+impl From<StreamFailure> for Interruption {
+    fn from(failure: StreamFailure) -> Interruption {
+        Interruption::Service(failure)
+    }
 }
 
 impl Deliver {
@@ -85,63 +113,92 @@ impl Deliver {
         output: Output,
     ) -> Result<(), Trouble> {
         loop {
-            let event = match worker.next().await {
-                Ok(event) => event,
-                Err(failure) => {
-                    self.outlast(&failure, output).await?;
-                    continue;
+            match self.pass_next(worker, receiver, output).await {
+                Ok(passed) => {
+                    output.event(&passed, |passed| match &passed.aside {
+                        Some(reason) => format!("event {} is set aside: {}", passed.number, one_line(reason)),
+                        None => format!("event {} is delivered", passed.number),
+                    })?;
+                    if !passed.pause.is_zero() {
+                        output.warning(&next_attempt(passed.pause));
+                        // `--retry` interrupts the lease.
+                        let _ = timeout(passed.pause, worker.lost()).await;
+                    }
                 }
-            };
-            let passed = tokio::select! {
-                passed = self.post(receiver, &event, output) => passed?,
-                () = worker.lost() => continue,
-            };
-            let noted = match &passed.aside {
-                Some(reason) => worker.set_aside(&event, reason).await,
-                None => worker.acknowledge(&event).await,
-            };
-            match noted {
-                Ok(()) => output.event(&passed, |passed| match &passed.aside {
-                    Some(reason) => format!("event {} is set aside: {reason}", passed.number),
-                    None => format!("event {} is delivered", passed.number),
-                })?,
-                Err(failure) => self.outlast(&failure, output).await?,
+                Err(Interruption::Service(failure)) => self.outlast(&failure, output).await?,
+                Err(Interruption::Fatal(trouble)) => return Err(trouble),
             }
         }
     }
 
+    async fn pass_next(
+        &self,
+        worker: &mut Worker,
+        receiver: &Arc<Receiver>,
+        output: Output,
+    ) -> Result<Passed, Interruption> {
+        let event = worker.next().await?;
+        if !worker.pause().is_zero() {
+            let (number, next) = (event.cursor.number, next_attempt(worker.pause()));
+            output.warning(&format!("event {number} has failed before; {next}"));
+        }
+        let passed = self.post(worker, receiver, &event, output).await?;
+        match &passed.aside {
+            Some(reason) => worker.set_aside(&event, reason).await?,
+            None => worker.acknowledge(&event).await?,
+        }
+        Ok(passed)
+    }
+
     async fn post(
         &self,
+        worker: &mut Worker,
         receiver: &Arc<Receiver>,
         event: &StreamEvent,
         output: Output,
-    ) -> Result<Passed, Trouble> {
-        let (number, key, mut pause) = (event.cursor.number, event.key(&self.of.stream), PAUSE_MIN);
-        let passed = |attempts, aside| Ok(Passed { number, key: key.clone(), attempts, aside });
+    ) -> Result<Passed, Interruption> {
+        let (number, key) = (event.cursor.number, event.key(&self.of.stream));
+        let passed =
+            |attempts, aside| Passed { number, key: key.clone(), attempts, aside, pause: Duration::ZERO };
+        let is_last = |attempt| self.attempts.is_some_and(|most| attempt >= most.get());
         let Some(body) = webhook::body(&self.of.stream, event) else {
-            return passed(0, Some("the replicas had different values for it".to_owned()));
+            return Ok(passed(0, Some("the replicas had different values for it".to_owned())));
         };
-        let mut attempts = 0;
         loop {
+            let Failures { count, reason } = worker.attempt(event).await?;
+            if is_last(count) {
+                return Ok(passed(count, Some(reason)));
+            }
             let (receiver, id, body) = (Arc::clone(receiver), key.clone(), body.clone());
-            attempts += 1;
-            match spawn_blocking(move || receiver.post(&id, &body)).await.map_err(Trouble::new)? {
-                Ok(()) => return passed(attempts, None),
+            let posted = tokio::select! {
+                posted = spawn_blocking(move || receiver.post(&id, &body)) => posted,
+                () = worker.lost() => return Err(Interruption::Service(StreamError::LeaseLost.into())),
+            };
+            let attempts = count.saturating_add(1);
+            match posted.map_err(|panic| Interruption::Fatal(Trouble::new(panic)))? {
+                Ok(()) => return Ok(passed(attempts, None)),
                 Err(Rejection::Gone) => {
-                    return Err(Trouble::new("the receiver answers 410: it wants no further events"));
+                    let gone = Trouble::new("the receiver answers 410: it wants no further events");
+                    return Err(Interruption::Fatal(gone));
                 }
-                Err(Rejection::Failed { why, .. })
-                    if self.attempts.is_some_and(|most| attempts >= most.get()) =>
-                {
-                    return passed(attempts, Some(why));
+                Err(Rejection::Failed { why, retry_after }) if is_last(attempts) => {
+                    return Ok(Passed { pause: retry_after, ..passed(attempts, Some(why)) });
                 }
                 Err(Rejection::Failed { why, retry_after }) => {
-                    let wait = pause.max(retry_after.min(RETRY_AFTER_MAX));
-                    output.warning(&format!("event {number}: {why}; the next attempt follows in {wait:?}"));
-                    sleep(wait).await;
-                    pause = PAUSE_MAX.min(2 * pause);
+                    let pause =
+                        self.schedule().pause(attempts, retry_after, system_seed().unwrap_or_default()[0]);
+                    worker.fail(event, &why, pause).await?;
+                    output.warning(&format!("event {number}: {why}; {}", next_attempt(pause)));
                 }
             }
+        }
+    }
+
+    fn schedule(&self) -> Schedule<'_> {
+        match (&self.pauses[..], self.attempts) {
+            ([], None) => Schedule::Endless,
+            ([], Some(_)) => Schedule::Limited,
+            (pauses, _) => Schedule::Listed(pauses),
         }
     }
 
@@ -153,4 +210,12 @@ impl Deliver {
         sleep(SERVICE_PAUSE).await;
         Ok(())
     }
+}
+
+fn next_attempt(pause: Duration) -> String {
+    if pause < LONG_PAUSE {
+        return format!("the next attempt follows in {pause:.0?}");
+    }
+    let pause = span(pause.as_secs() * 1000);
+    format!("the next attempt follows in {pause}, or after `smrcloud consumers --retry`")
 }

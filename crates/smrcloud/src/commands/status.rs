@@ -242,7 +242,9 @@ fn render(
     lines.extend(drained.iter().map(|place| format!("the place {place} is drained")));
     lines.extend(cores(replicas));
     lines.extend(core_use::render(replicas.iter().filter_map(|replica| Some((replica.id, replica.cores?)))));
-    lines.extend((!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers))));
+    lines.extend(
+        (!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers, |_| &[]))),
+    );
     lines.extend(backups.as_ref().map(|backups| format!("\n{}", backups.words())));
     let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));
     lines.extend(

@@ -3,6 +3,8 @@
 //! A lease only says when another worker may take over. The epoch decides whose acknowledgements count, so
 //! no clock can make the cursor skip an event.
 
+use std::ops::RangeInclusive;
+
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::stream::{
     ASIDE_MAX, Answer, CONSUMERS_MAX, ConsumerStatus, ConsumerVerb, Cursor, LEASE_MS_MAX, Lease,
@@ -16,10 +18,10 @@ use super::log::{ASIDE, CONSUMER, Log, decode, key, within};
 pub(super) struct Consumer {
     /// A number alone, because a correction changes digests.
     pub(super) acknowledged: u64,
-    epoch: u64,
-    worker: Option<u64>,
+    pub(super) epoch: u64,
+    pub(super) worker: Option<u64>,
     until: Timestamp,
-    aside: u32,
+    pub(super) aside: u32,
 }
 
 impl Log<'_> {
@@ -30,39 +32,64 @@ impl Log<'_> {
         now: Timestamp,
         room: usize,
     ) -> Result<Answer, StreamError> {
-        check_name(name)?;
-        let found: Option<Consumer> = self.tree.get(&key(CONSUMER, name.as_bytes())).map(decode);
-        let missing = || invalid(format!("the stream has no consumer `{name}`"));
-        let (consumer, answer) = match verb {
+        let found = self.find_consumer(name)?;
+        let consumer = match verb {
             ConsumerVerb::Claim { worker, lease_ms } => {
-                let consumer =
-                    claimed(found.map_or_else(|| self.new_consumer(now), Ok)?, worker, lease_ms, now)?;
-                let cursor = self.position(consumer.acknowledged)?;
-                (consumer, Answer::Lease(Lease { epoch: consumer.epoch, cursor }))
+                return self.claim(name, worker, lease_ms, now).map(Answer::Lease);
             }
             ConsumerVerb::Acknowledge { worker, epoch, cursor, aside } => {
                 let held = found.filter(|it| (it.worker, it.epoch) == (Some(worker), epoch));
-                (self.acknowledge(name, held.ok_or(StreamError::LeaseLost)?, cursor, aside)?, Answer::Done)
+                self.acknowledge(name, held.ok_or(StreamError::LeaseLost)?, cursor, aside)?
             }
             ConsumerVerb::Aside { after } => {
-                found.ok_or_else(missing)?;
-                let entries = self.entries(&aside_key(name, after.saturating_add(1)), name.len() + 3);
+                self.consumer(name)?;
+                let entries = self.numbered(ASIDE, name, after.saturating_add(1)..=u64::MAX);
                 return Ok(Answer::Aside(within(room, entries.map(|(_, value)| decode(value)))));
             }
             ConsumerVerb::Clear { through } => {
-                let consumer = found.ok_or_else(missing)?;
-                (Consumer { aside: consumer.aside - self.clear(name, through), ..consumer }, Answer::Done)
+                let consumer = self.consumer(name)?;
+                Consumer {
+                    aside: consumer.aside - self.remove_numbered(ASIDE, name, 0..=through),
+                    ..consumer
+                }
             }
             ConsumerVerb::Forget => {
-                found.ok_or_else(missing)?;
-                self.clear(name, u64::MAX);
+                self.consumer(name)?;
+                self.remove_numbered(ASIDE, name, 0..=u64::MAX);
                 self.tree.remove(&key(CONSUMER, name.as_bytes()));
                 return Ok(Answer::Done);
             }
             _ => return Err(super::unknown_verb()),
         };
+        self.store_consumer(name, consumer);
+        Ok(Answer::Done)
+    }
+
+    pub(super) fn claim(
+        &mut self,
+        name: &str,
+        worker: u64,
+        lease_ms: u64,
+        now: Timestamp,
+    ) -> Result<Lease, StreamError> {
+        let found = self.find_consumer(name)?.map_or_else(|| self.new_consumer(now), Ok)?;
+        let consumer = claimed(found, worker, lease_ms, now)?;
+        let cursor = self.position(consumer.acknowledged)?;
+        self.store_consumer(name, consumer);
+        Ok(Lease { epoch: consumer.epoch, cursor })
+    }
+
+    pub(super) fn find_consumer(&self, name: &str) -> Result<Option<Consumer>, StreamError> {
+        check_name(name)?;
+        Ok(self.tree.get(&key(CONSUMER, name.as_bytes())).map(decode))
+    }
+
+    pub(super) fn consumer(&self, name: &str) -> Result<Consumer, StreamError> {
+        self.find_consumer(name)?.ok_or_else(|| invalid(format!("the stream has no consumer `{name}`")))
+    }
+
+    pub(super) fn store_consumer(&mut self, name: &str, consumer: Consumer) {
         self.tree.set(&key(CONSUMER, name.as_bytes()), &encode(&consumer));
-        Ok(answer)
     }
 
     /// The number up to which no consumer needs the events. The first consumer may be still to come.
@@ -85,7 +112,8 @@ impl Log<'_> {
 
     /// Corrects the copies of an event that consumers have set aside.
     pub(super) fn correct_aside(&mut self, number: u64, record: &Record) {
-        let keys = self.consumers().map(|(name, _)| aside_key(&String::from_utf8_lossy(name), number));
+        let keys =
+            self.consumers().map(|(name, _)| numbered_key(ASIDE, &String::from_utf8_lossy(name), number));
         for key in Vec::from_iter(keys) {
             if let Some(copy) = self.tree.get(&key).map(decode) {
                 self.tree.set(&key, &encode(&SetAside { record: record.clone(), ..copy }));
@@ -93,7 +121,7 @@ impl Log<'_> {
         }
     }
 
-    fn consumers(&self) -> impl Iterator<Item = (&[u8], Consumer)> {
+    pub(super) fn consumers(&self) -> impl Iterator<Item = (&[u8], Consumer)> {
         self.entries(&key(CONSUMER, &[]), 2).map(|(key, value)| (&key[2..], decode(value)))
     }
 
@@ -107,7 +135,7 @@ impl Log<'_> {
     }
 
     /// A repeat has no effect.
-    fn acknowledge(
+    pub(super) fn acknowledge(
         &mut self,
         name: &str,
         consumer: Consumer,
@@ -124,7 +152,7 @@ impl Log<'_> {
             Err(error) => return Err(error),
         }
         let mut consumer = Consumer { acknowledged: cursor.number, ..consumer };
-        if let Some(mut reason) = aside {
+        if let Some(reason) = aside.map(shortened) {
             if consumer.aside >= ASIDE_MAX {
                 return Err(invalid(format!(
                     "the consumer has set {ASIDE_MAX} events aside; clear them first"
@@ -132,19 +160,31 @@ impl Log<'_> {
             }
             let oldest = self.head.trimmed.number + 1;
             let (_, record) = self.event(cursor.number).ok_or(StreamError::Trimmed { oldest })?;
-            reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
-            self.tree.set(&aside_key(name, cursor.number), &encode(&SetAside { cursor, record, reason }));
+            self.tree.set(
+                &numbered_key(ASIDE, name, cursor.number),
+                &encode(&SetAside { cursor, record, reason }),
+            );
             consumer.aside += 1;
         }
         Ok(consumer)
     }
 
-    /// Returns how many events it has deleted.
-    fn clear(&mut self, name: &str, through: u64) -> u32 {
-        let last = aside_key(name, through);
-        let keys = self.entries(&aside_key(name, 0), name.len() + 3).map(|(key, _)| key.to_vec());
-        let keys = Vec::from_iter(keys.take_while(|key| *key <= last));
-        keys.iter().map(|key| u32::from(self.tree.remove(key))).sum()
+    /// A consumer's entries of one kind, with the numbers of their events.
+    pub(super) fn numbered(
+        &self,
+        kind: u8,
+        name: &str,
+        numbers: RangeInclusive<u64>,
+    ) -> impl Iterator<Item = (u64, &[u8])> {
+        self.entries(&numbered_key(kind, name, *numbers.start()), name.len() + 3)
+            .filter_map(|(key, value)| Some((u64::from_be_bytes(*key.last_chunk()?), value)))
+            .take_while(move |(number, _)| numbers.contains(number))
+    }
+
+    /// Returns how many entries it has deleted.
+    pub(super) fn remove_numbered(&mut self, kind: u8, name: &str, numbers: RangeInclusive<u64>) -> u32 {
+        let keys = self.numbered(kind, name, numbers).map(|(number, _)| numbered_key(kind, name, number));
+        Vec::from_iter(keys).iter().map(|key| u32::from(self.tree.remove(key))).sum()
     }
 }
 
@@ -164,8 +204,13 @@ fn claimed(consumer: Consumer, worker: u64, lease_ms: u64, now: Timestamp) -> Re
     })
 }
 
-fn aside_key(name: &str, number: u64) -> Vec<u8> {
-    key(ASIDE, &[name.as_bytes(), &[0], &number.to_be_bytes()].concat())
+pub(super) fn shortened(mut reason: String) -> String {
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+    reason
+}
+
+pub(super) fn numbered_key(kind: u8, name: &str, number: u64) -> Vec<u8> {
+    key(kind, &[name.as_bytes(), &[0], &number.to_be_bytes()].concat())
 }
 
 fn check_name(name: &str) -> Result<(), StreamError> {
@@ -178,6 +223,6 @@ fn check_name(name: &str) -> Result<(), StreamError> {
     )))
 }
 
-fn invalid(why: String) -> StreamError {
+pub(super) fn invalid(why: String) -> StreamError {
     StreamError::Invalid(why)
 }

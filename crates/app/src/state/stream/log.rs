@@ -4,18 +4,22 @@
 //! | --- | --- |
 //! | `a`, consumer, 0, number | an event that was set aside |
 //! | `c`, consumer | its cursor and lease |
+//! | `d`, consumer, 0, number | a [`Delivery`] |
 //! | `e`, number | the digest up to this event, and the event |
 //! | `h` | the [`Head`] |
+//! | `w`, consumer | its [`Holder`] |
 
 use std::ops::Bound;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
+use smr_wire::delivery::StreamStatus;
 use smr_wire::encode;
 use smr_wire::stream::{Appended, Cursor, Page, Record, SetAside, Start, StreamError};
 
 use super::StreamOptions;
 use super::consumers::Consumer;
+use super::deliveries::{Delivery, Holder};
 use crate::state::tree::Tree;
 
 /// No text begins with it, so tools recognise the entries of a stream without its program.
@@ -23,6 +27,8 @@ const PREFIX: u8 = 0xfe;
 
 pub(super) const ASIDE: u8 = b'a';
 pub(super) const CONSUMER: u8 = b'c';
+pub(super) const DELIVERY: u8 = b'd';
+pub(super) const HOLDER: u8 = b'w';
 const EVENT: u8 = b'e';
 const HEAD: [u8; 2] = [PREFIX, b'h'];
 
@@ -57,10 +63,26 @@ impl<'a> Log<'a> {
         Log { head: tree.get(&HEAD).map(decode).unwrap_or_default(), tree, options }
     }
 
-    /// `None` if the stream cannot take these events. It changes nothing.
-    pub(crate) fn room_for(&self, values: &[Vec<u8>]) -> Option<Room> {
+    /// `wanted` are the bytes of the last command that has tried to append, if they are known.
+    pub(super) fn status(&self, stream: &str, wanted: Option<u64>) -> StreamStatus {
         let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
-        let mut bytes = self.head.bytes + bytes_of(values);
+        let last = || self.event(self.head.last.number).map_or(0, |(_, record)| size(&record).min(bytes_max));
+        let consumers =
+            Vec::from_iter(self.consumers().map(|(name, it)| (String::from_utf8_lossy(name), it)));
+        StreamStatus {
+            stream: stream.to_owned(),
+            bytes: self.head.bytes,
+            bytes_max,
+            full: awaits_consumers && self.room_for(wanted.unwrap_or_else(last)).is_none(),
+            slowest: consumers.iter().min_by_key(|(_, it)| it.acknowledged).map(|(name, _)| name.to_string()),
+            deliveries: consumers.iter().map(|(name, it)| self.delivery_status(name, *it)).collect(),
+        }
+    }
+
+    /// `None` if the stream cannot take events of so many bytes. It changes nothing.
+    pub(super) fn room_for(&self, wanted: u64) -> Option<Room> {
+        let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
+        let mut bytes = self.head.bytes + wanted;
         let mut trimmed = self.head.trimmed.number;
         if bytes > bytes_max {
             let free = if awaits_consumers { self.acknowledged_by_all() } else { u64::MAX };
@@ -241,6 +263,17 @@ pub fn stream_entry(key: &[u8], value: &[u8]) -> Option<(String, Vec<u8>)> {
             let SetAside { cursor, record, .. } = borsh::from_slice(value).ok()?;
             let name = str::from_utf8(rest.split(|byte| *byte == 0).next()?).ok()?;
             Some((format!("aside {name} {}", cursor.number), text(record)))
+        }
+        [PREFIX, DELIVERY, rest @ ..] => {
+            let (name, number) = rest.split_last_chunk()?;
+            let (name, number) =
+                (str::from_utf8(name.strip_suffix(&[0])?).ok()?, u64::from_be_bytes(*number));
+            let count = borsh::from_slice::<Delivery>(value).ok()?.failures.count;
+            Some((format!("delivery {name} {number}"), format!("{count} failed attempts").into()))
+        }
+        [PREFIX, HOLDER, name @ ..] => {
+            let epoch = borsh::from_slice::<Holder>(value).ok()?.first_epoch;
+            Some((format!("worker {}", str::from_utf8(name).ok()?), format!("since epoch {epoch}").into()))
         }
         _ if key == HEAD => {
             let Head { trimmed, last, .. } = borsh::from_slice(value).ok()?;

@@ -1,3 +1,5 @@
+mod deliveries;
+
 use smr_wire::stream::{ConsumerVerb, Cursor, Lease, Page, Record, Start};
 use smr_wire::{Slot, encode};
 
@@ -15,9 +17,8 @@ fn record(byte: u8) -> Record {
 /// Returns how many of the events it has taken.
 fn append(stream: &Shared, bytes: impl IntoIterator<Item = u8>) -> usize {
     let append = |byte: &u8| {
-        stream
-            .with(|log| Some(log.append(log.room_for(&[vec![*byte; 104]])?, [record(*byte)].into_iter())))
-            .is_some()
+        let room = stream.room_for(&[vec![*byte; 104]]);
+        room.map(|room| stream.with(|log| log.append(room, [record(*byte)].into_iter()))).is_some()
     };
     bytes.into_iter().filter(append).count()
 }
@@ -31,7 +32,7 @@ fn cursor(bytes: impl IntoIterator<Item = u8>) -> Cursor {
 }
 
 fn consume(stream: &Shared, name: &str, now: u64, verb: ConsumerVerb) -> Result<Answer, StreamError> {
-    stream.serve(Verb::Consumer(name.to_owned(), verb), Timestamp(now), 1 << 20)
+    stream.serve(Verb::Consumer(name.to_owned(), verb), Behaviour::LATEST, Timestamp(now), 1 << 20)
 }
 
 fn claim(worker: u64) -> ConsumerVerb {
@@ -128,7 +129,7 @@ fn differing(second: u8, later: impl IntoIterator<Item = u8>) -> Arc<Shared> {
     let stream = stream(StreamOptions::new());
     append(&stream, [1]);
     let differing = Record { value: Some(vec![second; 104]), ..record(2) };
-    stream.with(|log| log.append(log.room_for(&[]).unwrap(), [differing].into_iter()));
+    stream.with(|log| log.append(log.room_for(0).unwrap(), [differing].into_iter()));
     consume(&stream, "c", 0, claim(1)).unwrap();
     consume(&stream, "c", 0, acknowledge(1, 1, 2, Some("no"))).unwrap();
     append(&stream, later);

@@ -1,6 +1,6 @@
 //! Signs and posts one message, by Standard Webhooks 1.0.0: <https://www.standardwebhooks.com>.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ring::hmac;
@@ -11,6 +11,7 @@ use smr_plan::place::Host;
 use ureq::Agent;
 use ureq::http::{StatusCode, Uri};
 
+use super::retries::asked_by;
 use crate::offer::{system_roots, tls};
 use crate::output::Trouble;
 
@@ -66,14 +67,13 @@ impl Receiver {
             .send(body)
             .map_err(|error| failed(format!("the receiver does not answer: {error}"), Duration::ZERO))?;
         let _ = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
-        let retry_after =
-            response.headers().get("retry-after").and_then(|it| it.to_str().ok()?.trim().parse().ok());
+        let now = UNIX_EPOCH + Duration::from_millis(smr_node::clock().0);
         match response.status() {
             status if status.is_success() => Ok(()),
             StatusCode::GONE => Err(Rejection::Gone),
             status => Err(failed(
                 format!("the receiver answers {status}"),
-                Duration::from_secs(retry_after.unwrap_or(0)),
+                asked_by(status, response.headers(), now),
             )),
         }
     }
