@@ -108,7 +108,9 @@ fn the_accounts_have_no_limit_of_their_own_from_release_0_4_0_on() {
             (smr_uds::Scheduler::new(smr_uds::preset::sequential()).unwrap(), bank.clone());
         scheduler.admit(async move { shared.opened.add(ACCOUNTS_MAX).await }, |_| {}).unwrap();
         smr_uds::Seeded::new(1).run(&scheduler);
-        std::sync::Arc::into_inner(bank).unwrap()
+        let copy = Bank::default();
+        copy.state.restore(&Section::flat(&bank.cut().sections().unwrap())).unwrap();
+        copy
     };
     assert!(reply_under(Behaviour::V0_3_0, full(), "open ann").starts_with("error: the bank has as many"));
     assert_eq!(reply_under(Behaviour::V0_4_0, full(), "open ann"), "ok");
