@@ -33,6 +33,97 @@ groups:
           summary: "replicas of {{ $labels.service }} report different histories"
           description: "Stop the service with `smrcloud down {{ $labels.service }}` before it acknowledges more."
 
+      # The risks that more than f replicas report, or the supervisor.
+      - record: service:risk:confirmed
+        expr: |
+          count by (service, risk) (smrcloud_risk{job="smrcloud"} == 1)
+            > on (service) group_left
+              quantile by (service) (0.5, smrcloud_replicas{job="smrcloud"} - smrcloud_replicas_needed{job="smrcloud"})
+          or max by (service, risk) (smrcloud_service_risk{job="smrcloud"}) == 1
+
+      - alert: SmrcloudStatesDiffer
+        expr: service:risk:confirmed{risk="states_differ"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.service }} takes no checkpoints, because its program is not deterministic"
+          description: "It stops when its log is full. `smrcloud status {{ $labels.service }}` names the steps to one state."
+
+      - alert: SmrcloudCheckpointLate
+        expr: service:risk:confirmed{risk="checkpoint_late"}
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.service }} takes no checkpoints, because too few replicas vote for one"
+          description: "It stops when its log is full. Bring back the replicas that are down or behind."
+
+      - alert: SmrcloudExecutionStalled
+        expr: service:risk:confirmed{risk="execution_stalled"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "the program of {{ $labels.service }} does not finish its commands"
+          description: "A handler, a timer or a migration hangs. `smrcloud logs {{ $labels.service }}` has the details."
+
+      - alert: SmrcloudTimeAhead
+        expr: service:risk:confirmed{risk="time_ahead"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "the agreed time of {{ $labels.service }} is ahead of the clocks, so no timer fires"
+          description: "Check the clocks. `smrcloud status {{ $labels.service }}` shows the time, and the cure."
+
+      - alert: SmrcloudTimersOverdue
+        expr: service:risk:confirmed{risk="timers_overdue"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "timers of {{ $labels.service }} are overdue"
+          description: "More are due than the program executes. `smrcloud timers {{ $labels.service }}` lists them."
+
+      - alert: SmrcloudTimersWaiting
+        expr: service:risk:confirmed{risk="timers_waiting"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "timers of {{ $labels.service }} wait for room in a stream or in the state"
+          description: "Make room, and they run. `smrcloud timers {{ $labels.service }} --waiting` names what is full."
+
+      - alert: SmrcloudTimersParked
+        expr: service:risk:confirmed{risk="timers_parked"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "timers of {{ $labels.service }} are parked, and do not run"
+          description: "`smrcloud timers {{ $labels.service }} --parked` shows why. Fix that, then retry or cancel them."
+
+      - alert: SmrcloudStreamFull
+        expr: service:risk:confirmed{risk="stream_full"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "a stream of {{ $labels.service }} is full, and refuses commands that append"
+          description: "Start or fix its worker. `smrcloud status {{ $labels.service }}` names the stream and the consumer."
+
+      - alert: SmrcloudEventsSetAside
+        expr: quantile by (service, stream, consumer) (0.5, smrcloud_consumer_aside_events{job="smrcloud"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the consumer {{ $labels.consumer }} of {{ $labels.service }} has set events aside"
+          description: "`smrcloud consumers {{ $labels.service }} {{ $labels.stream }} --aside {{ $labels.consumer }}` shows why."
+
+      # A replica reports its own disk. Once it does not answer, only the supervisor does.
+      - alert: SmrcloudDiskStalled
+        expr: |
+          max by (service) (smrcloud_risk{job="smrcloud", risk="disk_stalled"}
+            or smrcloud_service_risk{job="smrcloud", risk="disk_stalled"}) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "a disk of {{ $labels.service }} has stalled"
+          description: "`smrcloud status {{ $labels.service }}` names the replica. Check its device, or replace it."
+
       - alert: SmrcloudNoFailureTolerated
         expr: |
           sum by (service) (smrcloud_ready{job="smrcloud"})

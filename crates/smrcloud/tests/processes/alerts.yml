@@ -75,3 +75,37 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SmrcloudPromiseBroken", service="full", promise="data", remedy="change_wish"}', value: 1 }
+  - interval: 1m
+    input_series:
+      # Without a supervisor: two replicas report one risk, and a single one reports two others.
+      - { series: 'smrcloud_replicas{job="smrcloud", service="alone", replica="0"}', values: 3x20 }
+      - { series: 'smrcloud_replicas_needed{job="smrcloud", service="alone", replica="0"}', values: 2x20 }
+      - { series: 'smrcloud_risk{job="smrcloud", service="alone", replica="0", risk="states_differ"}', values: 1x20 }
+      - { series: 'smrcloud_risk{job="smrcloud", service="alone", replica="1", risk="states_differ"}', values: 1x20 }
+      - { series: 'smrcloud_risk{job="smrcloud", service="alone", replica="1", risk="time_ahead"}', values: 1x20 }
+      - { series: 'smrcloud_risk{job="smrcloud", service="alone", replica="1", risk="disk_stalled"}', values: 1x20 }
+      - { series: 'smrcloud_consumer_aside_events{job="smrcloud", service="alone", stream="due", consumer="pager"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="burst", risk="timers_overdue"}', values: 0x16 1x3 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="checkpoint_late", risk="checkpoint_late"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="execution_stalled", risk="execution_stalled"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="time_ahead", risk="time_ahead"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="disk_stalled", risk="disk_stalled"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="timers_overdue", risk="timers_overdue"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="timers_waiting", risk="timers_waiting"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="timers_parked", risk="timers_parked"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="stream_full", risk="stream_full"}', values: 1x20 }
+    promql_expr_test:
+      - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SmrcloudStatesDiffer", service="alone"}', value: 1 }
+          - { labels: '{alertname="SmrcloudDiskStalled", service="alone"}', value: 1 }
+          - { labels: '{alertname="SmrcloudEventsSetAside", service="alone"}', value: 1 }
+          - { labels: '{alertname="SmrcloudCheckpointLate", service="checkpoint_late"}', value: 1 }
+          - { labels: '{alertname="SmrcloudExecutionStalled", service="execution_stalled"}', value: 1 }
+          - { labels: '{alertname="SmrcloudTimeAhead", service="time_ahead"}', value: 1 }
+          - { labels: '{alertname="SmrcloudDiskStalled", service="disk_stalled"}', value: 1 }
+          - { labels: '{alertname="SmrcloudTimersOverdue", service="timers_overdue"}', value: 1 }
+          - { labels: '{alertname="SmrcloudTimersWaiting", service="timers_waiting"}', value: 1 }
+          - { labels: '{alertname="SmrcloudTimersParked", service="timers_parked"}', value: 1 }
+          - { labels: '{alertname="SmrcloudStreamFull", service="stream_full"}', value: 1 }
