@@ -65,5 +65,6 @@ pub use state::options::{DeployOptions, Losses};
 pub use state::privacy::private_temporary;
 pub use state::record::Record;
 pub use state::record_store::{Lock, RecordStore};
+pub use state::rules::next_rules;
 pub use state::service::{self, Home, ServiceDir};
 pub use supervisor::{Event, Supervision, zone};

@@ -32,13 +32,15 @@ mod unpacked;
 pub mod upload;
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_node::files::FileError;
+use smr_remote::Rules;
 
 use crate::confinement::CannotConfine;
 use archive::{BYTES_MAX, ENTRIES_MAX};
@@ -67,10 +69,30 @@ const MAGIC: [u8; 8] = *b"smrpack1";
 
 const TRAILER_BYTES: u64 = 24;
 
+/// The manifest as a pack stores it. Packs before release 0.4.0 have no rules.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    manifest: Manifest,
+    #[serde(default)]
+    rules: Rules,
+}
+
+impl Stored {
+    /// Writes all that follows the files.
+    fn finish(&self, files_bytes: u64, mut pack: impl Write) -> io::Result<()> {
+        let json = serde_json::to_vec(self)?;
+        pack.write_all(&json)?;
+        pack.write_all([files_bytes.to_le_bytes(), (json.len() as u64).to_le_bytes(), MAGIC].as_flattened())?;
+        pack.flush()
+    }
+}
+
 /// An executable with an application in it.
 #[derive(Debug)]
 pub struct Pack {
     pub manifest: Manifest,
+    pub rules: Rules,
     file: File,
     packages: Range<u64>,
     files: Range<u64>,
@@ -90,9 +112,9 @@ impl Pack {
         let middle = before(end, u64::from_le_bytes(manifest_bytes))?;
         let files = before(middle, u64::from_le_bytes(files_bytes))?..middle;
         file.seek(SeekFrom::Start(middle))?;
-        let manifest: Manifest = serde_json::from_reader(BufReader::new(&file).take(end - middle))?;
+        let Stored { manifest, rules } = serde_json::from_reader(BufReader::new(&file).take(end - middle))?;
         let packages = before(files.start, manifest.packages().map_or(0, |tar| tar.bytes))?..files.start;
-        Ok(Some(Pack { manifest, file, packages, files }))
+        Ok(Some(Pack { manifest, rules, file, packages, files }))
     }
 
     pub(crate) fn open(path: &Path) -> io::Result<Pack> {
@@ -101,7 +123,28 @@ impl Pack {
 
     /// Identifies the application, whichever `smrcloud` and interpreter run it.
     pub(crate) fn contents(&self) -> io::Result<Digest> {
-        Ok(self.manifest.contents(Digest::of_stream(self.part(&self.files)?)?))
+        let contents = self.manifest.contents(Digest::of_stream(self.part(&self.files)?)?);
+        // The other rules follow from the `smrcloud` and the service.
+        Ok(match [self.rules.is_deterministic, self.rules.is_strict].map(u8::from) {
+            [0, 0] => contents,
+            rules => Digest::of("SMRCLOUD-APPLICATION-RULES-V1", &[&contents.0, &rules]),
+        })
+    }
+
+    /// Writes the same pack with other `rules`.
+    pub(crate) fn write_under(&self, rules: Rules, to: &Path) -> io::Result<()> {
+        let mut pack = draft::create(to)?;
+        io::copy(&mut self.part(&(0..self.files.end))?, &mut pack)?;
+        Stored { manifest: self.manifest.clone(), rules }.finish(self.files.end - self.files.start, pack)
+    }
+
+    /// Whether the file `other` is this pack with `rules`.
+    pub(crate) fn is_in(&self, other: &Path, rules: Rules) -> bool {
+        let code = |pack: &Pack| Digest::of_stream(pack.part(&(0..pack.files.end))?);
+        Pack::open(other).is_ok_and(|other| {
+            (&other.manifest, other.rules) == (&self.manifest, rules)
+                && matches!((code(self), code(&other)), (Ok(own), Ok(other)) if own == other)
+        })
     }
 
     /// Writes the same application with `binary` as its `smrcloud`.

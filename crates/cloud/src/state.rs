@@ -20,6 +20,7 @@ pub(crate) mod record_store;
 pub(crate) mod refusal;
 pub(crate) mod releases;
 pub(crate) mod revision;
+pub(crate) mod rules;
 pub mod service;
 
 use smr_crypto::IdentityKey;

@@ -11,7 +11,7 @@ use crate::declaration::{Builds, Declaration, Others};
 use crate::form::{Form, NO_SUCH_VERB, WRONG_ARGUMENTS};
 use crate::json::Json;
 use crate::schema::Schemas;
-use crate::verb::{Arguments, Verb};
+use crate::verb::{Arguments, Read, Verb};
 use crate::{catalog, help, invariants};
 
 /// The commands that a program has declared.
@@ -21,6 +21,7 @@ pub struct Commands {
     schemas: Schemas,
     others: Others,
     builds: Builds,
+    is_strict: bool,
 }
 
 /// The rules by which a command is read.
@@ -70,6 +71,8 @@ pub struct Call {
     pub handler: Handler,
     /// They fit the declaration.
     pub arguments: Arguments,
+    /// Names a field within the arguments that their types do not know, in the words of a refusal.
+    pub unknown_field: Option<String>,
     /// It decides the form of the reply.
     pub form: Form,
     /// As declared.
@@ -100,7 +103,13 @@ impl Commands {
                 return Err(format!("two commands have the verb `{name}`"));
             }
         }
-        Ok(Commands { verbs, schemas, others, builds })
+        Ok(Commands { verbs, schemas, others, builds, is_strict: false })
+    }
+
+    /// A strict program refuses a client's command with an [unknown field](Call::unknown_field).
+    #[must_use]
+    pub fn with_strictness(self, is_strict: bool) -> Commands {
+        Commands { is_strict, ..self }
     }
 
     /// As declared.
@@ -114,6 +123,18 @@ impl Commands {
     /// # Errors
     /// The reason for which it is refused.
     pub fn read(&self, command: &[u8], rules: Rules) -> Result<Meaning, String> {
+        match self.meaning(command, rules)? {
+            // A timer has no caller who could correct it, and a later release may have set it.
+            Meaning::Call(Call { unknown_field: Some(why), .. })
+                if self.is_strict && rules != Rules::Program =>
+            {
+                Err(why)
+            }
+            meaning => Ok(meaning),
+        }
+    }
+
+    fn meaning(&self, command: &[u8], rules: Rules) -> Result<Meaning, String> {
         if rules == Rules::Checker && command == invariants::LIST {
             return Ok(Meaning::Reply(invariants::list(&self.verbs)));
         }
@@ -136,6 +157,7 @@ impl Commands {
             None => Ok(Meaning::Call(Call {
                 handler: Handler::Fallback(command.to_vec()),
                 arguments: Arguments::Words(Vec::new()),
+                unknown_field: None,
                 form: Form::Words,
                 reads_only: false,
                 frees_space: false,
@@ -220,9 +242,16 @@ impl Commands {
     }
 }
 
-fn call(Verb { index, declared, .. }: &Verb, arguments: Arguments, form: Form) -> Meaning {
+fn call(Verb { index, declared, .. }: &Verb, Read { arguments, unknown_field }: Read, form: Form) -> Meaning {
     let (reads_only, frees_space) = (declared.reads_only, declared.frees_space);
-    Meaning::Call(Call { handler: Handler::Command(*index), arguments, form, reads_only, frees_space })
+    Meaning::Call(Call {
+        handler: Handler::Command(*index),
+        arguments,
+        unknown_field,
+        form,
+        reads_only,
+        frees_space,
+    })
 }
 
 fn texts(mut words: Words<'_>) -> Result<Vec<String>, String> {

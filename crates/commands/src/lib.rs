@@ -15,6 +15,7 @@
 mod catalog;
 mod commands;
 mod declaration;
+mod dropped;
 pub mod form;
 mod help;
 pub mod invariants;
@@ -26,5 +27,6 @@ mod verb;
 pub use catalog::{Catalog, Listed};
 pub use commands::{Call, Commands, Handler, Meaning, Rules};
 pub use declaration::{Builds, Command, Declaration, Others, Parameter};
+pub use dropped::DroppedFields;
 pub use schema::REFERENCE_PREFIX;
 pub use verb::{Argument, Arguments, arguments_of};

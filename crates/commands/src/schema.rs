@@ -6,6 +6,7 @@
 mod choices;
 mod mismatch;
 mod types;
+mod unknown;
 
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::collections::BTreeMap;

@@ -46,6 +46,19 @@ pub enum Arguments {
     Typed(String),
 }
 
+/// Arguments that fit their declaration.
+pub(crate) struct Read {
+    pub(crate) arguments: Arguments,
+    /// As [`crate::Call::unknown_field`].
+    pub(crate) unknown_field: Option<String>,
+}
+
+impl Read {
+    fn words(words: Vec<String>) -> Read {
+        Read { arguments: Arguments::Words(words), unknown_field: None }
+    }
+}
+
 /// The arguments in a usage, with their lower-case names. A name that is taken gets its position: `add N N`
 /// has `n` and `n_2`.
 #[must_use]
@@ -99,14 +112,14 @@ impl Verb {
     }
 
     /// The arguments that these words after the verb mean.
-    pub(crate) fn read_words(&self, words: Vec<String>, schemas: &Schemas) -> Result<Arguments, String> {
+    pub(crate) fn read_words(&self, words: Vec<String>, schemas: &Schemas) -> Result<Read, String> {
         let least = self.inputs.iter().filter(|input| !input.argument.is_optional).count();
         let repeats = self.inputs.last().is_some_and(|last| last.argument.repeats);
         if words.len() < least || (words.len() > self.inputs.len() && !repeats) {
             return Err(format!("say `{}`", self.declared.usage));
         }
         if !self.is_typed() {
-            return Ok(Arguments::Words(words));
+            return Ok(Read::words(words));
         }
         let (mut check, mut words, mut fields) = (Check::new(schemas), words.into_iter(), BTreeMap::new());
         let mut numbers = NumberBytes::default();
@@ -124,7 +137,7 @@ impl Verb {
             };
             fields.insert(input.argument.name.clone(), value.map_err(|wrong| input.refusal(wrong))?);
         }
-        Ok(Arguments::Typed(Json::Object(fields).to_string()))
+        Ok(self.typed(fields, schemas))
     }
 
     /// Writes a text as a JSON string if it fits its parameter, but would be read as another value.
@@ -151,7 +164,7 @@ impl Verb {
         &self,
         mut fields: BTreeMap<String, Json>,
         schemas: &Schemas,
-    ) -> Result<Arguments, String> {
+    ) -> Result<Read, String> {
         let is_known = |name: &&String| self.inputs.iter().any(|input| input.argument.name == **name);
         if let Some(name) = fields.keys().find(|name| !is_known(name)) {
             return Err(Mismatch::from(Reason::UNKNOWN).within(Step::field(name)).refusal());
@@ -162,12 +175,27 @@ impl Verb {
             input.check(fields.get(name), &mut check).map_err(|wrong| input.refusal(wrong))?;
         }
         if !self.is_typed() {
-            return self.words_of(&fields).map(Arguments::Words);
+            return self.words_of(&fields).map(Read::words);
         }
         if let Some(last) = self.inputs.last().filter(|last| last.argument.repeats) {
             fields.entry(last.argument.name.clone()).or_insert(Json::Array(Vec::new()));
         }
-        Ok(Arguments::Typed(Json::Object(fields).to_string()))
+        Ok(self.typed(fields, schemas))
+    }
+
+    fn typed(&self, fields: BTreeMap<String, Json>, schemas: &Schemas) -> Read {
+        let mut check = Check::new(schemas);
+        let unknown_field = self.inputs.iter().find_map(|input| {
+            let (schema, value) = ([&input.schema], fields.get(&input.argument.name)?);
+            let unknown = match value.items().filter(|_| input.argument.repeats) {
+                Some(items) => (0..).zip(items).find_map(|(index, item)| {
+                    Some(check.unknown_field(&schema, item)?.within(Step::Item(index)))
+                }),
+                None => check.unknown_field(&schema, value),
+            };
+            Some(input.refusal(unknown?))
+        });
+        Read { arguments: Arguments::Typed(Json::Object(fields).to_string()), unknown_field }
     }
 
     /// A handler without parameters knows its arguments by position, so none may be skipped.

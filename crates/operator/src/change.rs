@@ -119,7 +119,12 @@ impl Attempt<'_> {
             Some(_) => drop(self.apply(&spec, &blueprint, &self.service.options()).await?),
             None => {}
         }
-        let options = DeployOptions { packs: vec![program], keeps_program: false, ..self.service.options() };
+        let options = DeployOptions {
+            packs: vec![program],
+            are_handed_over: true,
+            keeps_program: false,
+            ..self.service.options()
+        };
         let warnings =
             BTreeSet::from_iter([self.apply(&spec, &blueprint, &options).await?, handed.warnings].concat());
         Ok(Stage::Applied { warnings: warnings.into_iter().chain(blueprint.warnings).collect() })

@@ -9,7 +9,7 @@ use smr_replica::{Right, Settings};
 
 use crate::description::{
     Application, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients, Durability, FAULTS_MAX,
-    FaultModel, Fuzzing, Scheduler, ServiceName, TrustedHardware,
+    FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware,
 };
 use crate::place::{Place, PlaceName};
 use crate::wishes::{Hazard, Wishes};
@@ -32,6 +32,9 @@ pub struct Blueprint {
     /// Whether the application runs in a sandbox. It changes with a release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_confined: bool,
+    /// They change with a release, whose pack has the rules that hold.
+    #[serde(default, skip_serializing_if = "StatedRules::is_default")]
+    pub rules: StatedRules,
     /// Name in the registry of protocols.
     pub protocol: String,
     /// Without meaning if `faults` is 0.

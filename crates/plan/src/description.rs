@@ -46,6 +46,7 @@ mod dev;
 mod offered;
 mod places;
 mod reader;
+mod rules;
 mod scheduler;
 mod settings;
 mod wishes;
@@ -71,6 +72,7 @@ pub use command::{Commands, Env, Transport, is_image_archive};
 pub use dev::Dev;
 pub use offered::{Offer, application_in, name_in, with_name};
 pub use places::parse_places;
+pub use rules::StatedRules;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;
 
@@ -85,6 +87,7 @@ pub struct Description {
     pub fuzz: Fuzzing,
     /// Whether the application runs in a sandbox.
     pub is_confined: bool,
+    pub rules: StatedRules,
     pub wishes: Wishes,
     /// Machines that may fail at the same time (f). 0..=[`FAULTS_MAX`]. If it is not stated, the least that
     /// the other keys imply; so is `against`.
@@ -170,6 +173,7 @@ impl Description {
         let name = reader.text(Section::Root, "name").and_then(|found| name(&mut reader, &found));
         let application = application::application(&mut reader, builtins);
         let fuzz = admission::fuzz(&mut reader).unwrap_or_default();
+        let rules = rules::rules(&mut reader, application.as_ref().map(|(it, _)| it));
         let is_confined = admission::is_confined(&mut reader, application.as_ref().map(|(it, _)| it));
         let (places, places_at) = match offer {
             None => (places::places(&mut reader), reader.stated(Section::Root, "place")),
@@ -216,6 +220,7 @@ impl Description {
                 programs,
                 fuzz,
                 is_confined,
+                rules,
                 wishes,
                 faults,
                 against,

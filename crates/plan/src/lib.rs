@@ -35,7 +35,7 @@ pub use blueprint::{Blueprint, Choice};
 pub use calibration::Calibration;
 pub use description::{
     Application, BackupSchedule, BackupTarget, Backups, ClientName, Clients, Commands, Description,
-    DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, ServiceName, Transport,
+    DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, ServiceName, StatedRules, Transport,
     TrustedHardware,
 };
 pub use place::{Cluster, Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};

@@ -72,6 +72,7 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         application: description.application.clone(),
         programs: description.programs.clone(),
         fuzz: description.fuzz,
+        rules: description.rules,
         is_confined: description.is_confined,
         protocol: protocol.name.to_owned(),
         against,

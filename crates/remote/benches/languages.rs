@@ -58,6 +58,8 @@ fn measure(language: &str) {
         dir,
         transport: Transport::Unix,
         builds: smr_remote::Builds::One,
+        rules: smr_remote::Rules::ALL,
+        variables: smr_remote::Rules::ALL.variables(&[].into()),
     };
     let mut stub = Hosted::new(|config, sink| Remote::start(launch).unwrap().host(config, sink).unwrap());
     let (stub_id, echo_id) = (stub.execute(["pid".to_owned()]).parse().unwrap(), echo.process.id().unwrap());

@@ -11,6 +11,7 @@ use smr_proto::v1::migration::Change;
 use smr_proto::v1::{Command, Container, Convert, Declaration, Migration, Parameter, Rename};
 
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
+use crate::rules::Rules;
 
 /// The versions of the protocol. The second one adds `atomic`, the third typed commands, migrations and
 /// streams.
@@ -23,6 +24,7 @@ pub(crate) struct Declared {
     /// With different names, and of known kinds.
     pub(crate) containers: Vec<Container>,
     pub(crate) keeper: Keeper,
+    pub(crate) rules: Rules,
     pub(crate) is_atomic: bool,
     /// With different names, and of known kinds.
     pub(crate) migrations: Vec<Migration>,
@@ -38,7 +40,7 @@ pub(crate) enum Keeper {
 }
 
 impl Declared {
-    pub(crate) fn new(declaration: Declaration, builds: Builds) -> Result<Declared, String> {
+    pub(crate) fn new(declaration: Declaration, builds: Builds, rules: Rules) -> Result<Declared, String> {
         let Declaration {
             version,
             name,
@@ -77,9 +79,11 @@ impl Declared {
             (commands.into_iter().map(command).collect(), schemas.into_iter().collect());
         Ok(Declared {
             name,
-            commands: Commands::new(smr_commands::Declaration { commands, schemas, others, builds })?,
+            commands: Commands::new(smr_commands::Declaration { commands, schemas, others, builds })?
+                .with_strictness(rules.is_strict),
             containers,
             keeper,
+            rules,
             is_atomic: atomic,
             migrations: declaration.migrations,
             reads_samples: declaration.reads_samples,
@@ -166,11 +170,11 @@ mod tests {
     fn a_declaration_that_the_host_cannot_follow_is_refused_with_the_reason() {
         let containers = vec![Container { name: "slots".to_owned(), ..Container::default() }];
         let good = Declaration { version: 1, name: "a".to_owned(), containers, ..Declaration::default() };
-        assert_eq!(Declared::new(good.clone(), Builds::One).unwrap().keeper, Keeper::Host);
+        assert_eq!(Declared::new(good.clone(), Builds::One, Rules::ALL).unwrap().keeper, Keeper::Host);
         let refusal = |change: fn(&mut Declaration)| {
             let mut declaration = good.clone();
             change(&mut declaration);
-            Declared::new(declaration, Builds::One).unwrap_err()
+            Declared::new(declaration, Builds::One, Rules::ALL).unwrap_err()
         };
         assert!(refusal(|it| it.version = 4).contains("version 4"));
         assert!(

@@ -24,6 +24,7 @@ mod preview;
 mod process;
 mod rate;
 mod relay;
+mod rules;
 mod run;
 
 pub use host::Remote;
@@ -32,4 +33,5 @@ pub use migration::summary;
 pub use note::Note;
 pub use process::{Launch, StartError, Transport};
 pub use rate::log_at_limited_rate;
+pub use rules::{Rules, Secret};
 pub use smr_commands::Builds;

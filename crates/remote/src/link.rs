@@ -20,6 +20,7 @@ use crate::dispatcher::RunId;
 use crate::limits::ANSWER_TIMEOUT;
 use crate::note::OnNote;
 use crate::process::{Launch, Process};
+use crate::rules::Secret;
 use driver::{Driver, Input, Look};
 
 /// A look that is older counts no command as computing: the driver may have stood still, not the command.
@@ -39,15 +40,17 @@ pub struct Link {
     inputs: mpsc::UnboundedSender<Input>,
     looks: watch::Receiver<Look>,
     runs: AtomicU64,
+    secret: Option<Secret>,
 }
 
 impl Link {
     /// A link that begins with `process`, or starts one.
     pub(crate) fn start(runtime: &Handle, recipe: Recipe, process: Option<Process>) -> Link {
         let (inputs, received) = mpsc::unbounded_channel();
+        let secret = recipe.launch.rules.secret;
         let (driver, looks) = Driver::new(recipe, received);
         runtime.spawn(driver.run(process));
-        Link { inputs, looks, runs: AtomicU64::new(1) }
+        Link { inputs, looks, runs: AtomicU64::new(1), secret }
     }
 
     pub(crate) fn open(&self, place: Place) -> RemoteRun<'_> {
@@ -113,7 +116,10 @@ pub(crate) struct RemoteRun<'a> {
 }
 
 impl RemoteRun<'_> {
-    pub(crate) fn send(&mut self, turn: Turn) -> oneshot::Receiver<Progress> {
+    pub(crate) fn send(&mut self, mut turn: Turn) -> oneshot::Receiver<Progress> {
+        if let (Turn::Start(start), Some(secret)) = (&mut turn, self.link.secret) {
+            start.seed = secret.mixed_into(&start.seed);
+        }
         let (answer, answered) = oneshot::channel();
         self.waits = false;
         self.link.send(Input::Turn { run: self.id, place: self.place.clone(), turn, answer });

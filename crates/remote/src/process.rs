@@ -3,6 +3,7 @@
 mod group;
 mod socket;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -17,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::declaration::Declared;
 use crate::limits::ANSWER_TIMEOUT;
 use crate::note::OnNote;
+use crate::rules::Rules;
 pub(crate) use group::GRACE;
 use group::Group;
 use socket::{Socket, Stream};
@@ -32,6 +34,10 @@ pub struct Launch {
     pub transport: Transport,
     /// Whether other replicas run other code.
     pub builds: Builds,
+    /// The rules that the host follows.
+    pub rules: Rules,
+    /// They are added to the environment. The process needs those of [`Rules::variables`].
+    pub variables: BTreeMap<String, String>,
 }
 
 /// The connection between an application and its host.
@@ -88,9 +94,9 @@ impl Process {
             }
             () = sleep(ANSWER_TIMEOUT) => Err(format!("it has not called `run` of its SDK within {ANSWER_TIMEOUT:?}")),
         };
-        match attached
-            .and_then(|(declaration, stream)| Ok((Declared::new(declaration, launch.builds)?, stream)))
-        {
+        match attached.and_then(|(declaration, stream)| {
+            Ok((Declared::new(declaration, launch.builds, launch.rules)?, stream))
+        }) {
             Ok((declared, stream)) => Ok((Process { group, stream }, declared)),
             Err(why) => Err(StartError { why, output: group.last_output().await, exit_code }),
         }
@@ -119,7 +125,7 @@ impl Process {
 fn spawn(launch: &Launch, socket: &Socket, on_note: OnNote) -> Result<Group, String> {
     let (program, arguments) = launch.command.split_first().ok_or("its command is empty")?;
     let mut command = Command::new(program);
-    command.args(arguments).current_dir(&launch.dir);
+    command.args(arguments).current_dir(&launch.dir).envs(&launch.variables);
     command.env("SMRCLOUD_HOST", &socket.address).env("SMRCLOUD_TOKEN", &socket.token);
     Group::start(command, on_note).map_err(|error| format!("cannot run `{}`: {error}", program.display()))
 }

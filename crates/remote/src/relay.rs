@@ -8,7 +8,7 @@ use smr_app::declared::{self, Executing};
 use smr_app::host::JsonNumbers;
 use smr_app::state::State;
 use smr_app::{Application, Context, Origin, RestoreError};
-use smr_commands::{Arguments, Builds, Call, Handler, json};
+use smr_commands::{Arguments, Builds, Call, DroppedFields, Handler, json};
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
@@ -30,6 +30,7 @@ pub(crate) struct Relay {
     containers: Arc<[Container]>,
     link: Arc<Link>,
     failed: Failed,
+    dropped: DroppedFields,
 }
 
 impl Relay {
@@ -37,7 +38,14 @@ impl Relay {
         let mut state = State::new();
         let containers = declared.containers.iter().map(|one| Container::new(one, &mut state)).collect();
         migration::declare(&mut state, &declared, &containers, &link);
-        Relay { declared, state, containers, link, failed }
+        Relay {
+            declared,
+            state,
+            containers,
+            link,
+            failed,
+            dropped: DroppedFields::new("strict = true in [application]"),
+        }
     }
 
     async fn run(&self, ctx: &Context, call: Call) -> Result<Vec<u8>, Broken> {
@@ -100,7 +108,10 @@ impl declared::Declared<Relay> for Relay {
     fn execute<'a>(&'a self, _: &'a Relay, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
         Box::pin(async move {
             match self.declared.commands.call(ctx, command) {
-                Ok(call) => self.run(ctx, call).await.unwrap_or_else(|broken| self.fault(ctx, &broken)),
+                Ok(call) => {
+                    self.dropped.warn_of(&call);
+                    self.run(ctx, call).await.unwrap_or_else(|broken| self.fault(ctx, &broken))
+                }
                 Err(reply) => reply,
             }
         })

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smr_app::declared::{Declared, Executing};
 use smr_app::{Context, Origin};
-use smr_commands::{Arguments, Call, Declaration, Others};
+use smr_commands::{Arguments, Call, Declaration, DroppedFields, Others};
 
 use handler::Erased;
 pub use handler::{Handler, Refusal};
@@ -57,6 +57,7 @@ pub struct Commands<A> {
     declared: smr_commands::Commands,
     handlers: Vec<Erased<A>>,
     fallback: Option<Erased<A>>,
+    dropped: DroppedFields,
 }
 
 impl<A: Sync + 'static> Commands<A> {
@@ -79,6 +80,13 @@ impl<A: Sync + 'static> Commands<A> {
         Commands::declare(commands, Some(handler::raw(fallback)))
     }
 
+    /// Refuses a call with a field, at any depth of its arguments, that their types do not know. Otherwise
+    /// the field is ignored, with a warning in the log.
+    #[must_use]
+    pub fn strict(self) -> Commands<A> {
+        Commands { declared: self.declared.with_strictness(true), ..self }
+    }
+
     fn declare(commands: impl IntoIterator<Item = Command<A>>, fallback: Option<Erased<A>>) -> Commands<A> {
         let (mut schemas, mut declared, mut handlers) = (Schemas::new(), Vec::new(), Vec::new());
         for Command { declared: mut command, add_types, handler } in commands {
@@ -91,7 +99,7 @@ impl<A: Sync + 'static> Commands<A> {
         let declaration =
             Declaration { commands: declared, schemas: schemas.named(), others, ..Declaration::default() };
         let declared = smr_commands::Commands::new(declaration).unwrap_or_else(|why| panic!("{why}"));
-        Commands { declared, handlers, fallback }
+        Commands { declared, handlers, fallback, dropped: DroppedFields::new("Commands::strict") }
     }
 }
 
@@ -99,6 +107,7 @@ impl<A: Sync> Declared<A> for Commands<A> {
     fn execute<'a>(&'a self, application: &'a A, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
         match self.declared.call(ctx, command) {
             Ok(call) => {
+                self.dropped.warn_of(&call);
                 let (form, (handler, input)) = (call.form, self.handler_of(call));
                 handler.run(application, ctx, input, form)
             }

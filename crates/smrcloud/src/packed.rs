@@ -18,13 +18,16 @@ use smr_cloud::pack::{
 use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, comparison, entry, program, rehearsal, replay};
-use smr_remote::{Builds, Launch, Remote, Transport};
+use smr_remote::{Builds, Launch, Remote, Rules, Transport};
 use smr_trial::NotStarted;
 
 use crate::{output, trial_host};
 
 /// The verb by which a host starts each process of the application. A warning for the log may follow it.
 const LAUNCH: &str = "launch";
+
+/// The variable by which that verb learns whether its host uses the secret of the service.
+const HAS_SECRET: &str = "SMRCLOUD_HAS_SECRET";
 
 /// The folder with the files of the application, in the directory that a verb is given.
 const FILES_DIR: &str = "application";
@@ -91,7 +94,7 @@ impl Packed {
                 self.launch()
             }
             (Some(container::GUARD), Some(image)) => {
-                container::guard(&image.to_string_lossy()).map_err(|error| error.to_string())?;
+                container::guard(&image.to_string_lossy(), arguments).map_err(|error| error.to_string())?;
                 Ok(ExitCode::SUCCESS)
             }
             _ => Err("This program has the application of a service. `smrcloud up` starts it.".to_owned()),
@@ -115,15 +118,16 @@ impl Packed {
     fn serve_trial(&self, dir: &Path) -> ExitCode {
         let mut kept = None;
         smr_trial::server::serve(|config, sink| {
-            let (launch, files) =
-                self.unpack(dir.join(std::process::id().to_string())).map_err(NotStarted::new)?;
+            let (launch, files) = self
+                .unpack(dir.join(std::process::id().to_string()), Rules { secret: None, ..self.pack.rules })
+                .map_err(NotStarted::new)?;
             kept = Some(files);
             trial_host::start(launch, config, sink).map_err(trial_host::not_started)
         })
     }
 
     /// Unpacks the application into `dir`. Returns how it starts there.
-    fn unpack(&self, dir: PathBuf) -> Result<(Launch, Unpacked), NodeError> {
+    fn unpack(&self, dir: PathBuf, rules: Rules) -> Result<(Launch, Unpacked), NodeError> {
         let files = self.pack.unpack(dir, self.cache.as_deref())?;
         let transport = match self.pack.manifest.transport() {
             smr_plan::Transport::Tcp => Transport::Tcp,
@@ -132,12 +136,13 @@ impl Packed {
         let mut command = program::command_line(&program::this());
         command.extend([LAUNCH].into_iter().chain(files.warning.as_deref()).map(OsString::from));
         let builds = if self.pack.manifest.has_siblings() { Builds::Several } else { Builds::One };
-        Ok((Launch { command, dir: files.dir.path().to_owned(), transport, builds }, files))
+        let variables = [(HAS_SECRET.to_owned(), rules.secret.is_some().to_string())].into();
+        Ok((Launch { command, dir: files.dir.path().to_owned(), transport, builds, rules, variables }, files))
     }
 
     /// Unpacks the application into `dir`, and starts it there.
     fn start(&self, dir: PathBuf) -> Result<Applications, NodeError> {
-        let (launch, files) = self.unpack(dir)?;
+        let (launch, files) = self.unpack(dir, self.pack.rules)?;
         let remote = match self.pack.manifest.is_confined() {
             true => Remote::with_notes(launch, smr_remote::log_at_limited_rate),
             false => Remote::start(launch),
@@ -149,14 +154,18 @@ impl Packed {
 
     /// Turns this process into the application, or runs that in its sandbox.
     fn launch(&self) -> Result<ExitCode, String> {
+        let secret =
+            self.pack.rules.secret.filter(|_| std::env::var(HAS_SECRET).is_ok_and(|it| it == "true"));
+        let rules = Rules { secret, ..self.pack.rules };
         let mut command = match &self.pack.manifest {
             Manifest::Command(line) if self.pack.manifest.is_confined() => {
-                return confine(line).map_err(|error| format!("cannot confine the application: {error}"));
+                return confine(&line.under(&rules))
+                    .map_err(|error| format!("cannot confine the application: {error}"));
             }
             Manifest::Command(line) => {
-                line.command(&std::env::current_dir().map_err(|error| error.to_string())?)
+                line.under(&rules).command(&std::env::current_dir().map_err(|error| error.to_string())?)
             }
-            Manifest::Image(image) => container::prepare(image).map_err(|error| error.to_string())?,
+            Manifest::Image(image) => container::prepare(image, &rules).map_err(|error| error.to_string())?,
         };
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))

@@ -77,7 +77,7 @@ pub async fn compare(
     check(service, &record, blueprint)?;
     let programs = Programs::of(service);
     let current = programs.runs().map_err(failed)?.ok_or(NotCompared::Outdated(Side::Current))?.program;
-    let described = Described::packed_in(&service.packing(), service.home(), blueprint, options).await;
+    let described = Described::packed_in(&service.packing(), service, blueprint, options).await;
     let described = described.map_err(failed)?;
     let (replicas, mut last) = (Replicas { record, programs, current, provider, on_replica }, None);
     for (build, file) in described.files().iter().enumerate() {

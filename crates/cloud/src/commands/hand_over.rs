@@ -35,7 +35,9 @@ pub async fn hand_over(
     scratch: &Path,
     mut to: impl Write,
 ) -> Result<HandedOver, DeployError> {
-    let described = Described::packed_in(&scratch.join("packs"), home.path(), blueprint, options).await?;
+    let described =
+        Described::packed_in(&scratch.join("packs"), &home.service(&blueprint.name), blueprint, options)
+            .await?;
     let Answer { atomicity, mut warnings, .. } = described.ask().await?;
     warnings.extend(described.fuzz(home.path(), blueprint, options).await?);
     let file = &described.files()[0];

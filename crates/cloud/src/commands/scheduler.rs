@@ -29,7 +29,9 @@ pub async fn described_atomicity(
     options: &DeployOptions,
     scratch: &Path,
 ) -> Result<Atomicity, DeployError> {
-    let described = Described::packed_in(&scratch.join("packs"), home.path(), blueprint, options).await?;
+    let described =
+        Described::packed_in(&scratch.join("packs"), &home.service(&blueprint.name), blueprint, options)
+            .await?;
     Ok(described.ask().await?.atomicity)
 }
 

@@ -2,18 +2,19 @@
 
 use std::ffi::OsStr;
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufWriter, Seek, Write};
+use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
 use smr_node::files::FileError;
 use smr_plan::Commands;
+use smr_remote::Rules;
 use smr_transport::untrusted::one_line;
 
 use super::archive::Archive;
 use super::manifest::Tar;
-use super::{MAGIC, Manifest, Pack, PackError, Pinned, command, image, rootfs};
+use super::{Manifest, Pack, PackError, Pinned, Stored, command, image, rootfs};
 
 /// Finds what belongs into the packs of one description.
 pub(crate) struct Packer<'a> {
@@ -64,13 +65,15 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// Whether the file `pack` runs this application with this `binary`. The cheapest comparison is first.
-    pub(crate) fn is_in(&self, pack: &Path, binary: &Path) -> bool {
+    /// Whether the file `pack` runs this application with this `binary` and these `rules`. The cheapest
+    /// comparison is first.
+    pub(crate) fn is_in(&self, pack: &Path, binary: &Path, rules: Rules) -> bool {
         let compare = || {
             let pack = Pack::open(pack)?;
             let known = pack.manifest.packages();
             Ok::<_, io::Error>(
-                self.manifest.with_packages(known).anywhere() == pack.manifest.anywhere()
+                pack.rules == rules
+                    && self.manifest.with_packages(known).anywhere() == pack.manifest.anywhere()
                     && self.files.write(io::sink())?.digest == Digest::of_stream(pack.part(&pack.files)?)?
                     && (self.has_stamp_of(&pack) || self.write_packages(io::sink())? == known)
                     && pack.begins_with(binary)?,
@@ -80,7 +83,13 @@ impl Draft {
     }
 
     /// `binary` is the executable `smrcloud`. One of the `earlier` packs may have the same packages.
-    pub(crate) fn write(&self, binary: &Path, earlier: &[PathBuf], to: &Path) -> Result<(), PackError> {
+    pub(crate) fn write(
+        &self,
+        binary: &Path,
+        rules: Rules,
+        earlier: &[PathBuf],
+        to: &Path,
+    ) -> Result<(), PackError> {
         let same =
             earlier.iter().filter_map(|pack| Pack::open(pack).ok()).find(|pack| self.has_stamp_of(pack));
         let write = || {
@@ -93,11 +102,7 @@ impl Draft {
                 None => self.write_packages(&mut pack)?,
             };
             let files = self.files.write(&mut pack)?;
-            let middle = pack.stream_position()?;
-            serde_json::to_writer(&mut pack, &self.manifest.with_packages(packages))?;
-            let manifest_bytes = pack.stream_position()? - middle;
-            pack.write_all([files.bytes.to_le_bytes(), manifest_bytes.to_le_bytes(), MAGIC].as_flattened())?;
-            pack.flush()
+            Stored { manifest: self.manifest.with_packages(packages), rules }.finish(files.bytes, pack)
         };
         Ok(write().map_err(|error| FileError::io(to, error))?)
     }
@@ -124,7 +129,11 @@ impl Pack {
 pub(super) fn begin(binary: &Path, to: &Path) -> io::Result<File> {
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", binary.display()));
     let mut binary = File::open(binary).map_err(named)?;
-    let mut pack = OpenOptions::new().write(true).create_new(true).mode(0o700).open(to)?;
+    let mut pack = create(to)?;
     io::copy(&mut binary, &mut pack)?;
     Ok(pack)
+}
+
+pub(super) fn create(pack: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(0o700).open(pack)
 }

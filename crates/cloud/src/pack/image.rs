@@ -3,7 +3,7 @@
 //! The id of an image is the digest of its configuration in Docker's classic store, and that of its manifest
 //! in the containerd store. So an image is known here by its contents, which both stores report alike.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Seek};
 use std::process::Stdio;
@@ -40,6 +40,7 @@ pub struct Image {
     /// Means nothing to another engine.
     pub id: String,
     pub contents: Digest,
+    pub env: BTreeMap<String, String>,
 }
 
 impl Image {
@@ -52,7 +53,9 @@ impl Image {
     fn of(image: &Value) -> Option<Image> {
         let parts = CONTENTS.map(|part| image.pointer(part).map(normal).unwrap_or_default());
         let contents = Digest::of("SMRCLOUD-IMAGE-CONTENTS-V1", &[Value::from(parts).to_string().as_bytes()]);
-        Some(Image { id: image["Id"].as_str()?.to_owned(), contents })
+        let variable = |line: &String| line.split_once('=').map(|(name, value)| (name.into(), value.into()));
+        let env = normal(&image["Config"]["Env"]).iter().filter_map(variable).collect();
+        Some(Image { id: image["Id"].as_str()?.to_owned(), contents, env })
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_plan::{Env, Transport};
+use smr_remote::Rules;
 
 use super::interpreter::Abi;
 use super::python;
@@ -166,6 +167,14 @@ impl Manifest {
 }
 
 impl CommandLine {
+    /// The same line, with the variables of `rules`.
+    #[must_use]
+    pub fn under(&self, rules: &Rules) -> CommandLine {
+        let mut line = self.clone();
+        line.env.0.extend(rules.variables(&self.env.0));
+        line
+    }
+
     /// The program, without the folder in which it is installed.
     pub(super) fn name(&self) -> &Path {
         self.program.file_name().filter(|_| self.program.is_absolute()).map_or(&self.program, Path::new)

@@ -48,7 +48,12 @@ impl Project {
 
     fn pack(&self, line: &str, files: &[&str]) -> Result<Vec<u8>, PackError> {
         let _ = fs::remove_file(self.path("../pack"));
-        self.draft(line, files)?.write(&self.path("../smrcloud"), &[], &self.path("../pack"))?;
+        self.draft(line, files)?.write(
+            &self.path("../smrcloud"),
+            Rules::default(),
+            &[],
+            &self.path("../pack"),
+        )?;
         Ok(fs::read(self.path("../pack")).unwrap())
     }
 
@@ -141,12 +146,16 @@ fn another_smrcloud_changes_the_pack_and_not_its_contents() {
         ["../pack", "../new", "../smrcloud", "../newer"].map(|it| project.path(it));
     Pack::open(&old).unwrap().repack(&newer, &new).unwrap();
     assert_eq!(Pack::open(&old).unwrap().contents().unwrap(), Pack::open(&new).unwrap().contents().unwrap());
-    let is_in = |pack, binary| project.draft("node a.js", &[]).unwrap().is_in(pack, binary);
+    let is_in = |pack, binary| project.draft("node a.js", &[]).unwrap().is_in(pack, binary, Rules::default());
     assert!(is_in(&old, &binary) && is_in(&new, &newer) && !is_in(&old, &newer));
     project.write("a.js", "edited");
     let [copied, read] =
         [("../copied", std::slice::from_ref(&old)), ("../read", &[])].map(|(name, earlier)| {
-            project.draft("node a.js", &[]).unwrap().write(&binary, earlier, &project.path(name)).unwrap();
+            project
+                .draft("node a.js", &[])
+                .unwrap()
+                .write(&binary, Rules::default(), earlier, &project.path(name))
+                .unwrap();
             fs::read(project.path(name)).unwrap()
         });
     assert!(copied == read && !is_in(&old, &binary));
@@ -176,4 +185,21 @@ fn an_image_is_pinned_by_its_contents_and_in_release_0_2_0_by_its_id() {
     assert_eq!(read(r#"{"image":{"id":"sha256:1"}}"#), Manifest::Image(Pinned::Id("sha256:1".to_owned())));
     let today = serde_json::json!({ "image": { "contents": Digest([1; 32]) } });
     assert_eq!(read(&today.to_string()), Manifest::Image(Pinned::Contents(Digest([1; 32]))));
+}
+
+#[test]
+fn rules_are_a_part_of_the_application_but_its_secret_is_not() {
+    let project = Project::with(&["a.js"]);
+    let (binary, draft) = (project.path("../smrcloud"), project.draft("node a.js", &[]).unwrap());
+    let [handed, bound, lax] = ["../handed", "../bound", "../lax"].map(|name| project.path(name));
+    draft.write(&binary, Rules::ALL, &[], &handed).unwrap();
+    let (pack, rules) =
+        (Pack::open(&handed).unwrap(), Rules { secret: Some(smr_remote::Secret::random()), ..Rules::ALL });
+    pack.write_under(rules, &bound).unwrap();
+    pack.write_under(Rules { is_strict: false, ..rules }, &lax).unwrap();
+    assert!(pack.is_in(&bound, rules) && draft.is_in(&bound, &binary, rules));
+    assert!(!pack.is_in(&lax, rules) && !draft.is_in(&lax, &binary, rules));
+    let [handed, bound, lax] =
+        [handed, bound, lax].map(|file| Pack::open(&file).unwrap().contents().unwrap());
+    assert!(handed == bound && bound != lax);
 }

@@ -208,6 +208,7 @@ impl Round<'_> {
     /// Notes that the described program is the one of the service.
     fn name_program(&mut self, up: &mut Startup) {
         (up.candidate, up.shortfalls.unchanged) = (None, None);
+        self.record.blueprint.rules = up.asked.rules.or(self.record.blueprint.rules);
         self.record.blueprint.application = up.asked.application.clone();
         self.record.blueprint.programs.clone_from(&up.asked.programs);
         up.was_confined.get_or_insert(self.record.blueprint.is_confined);

@@ -20,6 +20,7 @@ use crate::state::builds::Builds;
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
+use crate::state::rules::{changes, next_rules};
 use crate::state::service::ServiceDir;
 
 const NAME_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,8 +63,7 @@ impl Described {
         let (programs, dir) = (Programs::of(service), service.packing());
         let runs = programs.runs().ok().flatten();
         let current = runs.iter().flat_map(|runs| runs.program.all()).map(|it| programs.path(it.digest));
-        let mut described =
-            Described::beside(current.collect(), &dir, service.home(), blueprint, options).await?;
+        let mut described = Described::beside(current.collect(), &dir, service, blueprint, options).await?;
         described.images = (0..described.files.len()).map(|build| images(blueprint, build)).collect();
         let written = described.files.iter().enumerate().filter(|(_, file)| file.starts_with(&dir));
         described.syncing = written.map(|(build, file)| (build, Syncing::start(file.clone()))).collect();
@@ -73,31 +73,37 @@ impl Described {
         Ok(described)
     }
 
-    /// Writes packs into `dir`, which no other process may use. They contain no files of `home`. They are
-    /// asked on this machine only, so no place is changed.
+    /// Writes packs into `dir`, which no other process may use. They have the rules of the next release of
+    /// `service`, which need not exist. They are asked on this machine only, so no place is changed.
     pub(crate) async fn packed_in(
         dir: &Path,
-        home: &Path,
+        service: &ServiceDir,
         blueprint: &Blueprint,
         options: &DeployOptions,
     ) -> Result<Described, PackError> {
-        Described::beside(Vec::new(), dir, home, blueprint, options).await
+        Described::beside(Vec::new(), dir, service, blueprint, options).await
     }
 
     /// Writes no pack for a build that one of the `current` files has already.
     async fn beside(
         current: Vec<PathBuf>,
         dir: &Path,
-        home: &Path,
+        service: &ServiceDir,
         blueprint: &Blueprint,
         options: &DeployOptions,
     ) -> Result<Described, PackError> {
         let application = blueprint.application.clone();
         let packing = application.is_separate().then(|| Scratch::create(dir.to_owned())).transpose()?;
+        let rules = next_rules(service, blueprint.rules);
         let (mut files, mut warnings) = (Vec::new(), Vec::new());
-        for (build, source) in Source::all(home, blueprint, options).await?.into_iter().enumerate() {
+        for (build, source) in Source::all(service.home(), blueprint, options).await?.into_iter().enumerate()
+        {
             warnings.extend(source.warnings(current.get(build)));
-            files.push(source.into_file(&current, &options.binary, dir.join(build.to_string()))?);
+            files.push(source.into_file(&current, &options.binary, rules, dir.join(build.to_string()))?);
+        }
+        let rules_of = |packs: &[PathBuf]| Some(Pack::open(packs.first()?).ok()?.rules);
+        if let Some((current, next)) = rules_of(&current).zip(rules_of(&files)) {
+            warnings.extend(changes(current, next));
         }
         Ok(Described {
             files,

@@ -47,7 +47,9 @@ impl Subjects {
         options: &DeployOptions,
         scratch: &Path,
     ) -> Result<Subjects, DeployError> {
-        let described = Described::packed_in(&scratch.join("packs"), home.path(), blueprint, options).await?;
+        let described =
+            Described::packed_in(&scratch.join("packs"), &home.service(&blueprint.name), blueprint, options)
+                .await?;
         described.ask().await?;
         let all =
             (0..described.files.len()).map(|build| described.subject(build, blueprint, options)).collect();

@@ -10,12 +10,14 @@ use smr_crypto::Digest;
 use smr_node::files::FileError;
 use smr_node::program::digest;
 use smr_plan::{Application, Blueprint, Place};
+use smr_remote::Rules;
 
 use crate::confinement;
 use crate::pack::{Draft, Pack, PackError, Packer, is_confined, upload};
 use crate::state::blueprint::is_on_disk;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
+use crate::state::rules::next_rules;
 use crate::state::service::ServiceDir;
 
 pub(super) enum Source {
@@ -23,6 +25,8 @@ pub(super) enum Source {
     Draft(Box<Draft>),
     /// A pack whose application gets the current `smrcloud`.
     Earlier(PathBuf),
+    /// A pack that gets the rules of the service.
+    HandedOver(Box<Pack>),
 }
 
 impl Source {
@@ -39,6 +43,10 @@ impl Source {
             if !options.packs.iter().all(|pack| is_confined(pack)) {
                 return Err(PackError::Unconfined);
             }
+        }
+        if options.are_handed_over && blueprint.application.is_separate() {
+            let open = |file: &PathBuf| Pack::open(file).map_err(|error| FileError::io(file, error));
+            return options.packs.iter().map(|file| Ok(Source::HandedOver(Box::new(open(file)?)))).collect();
         }
         if !options.packs.is_empty() {
             let is_repacked = options.rollback_to.is_some() && blueprint.application.is_separate();
@@ -79,7 +87,7 @@ impl Source {
     pub(super) fn warnings(&self, current: Option<&PathBuf>) -> Vec<String> {
         let manifest = |pack: &PathBuf| Some(Pack::open(pack).ok()?.manifest);
         match self {
-            Source::File(_) => Vec::new(),
+            Source::File(_) | Source::HandedOver(_) => Vec::new(),
             Source::Draft(draft) => draft.warnings.clone(),
             Source::Earlier(pack) => {
                 let both = manifest(pack).zip(current.and_then(manifest));
@@ -89,18 +97,24 @@ impl Source {
     }
 
     /// The executable: one of the `current` ones if that has the same pack, and else a new one at `to`.
+    /// An earlier release keeps its own rules.
     pub(super) fn into_file(
         self,
         current: &[PathBuf],
         binary: &Path,
+        rules: Rules,
         to: PathBuf,
     ) -> Result<PathBuf, PackError> {
         match self {
             Source::File(file) => Ok(file),
-            Source::Draft(draft) => match current.iter().find(|pack| draft.is_in(pack, binary)) {
+            Source::Draft(draft) => match current.iter().find(|pack| draft.is_in(pack, binary, rules)) {
                 Some(pack) => Ok(pack.clone()),
-                None => draft.write(binary, current, &to).map(|()| to),
+                None => draft.write(binary, rules, current, &to).map(|()| to),
             },
+            Source::HandedOver(pack) => {
+                pack.write_under(rules, &to).map_err(|error| FileError::io(&to, error))?;
+                Ok(to)
+            }
             Source::Earlier(pack) => match Pack::open(&pack).and_then(|pack| pack.repack(binary, &to)) {
                 Ok(()) => Ok(to),
                 Err(error) => Err(FileError::io(&pack, error).into()),
@@ -142,8 +156,10 @@ pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, opti
     let Ok(sources) = Source::all(service.home(), blueprint, options).await else { return true };
     let programs = Programs::of(service);
     let Ok(Some(runs)) = programs.runs() else { return false };
+    let rules = next_rules(service, blueprint.rules);
     let differs = |(source, current): (&Source, Digest)| match source {
-        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.binary),
+        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.binary, rules),
+        Source::HandedOver(pack) => !pack.is_in(&programs.path(current), rules),
         Source::File(file) | Source::Earlier(file) => digest(file).is_ok_and(|it| it != current),
     };
     let current = runs.program.all().map(|build| build.digest);
@@ -182,7 +198,12 @@ mod tests {
             let builds = vec![vec![program.to_owned()]];
             blueprint.application = Application::Command(Commands { builds, ..Commands::default() });
             let source = Source::all(dir.path(), &blueprint, &options).await.ok()?.remove(0);
-            let pack = source.into_file(&[], &options.binary, dir.path().join(format!("{program}-{places}")));
+            let pack = source.into_file(
+                &[],
+                &options.binary,
+                Rules::ALL,
+                dir.path().join(format!("{program}-{places}")),
+            );
             Some(digest(&pack.unwrap()).unwrap())
         };
         assert_eq!(packed("sh", "").await.unwrap(), packed("sh", "a").await.unwrap());

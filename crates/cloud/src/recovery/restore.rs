@@ -57,6 +57,11 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
     (blueprint.places, blueprint.spread) = (Vec::new(), Vec::new());
     // A trial of a backup must not send its state to where the original stores its backups.
     blueprint.backups = None;
+    // If the program is packed again, it must not get the rules of a new service.
+    if blueprint.application.is_separate() && backup.genesis.version() < smr_replica::Version::V0_4_0 {
+        let none = smr_plan::StatedRules { deterministic: Some(false), strict: Some(false) };
+        blueprint.rules = blueprint.rules.or(none);
+    }
     blueprint
 }
 

@@ -96,6 +96,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     }
     // There may be more or fewer builds now.
     bare.programs.clear();
+    bare.rules = smr_plan::StatedRules::default();
     (bare.fuzz, bare.is_confined) = (Fuzzing::default(), false);
     // Replicas are configured while they run, and the log changes the scheduler.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);

@@ -21,6 +21,8 @@ pub struct DeployOptions {
     pub offered_interpreters: Option<Vec<String>>,
     /// [Packs](crate::pack) that were made before. They stand for the described command or image.
     pub packs: Vec<PathBuf>,
+    /// Whether `packs` were [handed over](crate::hand_over()), and so lack the rules of this service.
+    pub are_handed_over: bool,
     /// The name of the application in `packs`, if they have run the service before. They are not started on
     /// this machine then, which may lack their interpreter.
     pub application: Option<String>,
@@ -86,6 +88,7 @@ impl DeployOptions {
             base,
             offered_interpreters: None,
             packs: Vec::new(),
+            are_handed_over: false,
             application: None,
             rollback_to: None,
             host: Ipv4Addr::LOCALHOST.into(),

@@ -173,3 +173,36 @@ fn a_text_of_a_further_command_stays_text_where_text_fits() {
     assert_eq!(quoted("2", &[2]), "buy 1 2 3 4");
     assert_eq!(quoted("null", &[]), "buy 1 null 3 4");
 }
+
+#[test]
+fn a_strict_program_refuses_a_nested_field_that_no_fitting_schema_knows() {
+    let seat = r##"{"$ref": "#/components/schemas/Seat"}"##;
+    let schemas =
+        BTreeMap::from([("Seat".to_owned(), r#"{"type": "object", "properties": {"row": {}}}"#.to_owned())]);
+    for (schema, value, unknown) in [
+        ("SEAT", r#"{"row": {"any": 1}}"#, None),
+        ("SEAT", r#"{"rwo": 1}"#, Some("a[0].rwo")),
+        (r#"{"items": {"anyOf": [SEAT, {"type": "null"}]}}"#, r#"[null, {"rwo": 1}]"#, Some("a[0][1].rwo")),
+        (r#"{"additionalProperties": SEAT}"#, r#"{"key": {"rwo": 1}}"#, Some("a[0].key.rwo")),
+        (r#"{"allOf": [SEAT, {"properties": {"b": {}}}]}"#, r#"{"row": 1, "b": 1}"#, None),
+        (r#"{"anyOf": [SEAT, {"properties": {"b": {}}}]}"#, r#"{"b": 1}"#, None),
+        (r#"{"anyOf": [SEAT, {"properties": {"b": {}}, "required": ["c"]}]}"#, r#"{"b": 1}"#, Some("a[0].b")),
+        (r#"{"anyOf": [SEAT, {"type": "object"}]}"#, r#"{"b": 1}"#, None),
+        (r#"{"properties": {}, "additionalProperties": true}"#, r#"{"b": {"c": 1}}"#, None),
+    ] {
+        let commands = vec![command("book A...", &[&schema.replace("SEAT", seat)])];
+        let lax = Commands::new(Declaration { commands, schemas: schemas.clone(), ..Declaration::default() })
+            .unwrap();
+        let strict = lax.clone().with_strictness(true);
+        let refusal = unknown.map(|path| format!("argument `{path}`: it is unknown"));
+        let words = format!("book {value:?}");
+        for command in [&words, &format!("book\n{{\"a\": [{value}]}}")] {
+            assert_eq!(strict.read(command.as_bytes(), Rules::Client).err(), refusal, "{schema}");
+            let Ok(Meaning::Call(call)) = lax.read(command.as_bytes(), Rules::Client) else {
+                panic!("{schema}")
+            };
+            assert_eq!(call.unknown_field, refusal);
+        }
+        assert_eq!(strict.check(words.as_bytes(), Origin::Program), Ok(()));
+    }
+}

@@ -99,6 +99,8 @@ impl Section {
                 "image",
                 "confine",
                 "fuzz",
+                "deterministic",
+                "strict",
             ],
             Section::Wish => &[
                 "survives",
@@ -635,6 +637,8 @@ fn example(section: Section, key: &str) -> &'static str {
         "env" => "env = { TZ = \"UTC\" }",
         "transport" => "transport = \"tcp\"",
         "image" => "image = \"clinic:1.4\"",
+        "deterministic" => "deterministic = true",
+        "strict" => "strict = true",
         "confine" => "confine = true",
         "fuzz" => "fuzz = \"required\"",
         "survives" => "survives = [\"machine\"]",

@@ -100,6 +100,7 @@ impl Trial {
     fn of(description: &Description, path: &Path, output: Output) -> Result<Trial, Trouble> {
         let mut blueprint = kv_blueprint("solo");
         blueprint.application = description.application.clone();
+        blueprint.rules = description.rules;
         blueprint.is_confined = description.is_confined;
         blueprint.settings.clone_from(&description.settings);
         let text = input::unicode_text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;

@@ -8,7 +8,7 @@
 
 mod build;
 mod events;
-mod project;
+pub(super) mod project;
 mod service;
 mod sources;
 

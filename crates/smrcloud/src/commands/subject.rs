@@ -1,5 +1,7 @@
 //! The program that `try` and `fuzz` run: a command, or the application of a description.
 
+mod rule_flags;
+
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -14,6 +16,7 @@ use crate::input::directory_of;
 use crate::output::Trouble;
 use crate::services;
 use crate::stop::Stop;
+pub(super) use rule_flags::RuleFlags;
 
 pub(super) struct Builds {
     /// At least one.
@@ -23,11 +26,14 @@ pub(super) struct Builds {
 
 impl Builds {
     /// `flags` are those of `trial-replica`, for a command.
-    pub(super) fn of(words: &[OsString], flags: &[&str]) -> Result<Builds, Trouble> {
+    pub(super) fn of(words: &[OsString], rules: RuleFlags, flags: &[&str]) -> Result<Builds, Trouble> {
         let Some(description) = description_in(words) else {
-            return Builds::served(flags, words, Sources::read(Path::new("."), words));
+            let rules = rules.in_project()?;
+            let flags: Vec<&str> = rules.iter().map(String::as_str).chain(flags.iter().copied()).collect();
+            return Builds::served(&flags, words, Sources::read(Path::new("."), words));
         };
-        let blueprint = plan::blueprint(description)?;
+        let mut blueprint = plan::blueprint(description)?;
+        blueprint.rules = rules.stated().or(blueprint.rules);
         if let Application::Builtin(name) = &blueprint.application {
             let mut sources = Sources::default();
             sources

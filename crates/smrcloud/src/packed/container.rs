@@ -7,6 +7,8 @@
 //!      +------pipe-----> PACK guard: docker create, and docker rm when the pipe closes
 //! ```
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -16,6 +18,7 @@ use std::process::{Command, Output, Stdio};
 use smr_cloud::pack::{Image, Pinned};
 use smr_crypto::Digest;
 use smr_node::program;
+use smr_remote::Rules;
 
 /// The verb of the guard.
 pub(super) const GUARD: &str = "guard";
@@ -44,13 +47,14 @@ const OPTIONS: [&str; 11] = [
 ];
 
 /// Starts the guard. Returns the command that runs its container and passes on the output.
-pub(super) fn prepare(image: &Pinned) -> io::Result<Command> {
-    let image = match image {
-        Pinned::Contents(contents) => find(*contents)?,
-        Pinned::Id(id) => id.clone(),
+pub(super) fn prepare(image: &Pinned, rules: &Rules) -> io::Result<Command> {
+    let (image, stated) = match image {
+        Pinned::Contents(contents) => find(*contents).map(|image| (image.id, image.env))?,
+        Pinned::Id(id) => (id.clone(), BTreeMap::new()),
     };
     let mut guard = program::command(&program::this());
-    guard.args([GUARD, &image]);
+    let variables = rules.variables(&stated);
+    guard.args([GUARD, &image]).args(variables.keys()).envs(&variables);
     // The guard has to survive when the replica kills this process group.
     let printed = guard.process_group(0).stdout(Stdio::piped()).spawn()?.stdout.expect("it is piped");
     let id = BufReader::new(printed).lines().next().transpose()?;
@@ -60,14 +64,14 @@ pub(super) fn prepare(image: &Pinned) -> io::Result<Command> {
     Ok(command)
 }
 
-/// The id that the engine of this machine has for the image with these contents.
-fn find(contents: Digest) -> io::Result<String> {
+/// The image with these contents in the engine of this machine.
+fn find(contents: Digest) -> io::Result<Image> {
     let listed = docker(&["image", "ls", "--all", "--quiet", "--no-trunc"])?;
     for ids in Vec::from_iter(listed.lines()).chunks(IMAGES_PER_CALL) {
         // If one of them was removed meanwhile, `docker` fails, but describes the others.
         let described = output(&[&["image", "inspect"], ids].concat())?.stdout;
         if let Some(image) = Image::inspected(&described).into_iter().find(|it| it.contents == contents) {
-            return Ok(image.id);
+            return Ok(image);
         }
     }
     Err(io::Error::other(
@@ -76,9 +80,10 @@ fn find(contents: Digest) -> io::Result<String> {
     ))
 }
 
-/// Creates a container of `image`, prints its id, and removes it at the end of standard input.
-pub(super) fn guard(image: &str) -> io::Result<()> {
-    let id = create(image)?;
+/// Creates a container of `image`, prints its id, and removes it at the end of standard input. The container
+/// gets the values that these `variables` have here.
+pub(super) fn guard(image: &str, variables: impl Iterator<Item = OsString>) -> io::Result<()> {
+    let id = create(image, variables)?;
     if writeln!(io::stdout(), "{id}").is_ok() {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
     }
@@ -87,14 +92,16 @@ pub(super) fn guard(image: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn create(image: &str) -> io::Result<String> {
+fn create(image: &str, variables: impl Iterator<Item = OsString>) -> io::Result<String> {
     let host = std::env::var("SMRCLOUD_HOST").map_err(io::Error::other)?;
     let socket = host.trim_start_matches("unix:");
     // The image may name any user. The directory of the socket keeps the users of this machine out.
     fs::set_permissions(socket, Permissions::from_mode(0o666))?;
     let mount = format!("--mount=type=bind,source={socket},target={SOCKET}");
     let host = format!("--env=SMRCLOUD_HOST=unix:{SOCKET}");
-    docker(&[&["create", &mount, &host], &OPTIONS[..], &[image]].concat())
+    let passed: Vec<String> = variables.map(|name| format!("--env={}", name.display())).collect();
+    let passed: Vec<&str> = passed.iter().map(String::as_str).collect();
+    docker(&[&["create", &mount, &host], &OPTIONS[..], &passed, &[image]].concat())
 }
 
 /// What `docker` prints.

@@ -59,7 +59,7 @@ impl Project {
 }
 
 /// The one file of the working directory that looks like a description.
-pub(super) fn only_description() -> Result<PathBuf, Trouble> {
+pub(crate) fn only_description() -> Result<PathBuf, Trouble> {
     let entries =
         fs::read_dir(".").map_err(|error| Trouble::new(format!("cannot list this directory: {error}")))?;
     let mut found: Vec<PathBuf> = entries

@@ -33,7 +33,8 @@ impl Stock {
         let commands = Commands::new([
             Command::new("add ITEM COUNT", Stock::add).description("Adds to the stock of an item."),
             Command::new("take ITEM COUNT", Stock::take).description("Takes from it, if there is enough."),
-        ]);
+        ])
+        .strict();
         Stock { counts: state.table("counts"), state, commands }
     }
 
