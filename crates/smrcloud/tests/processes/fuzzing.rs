@@ -41,6 +41,9 @@ const OF_PYTHON: [Mistake; 4] = [
     ("exit", "crash", ""),
 ];
 
+/// In a deterministic Python program, these are no mistakes.
+const AGREED: [&str; 4] = ["hash-order", "clock", "random", "time-zone"];
+
 fn examples() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../examples")
 }
@@ -60,15 +63,19 @@ fn smrcloud(dir: &str, words: &[&str], program: &[PathBuf]) -> (Option<i32>, Val
 fn is_found(program: &[PathBuf], (switch, kinds, cause): Mistake) {
     let (mistaken, out, began) =
         ([program, &[switch.into()]].concat(), tempfile::tempdir().expect("a folder"), Instant::now());
-    let (code, report) =
-        smrcloud(".", &["fuzz", "--commands", "10000", "--out", &out.path().to_string_lossy()], &mistaken);
+    let rule = format!("--deterministic={}", !AGREED.contains(&switch));
+    let (code, report) = smrcloud(
+        ".",
+        &["fuzz", &rule, "--commands", "10000", "--out", &out.path().to_string_lossy()],
+        &mistaken,
+    );
     assert_eq!(code, Some(1), "{switch}: {report:#}");
     let finding = &report["findings"][0];
     let text = |field: &str| finding[field].as_str().expect("a text");
     println!("{switch}: {:.0?}, {} commands in its script", began.elapsed(), finding["commands"]);
     assert!(kinds.contains(text("kind")) && text("cause").contains(cause), "{switch}: {finding:#}");
     assert!(finding["commands"].as_u64().expect("a number") <= 6, "{switch}: {finding:#}");
-    let tried = |program| smrcloud(".", &["try", "--script", text("file")], program).0;
+    let tried = |program| smrcloud(".", &["try", &rule, "--script", text("file")], program).0;
     assert_eq!([tried(&mistaken), tried(program)], [Some(1), Some(0)], "{switch}: {finding:#}");
 }
 
