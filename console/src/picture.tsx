@@ -1,6 +1,7 @@
 // The replicas of a service on a circle, with their links. A band lies behind those of each zone.
 
 import type { Schema } from "./api";
+import { condition } from "./words";
 
 const RADIUS = 88;
 
@@ -13,7 +14,11 @@ const at = (angle: number, radius = RADIUS) => ({
 });
 
 const tone = ({ state }: Schema["Replica"]) =>
-  state === "ready" ? "good" : ["down", "out of reach", "halted"].includes(state) ? "bad" : "warn";
+  state === "ready"
+    ? "good"
+    : ["down", "out of reach", "halted", "disk stalled"].includes(state)
+      ? "bad"
+      : "warn";
 
 export function Picture({
   replicas,
@@ -32,7 +37,7 @@ export function Picture({
   const size = Math.min(19, 150 / replicas.length);
   const words = nodes.map(
     (node) =>
-      `replica ${node.id}${node.zone && ` in ${node.zone}`} is ${node.state}${node.primary ? ", the primary" : ""}`,
+      `replica ${node.id}${node.zone && ` in ${node.zone}`} ${condition(node.state)}${node.primary ? ", the primary" : ""}`,
   );
   const link = (one: (typeof nodes)[0], other: (typeof nodes)[0]) => {
     const isBroken = brokenLinks.some((pair) => pair.includes(one.id) && pair.includes(other.id));

@@ -44,6 +44,9 @@ export const capitalised = (text: string) => text.charAt(0).toUpperCase() + text
 
 export const sentence = (text: string) => capitalised(text) + (/[.?]$/.test(text) ? "" : ".");
 
+/** What follows the name of a replica in this state. */
+export const condition = (state: string) => (state === "disk stalled" ? "has a stalled disk" : `is ${state}`);
+
 export const listed = (items: string[], type?: Intl.ListFormatType) =>
   new Intl.ListFormat("en-GB", { type }).format(items);
 

@@ -4,7 +4,7 @@ import type { Schema } from "../api";
 import { Chart } from "../chart";
 import { Badge, Card, Empty, Table, type Tone } from "../parts";
 import { Picture } from "../picture";
-import { bytes, capitalised, counted, HAZARDS, listed, number, sentence, span } from "../words";
+import { bytes, capitalised, condition, counted, HAZARDS, listed, number, sentence, span } from "../words";
 import type { Props } from "./service";
 import { standing } from "./services";
 
@@ -65,21 +65,22 @@ export function Overview({ details: { service, status, hour, verbs, consumers } 
   );
 }
 
-function headline(state: Schema["State"], { verdict, tolerates }: Schema["Status"]): string {
+function headline(state: Schema["State"], { verdict, tolerates, risks }: Schema["Status"]): string {
   if (state === "stopped") return "Stopped";
   if (state === "creating" || verdict === "forming") return "Starting";
   if (verdict === "unknown") return "Out of reach";
   if (verdict === "split") return "The replicas disagree";
   if (verdict !== "healthy" && verdict !== "degraded") return "Does not answer";
+  if (tolerates > 0 && risks?.length) return "Answers, but needs attention";
   return tolerates > 0
     ? `Tolerates ${counted(tolerates, "more failure")}`
     : "Answers, but tolerates no failure";
 }
 
-function Tolerance({ state, status }: { state: Schema["State"]; status: Schema["Status"] }) {
+export function Tolerance({ state, status }: { state: Schema["State"]; status: Schema["Status"] }) {
   const troubled = status.replicas.filter(({ state }) => state !== "ready");
   const news = troubled.map(
-    ({ id, state, trouble }) => `Replica ${id} is ${state}${trouble ? `: ${trouble}` : ""}`,
+    ({ id, state, trouble }) => `Replica ${id} ${condition(state)}${trouble ? `: ${trouble}` : ""}`,
   );
   const back = status.replicas.filter(
     (it) => it.state === "ready" && it.restarts > 0 && (it.uptime_ms ?? 0) < RETURNED_MS,
@@ -103,8 +104,16 @@ function Tolerance({ state, status }: { state: Schema["State"]; status: Schema["
       <div>
         <p class="quiet">Right now</p>
         <h2 aria-live="polite">{headline(state, status)}</h2>
-        <p>{sentence(status.summary)}</p>
+        <p>{withCode(sentence(status.summary))}</p>
       </div>
+      {status.risks?.map(({ cause, cure }) => (
+        <div class="notice warn">
+          <p>
+            <strong>{withCode(cause)}</strong>
+          </p>
+          <p>{withCode(cure)}</p>
+        </div>
+      ))}
       <Hazards survived={status.survives} />
       {notes.map((note) => (
         <p class="news">{sentence(note)}</p>
@@ -117,6 +126,10 @@ function Tolerance({ state, status }: { state: Schema["State"]; status: Schema["
     </div>
   );
 }
+
+/** The server marks commands and names by backticks. */
+const withCode = (text: string) =>
+  text.split(/`([^`]*)`/).map((part, index) => (index % 2 ? <code>{part}</code> : part));
 
 export function Hazards({ survived }: { survived: string[] }) {
   const words = (isSurvived: boolean) =>
