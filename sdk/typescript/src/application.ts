@@ -18,6 +18,7 @@ import { RULES } from "./rules.js";
 import type { Schema } from "./schema.js";
 import { attach } from "./stream.js";
 import { Table } from "./table.js";
+import { keepUnknownInClones } from "./unknown-fields.js";
 import { type Owner, Values } from "./values.js";
 
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
@@ -164,6 +165,7 @@ export class Application {
       keepsFields: RULES.keepsFields,
     };
     keepConsoleLocal();
+    if (RULES.keepsFields) keepUnknownInClones();
     await liveFor((stop) => attach(address, declaration, this.#handlers, stop));
   }
 

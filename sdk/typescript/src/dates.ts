@@ -46,7 +46,9 @@ function datesFor(issue: DetailedIssue, root: unknown, base: Path): Found[] {
   }
   const key = path.pop() ?? "";
   const parent = path.reduce(fieldOf, root);
-  const date = expectsDate(issue) && parseDate(fieldOf(parent, key));
+  // For `Date | null`, ArkType expects "an object or null".
+  const mayBeDate = expectsDate(issue) || issue.expected === "an object or null";
+  const date = mayBeDate && parseDate(fieldOf(parent, key));
   return date ? [{ parent: parent as Fields, key, date }] : [];
 }
 

@@ -21,6 +21,7 @@ export class Service implements AsyncDisposable {
   readonly #lines: AsyncIterator<string>;
   readonly #closed: Promise<unknown>;
   readonly #woken: Outcome[] = [];
+  readonly #parked: Parked[] = [];
   #log = "";
 
   /** @param command The command line of the application, such as `["node", "clinic.js"]`. */
@@ -95,6 +96,11 @@ export class Service implements AsyncDisposable {
     return this.#woken.splice(0);
   }
 
+  /** The timers and spawned commands that a fault has parked since the last call of this method. */
+  parked(): Parked[] {
+    return this.#parked.splice(0);
+  }
+
   async close(): Promise<void> {
     this.#process.stdin.end();
     await this.#closed;
@@ -119,6 +125,7 @@ export class Service implements AsyncDisposable {
     }
     const report = JSON.parse(line.value) as Report;
     this.#woken.push(...report.woken.map(({ reply, fault }) => ({ reply, fault })));
+    this.#parked.push(...(report.parked ?? []));
     if (report.differences.length > 0) throw new DifferenceError(report.differences);
     return report;
   }
@@ -144,6 +151,12 @@ export interface Outcome {
   fault: string | null;
 }
 
+export interface Parked {
+  name: string | null;
+  command: string;
+  reason: string;
+}
+
 /** The command failed in both processes. */
 export class FaultError extends Error {
   override readonly name = "FaultError";
@@ -165,5 +178,7 @@ export class DifferenceError extends Error {
 
 interface Report extends Outcome {
   woken: Outcome[];
+  /** Absent before SMRCloud 0.4.0. */
+  parked?: Parked[];
   differences: string[];
 }

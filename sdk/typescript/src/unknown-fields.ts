@@ -46,6 +46,21 @@ export function withoutUnknown(value: unknown): unknown {
   );
 }
 
+/** Left alone, `structuredClone` drops symbols. Its copy stands for the value that was read. */
+export function keepUnknownInClones(): void {
+  const clone = structuredClone;
+  globalThis.structuredClone = (value, options) => {
+    const copy = clone(value, options);
+    const pairs = new Map<unknown, unknown>([[copy, value]]);
+    for (const [to, from] of pairs) {
+      if (!hasFields(to) || !hasFields(from) || ArrayBuffer.isView(to)) continue;
+      if (UNKNOWN in from) to[UNKNOWN] = from[UNKNOWN];
+      for (const [key, part] of Object.entries(to)) if (hasFields(part)) pairs.set(part, from[key]);
+    }
+    return copy;
+  };
+}
+
 function attachToItems(read: unknown[], stored: unknown[]): unknown[] {
   if (!read.some(hasFields)) return read;
   const items = sourcesOf(read, stored).map((source, index) => attachUnknown(read[index], source));

@@ -49,6 +49,7 @@ app.command("keep", (ctx) => items.delete((kept ??= ctx), "a"));
 app.command("change-first", async (ctx) => String((await list.get(ctx)).push("x")));
 app.command("nan", (ctx) => items.put(ctx, "a", NaN));
 app.command("now", () => String(Date.now()));
+app.command("random", () => Math.random());
 app.command("number", () => 7);
 app.command("date", (ctx) => ctx.spawn(["words", new Date(0)]));
 app.command("half", async (ctx) => String(await visits.add(ctx, 0.5)));

@@ -17,7 +17,7 @@ import { Values } from "#internal/values.js";
 type Options = TypedOptions<unknown, unknown>;
 
 const Seat = z.object({ row: z.number().multipleOf(2) }).meta({ id: "Seat" });
-const NO_CONTEXT = {} as Context;
+const NO_CONTEXT = { run: undefined } as unknown as Context;
 const startWith = (fields: Partial<Start>) => ({ ...Start.decode(new Uint8Array()), ...fields });
 
 /** The end of a command that returns its input. */

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { DifferenceError, FaultError, Service } from "smrcloud/testing";
+import { z } from "zod";
 
-import { CARELESS } from "./host.js";
+import { CARELESS, ORDINARY } from "./host.js";
 
 test("a patient in the queue gets the cancelled slot, also after a restore", async () => {
   await using clinic = new Service([".build/clinic"]);
@@ -67,4 +68,24 @@ test("a test calls typed commands and releases versions", async () => {
   });
   await assert.rejects(stub.release(["version 2"]), /one word/);
   assert.deepEqual(await stub.command("show"), { motto: ["pen"], offers: { pen: { cents: 300 } } });
+});
+
+test("dates and random ids pass arguments, events, timers, tables and a migration", async () => {
+  await using service = new Service([process.execPath, ORDINARY]);
+  const output = z.strictObject({ id: z.uuid(), at: z.date() });
+  const order = await service.command("order", { at: new Date(5) }, { output });
+  assert.equal(order?.at.getTime(), 5);
+  await service.command("order");
+  await service.passTime(2000);
+  await service.release(["stamped"]);
+  assert.deepEqual(await service.command("get", { id: order.id }, { output }), order);
+  assert.equal(await service.command("number"), 7);
+  await assert.rejects(service.command("extra"), FaultError);
+});
+
+test("a test can decline each rule", async () => {
+  await using lenient = new Service([process.execPath, ORDINARY], { strict: false });
+  assert.equal(await lenient.command("extra"), "ok");
+  await using real = new Service([process.execPath, CARELESS], { deterministic: false });
+  await assert.rejects(real.call(["random"]), DifferenceError);
 });

@@ -6,6 +6,7 @@ import { z } from "zod";
 
 import { writeValue } from "#internal/json.js";
 import type { Rules } from "#internal/rules.js";
+import { keepUnknownInClones } from "#internal/unknown-fields.js";
 import { type Owner, Values } from "#internal/values.js";
 
 const ALL: Rules = { isDeterministic: true, isStrict: true, keepsFields: true };
@@ -102,6 +103,8 @@ test("unknown fields travel with the objects that were read", () => {
   assert.deepEqual(write({ ...read(stored), bed: 2 }), { ...stored, bed: 2 });
   assert.deepEqual(values(Patient).write(read(stored)), stored);
   assert.deepEqual(write({ bed: 2, bills: [] }), { bed: 2, bills: [] });
+  keepUnknownInClones();
+  assert.deepEqual(write(structuredClone(read(stored))), stored);
   const sorted = values(z.array(Cents).transform((all) => all.toSorted((a, b) => a.cents - b.cents)));
   assert.deepEqual(sorted.write(sorted.read(bills)), bills.toReversed());
 });
