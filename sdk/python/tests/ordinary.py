@@ -59,6 +59,7 @@ def main() -> None:
     def order(ctx: Context, order: Order) -> Order:
         return order
 
+    app.table("orders")
     app.convert("stamp", "orders", lambda ctx, key, old: [time(), str(uuid4())])
     app.run()
 

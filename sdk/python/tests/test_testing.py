@@ -52,6 +52,18 @@ def test_faults_and_differences_are_raised(stub: Service) -> None:
         stub.call("pid")
 
 
+def test_a_test_chooses_the_rules_and_sees_parked_timers() -> None:
+    program = Path(__file__).with_name("ordinary.py")
+    with Service(sys.executable, program, "atomic") as service:
+        assert service.call("evaluate", "Order(), set('abcdefgh')")
+        service.call("evaluate", "ctx.set_timer('t', ctx.now - ctx.now, 'evaluate', '1/0')")
+        service.pass_time(timedelta(seconds=1))
+        [parked] = service.parked()
+        assert (parked.name, "ZeroDivisionError" in parked.reason, service.parked()) == ("t", True, [])
+    with Service(sys.executable, program, deterministic=False) as service, pytest.raises(Differences):
+        service.call("evaluate", "uuid4()")
+
+
 def test_an_application_that_does_not_start_is_reported() -> None:
     with Service(sys.executable, "-c", "") as service, pytest.raises(RuntimeError, match="ended with code"):
         service.call("list")

@@ -100,16 +100,24 @@ _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(","
 
 
 def write_exactly(value: object) -> str:
-    """`json` cannot write a Decimal as a number."""
+    """`json` is several times faster, but cannot write a Decimal as a number."""
+    with suppress(TypeError, ValueError):
+        return _ENCODER.encode(value)
+    return _write_with_decimals(value)
+
+
+def _write_with_decimals(value: object) -> str:
     if isinstance(value, Decimal):
         if not value.is_finite():
             raise ValueError("JSON cannot hold NaN or an infinite number")
         return str(value)
     if isinstance(value, list | tuple):
-        return f"[{','.join(map(write_exactly, value))}]"
+        return f"[{','.join(map(_write_with_decimals, value))}]"
     if isinstance(value, dict):
         # `json` converts each key to text, by its own rules.
-        members = (_ENCODER.encode({key: 0})[1:-2] + write_exactly(item) for key, item in value.items())
+        members = (
+            _ENCODER.encode({key: 0})[1:-2] + _write_with_decimals(item) for key, item in value.items()
+        )
         return f"{{{','.join(members)}}}"
     return _ENCODER.encode(value)
 

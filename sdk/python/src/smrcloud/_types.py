@@ -166,6 +166,8 @@ def _plain(adapter: TypeAdapter[Any], value: object, *, round_trip: bool = False
 
 def _merge(converted: Any, original: Any) -> Any:
     """Takes from `original` all that pydantic's JSON has lost: decimals, NaN, and which lists were sets."""
+    if converted is original and type(original) in (str, int, bool):
+        return converted
     if isinstance(original, Decimal) and converted == str(original):
         return original
     if isinstance(original, float) and converted is None:

@@ -16,7 +16,7 @@ from ._codec import milliseconds
 from ._errors import REFUSAL_PREFIX, Refusal
 from ._values import read_value, write_value
 
-__all__ = ["Differences", "Fault", "Outcome", "ReleaseRefused", "Service"]
+__all__ = ["Differences", "Fault", "Outcome", "Parked", "ReleaseRefused", "Service"]
 
 _T = TypeVar("_T")
 
@@ -50,6 +50,7 @@ class Service:
         self._input = self._process.stdin
         self._output = self._process.stdout
         self._woken: list[Outcome] = []
+        self._parked: list[Parked] = []
 
     def __enter__(self) -> Service:
         return self
@@ -102,6 +103,11 @@ class Service:
         woken, self._woken = self._woken, []
         return woken
 
+    def parked(self) -> list[Parked]:
+        """The timers and further commands that ended with a fault since the last call of this method."""
+        parked, self._parked = self._parked, []
+        return parked
+
     def close(self) -> None:
         """Ends the processes."""
         with suppress(BrokenPipeError):
@@ -127,6 +133,9 @@ class Service:
             raise RuntimeError(f"`smrcloud try` ended with code {self._process.wait()}; see standard error")
         report = json.loads(answer)
         self._woken += (Outcome(each["reply"], each["fault"]) for each in report["woken"])
+        # SMRCloud 0.3.0 parks nothing.
+        for each in report.get("parked", ()):
+            self._parked.append(Parked(each["name"], each["command"], each["reason"]))
         if report["differences"]:
             raise Differences("\n".join(report["differences"]))
         return Outcome(report["reply"], report["fault"])
@@ -144,6 +153,15 @@ class Outcome:
 
     reply: str | None
     fault: str | None = None
+
+
+@dataclass(frozen=True)
+class Parked:
+    """A timer or a further command that has failed. Only a timer from `set_timer` has a name."""
+
+    name: str | None
+    command: str
+    reason: str
 
 
 class Differences(AssertionError):
