@@ -25,6 +25,7 @@ STREAM = "/v1/streams/events"
 ROUTES = {
     f"GET {STREAM}": "read",
     f"POST {STREAM}/consumers/mail/claim": "claim",
+    f"POST {STREAM}/consumers/mail/attempt": "attempt",
     f"POST {STREAM}/consumers/mail/acknowledge": "acknowledge",
 }
 LASTING = {"no_stream": 404, "trimmed": 410, "diverged": 410, "forbidden": 403, "invalid": 400}
@@ -39,8 +40,12 @@ def failure(status: int, code: str) -> Answer:
     return status, json.dumps({"code": code, "error": "the reason"})
 
 
-def lease(epoch: int, number: int) -> Answer:
-    return 200, json.dumps({"epoch": epoch, "cursor": cursor(number)})
+def lease(epoch: int, number: int, **further: bool) -> Answer:
+    return 200, json.dumps({"epoch": epoch, "cursor": cursor(number), **further})
+
+
+def failures(count: int) -> Answer:
+    return 200, json.dumps({"failures": count, "reason": "it died" if count else ""})
 
 
 def cursor(number: int) -> str:
@@ -102,7 +107,9 @@ class Gateway(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Exchange)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.answers = {"read": [OK], "claim": [lease(1, 0)], "acknowledge": [OK]}
-        self.requests: dict[str, list[Any]] = {"read": [], "claim": [], "acknowledge": [], "close": []}
+        # As a gateway of release 0.3.0.
+        self.answers["attempt"] = [failure(404, "not_found")]
+        self.requests: dict[str, list[Any]] = {route: [] for route in [*self.answers, "close"]}
         self.changed = Condition()
         self.feeds: SimpleQueue[Feed] = SimpleQueue()
 
@@ -317,6 +324,50 @@ def events_are_set_aside(gateway: Gateway, follower: Follower) -> None:
     follower.stops(gateway)
 
 
+def the_failures_of_earlier_workers_count(gateway: Gateway, follower: Follower) -> None:
+    gateway.answers["claim"] = [lease(1, 0, counts_attempts=True)]
+    for count, (earlier, aside) in enumerate([(3, "it died"), (2, "it died"), (1, "on purpose")], 1):
+        gateway.answers["attempt"] = [failures(earlier)]
+        follower.send(f"consume {gateway.url} 2")
+        gateway.open(0).send(event(1))
+        if earlier < 2:
+            follower.handles(1, "fail")
+        gateway.acknowledged(count, 1, aside=aside)
+        follower.stops(gateway)
+        gateway.requests["claim"].clear()
+
+
+def only_the_first_attempt_and_repeats_are_announced(gateway: Gateway, follower: Follower) -> None:
+    gateway.answers["claim"] = [lease(1, 0, counts_attempts=True)]
+    gateway.answers["attempt"] = [failures(0), failures(1)]
+    follower.send(f"consume {gateway.url} 0")
+    gateway.open(0).send(event(1), event(2), event(3))
+    reports = gateway.requests["attempt"]
+    for number, count, verdict in [(1, 1, "ok"), (2, 1, "fail"), (2, 3, "ok"), (3, 3, "ok")]:
+        follower.shows(number)
+        expect("the number of reports", len(reports), count)
+        follower.send(verdict)
+    gateway.acknowledged(3, 3)
+    assert "on purpose" in reports[1].pop("failure", ""), "the failure was not reported"
+    about = {"worker": gateway.request("claim", 1)["worker"], "epoch": 1}
+    expect("the reports", reports, [about | {"cursor": cursor(number)} for number in [1, 2, 2]])
+    follower.stops(gateway)
+
+
+def a_skipped_event_is_not_repeated(gateway: Gateway, follower: Follower) -> None:
+    gateway.answers["claim"] = [lease(1, 0, counts_attempts=True)]
+    gateway.answers["attempt"] = [failures(0), failure(409, "lease_lost"), failures(0)]
+    follower.send(f"consume {gateway.url} 0")
+    gateway.open(0).send(event(1))
+    follower.shows(1)
+    gateway.answers["claim"] = [lease(1, 1, counts_attempts=True)]
+    follower.send("fail")
+    gateway.open(1).send(event(2))
+    follower.handles(2)
+    gateway.acknowledged(1, 2)
+    follower.stops(gateway)
+
+
 def a_failed_acknowledgement_leads_to_the_cursor_of_the_service(gateway: Gateway, follower: Follower) -> None:
     gateway.answers["acknowledge"] = [LOST, failure(409, "lease_lost"), OK]
     follower.send(f"consume {gateway.url} 0")
@@ -387,6 +438,9 @@ CASES: list[list[Case]] = [
         a_lasting_failure_ends_a_subscription,
         a_subscription_gives_up_at_its_deadline,
         the_lease_is_renewed_while_the_handler_runs,
+        the_failures_of_earlier_workers_count,
+        only_the_first_attempt_and_repeats_are_announced,
+        a_skipped_event_is_not_repeated,
     ],
     [
         a_worker_waits_for_the_lease_and_acknowledges_in_order,

@@ -88,6 +88,28 @@ func TestAWorkerOutlastsAnOutageAndAcknowledgesAsItStops(t *testing.T) {
 	})
 }
 
+func TestAPanicOfTheHandlerLeavesTheAttemptToCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		posts := make(chan string, 3)
+		client := inMemory(func(request *http.Request, response io.Writer) {
+			if request.Method == http.MethodGet {
+				oneEvent(request, response)
+				return
+			}
+			posts <- request.URL.Path
+			io.WriteString(response, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 37\r\n\r\n")
+			io.WriteString(response, `{"cursor":"0","counts_attempts":true}`)
+		})
+		defer func() {
+			if cause := recover(); cause != "fatal" || len(posts) != 2 {
+				t.Errorf("got %v after %d posts, not after a claim and an announcement", cause, len(posts))
+			}
+		}()
+		handle := func(context.Context, Event) error { panic("fatal") }
+		client.Consume(t.Context(), Consumer{Stream: "s", Name: "c"}, handle)
+	})
+}
+
 func TestASubscriptionEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

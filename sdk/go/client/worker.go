@@ -34,7 +34,8 @@ const (
 type Consumer struct {
 	Stream string
 	Name   string
-	// Attempts sets an event aside after so many failures of the handler. With 0, later events wait.
+	// Attempts sets an event aside after so many failures of the handler, also those that killed their
+	// worker. With 0, later events wait.
 	Attempts int
 	// Logger gets a warning for each failure that the worker outlasts. The default is [slog.Default].
 	Logger *slog.Logger
@@ -82,11 +83,21 @@ type worker struct {
 	handle Handler
 	// mayHold is true after a successful claim, until another worker is known to have the lease.
 	mayHold bool
+	// isInCountedAttempt stays true if the handler panics. A release would withdraw that attempt.
+	isInCountedAttempt bool
 }
 
 type lease struct {
 	Epoch  uint64 `json:"epoch"`
 	Cursor string `json:"cursor"`
+	// CountsAttempts is false before release 0.4.0. Each worker counts alone then.
+	CountsAttempts bool `json:"counts_attempts"`
+}
+
+// failures are the failed attempts at one event, with the reason of the last one.
+type failures struct {
+	Count  int    `json:"failures"`
+	Reason string `json:"reason"`
 }
 
 // work claims the lease, and handles events until the first failure.
@@ -113,7 +124,7 @@ func (w *worker) renew(ctx context.Context, epoch uint64) error {
 			return err
 		}
 		if lease.Epoch != epoch {
-			return &Error{Code: leaseLost, Err: errors.New("another worker has held the lease meanwhile")}
+			return &Error{Code: leaseLost, Err: errors.New("a worker or an operator has interrupted the lease")}
 		}
 	}
 	return ctx.Err()
@@ -124,49 +135,78 @@ func (w *worker) deliver(ctx context.Context, lease lease) error {
 	if err != nil {
 		return err
 	}
+	mayRepeat := true
 	for event, err := range subscription.Events() {
 		if err != nil {
 			return err
 		}
 		request := map[string]any{"epoch": lease.Epoch, "cursor": event.Cursor}
-		if aside := w.attempt(ctx, event); aside != nil {
-			if ctx.Err() != nil {
-				break
-			}
+		err = w.attempt(ctx, lease, event, mayRepeat)
+		if aside, ok := errors.AsType[SetAside](err); ok {
 			w.Logger.Warn("the worker sets an event aside", "number", event.Number, "reason", aside)
-			request["aside"] = fmt.Sprintf("%.*s", maxReason, aside.Error())
+			request["aside"] = shortened(aside)
+		} else if err != nil {
+			return err
 		}
 		if err := w.post(ctx, "acknowledge", request, &struct{}{}); err != nil {
 			return err
 		}
+		mayRepeat = false
 	}
 	return ctx.Err()
 }
 
-// attempt returns nil if the event is handled. While ctx lasts, an error is the reason to set it aside.
-func (w *worker) attempt(ctx context.Context, event Event) error {
+// attempt returns nil if the event is handled, and [SetAside] if it is given up. Other errors end the lease.
+func (w *worker) attempt(ctx context.Context, lease lease, event Event, mayRepeat bool) error {
 	if event.Gap {
 		return SetAside("the replicas had different values for it")
 	}
-	for attempts, pause := 1, firstHandlerPause; ; attempts++ {
-		err := w.handle(ctx, event)
-		if reason, ok := errors.AsType[SetAside](err); ok {
-			return reason
+	var failed failures
+	report := func(request map[string]any) error {
+		if !lease.CountsAttempts {
+			return nil
 		}
-		if err == nil || attempts == w.Attempts || ctx.Err() != nil {
-			return err
+		request["epoch"], request["cursor"] = lease.Epoch, event.Cursor
+		return w.post(ctx, "attempt", request, &failed)
+	}
+	for pause := firstHandlerPause; ctx.Err() == nil; pause = min(2*pause, longestHandlerPause) {
+		// An announced attempt counts even if it kills this process.
+		if mayRepeat || failed.Count > 0 {
+			if err := report(map[string]any{}); err != nil {
+				return err
+			}
+		}
+		if w.Attempts > 0 && failed.Count >= w.Attempts {
+			return SetAside(failed.Reason)
+		}
+		w.isInCountedAttempt = lease.CountsAttempts
+		err := w.handle(ctx, event)
+		w.isInCountedAttempt = false
+		failed.Count++
+		switch aside, isAside := errors.AsType[SetAside](err); {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case isAside:
+			return aside
+		case failed.Count == w.Attempts:
+			return SetAside(err.Error())
 		}
 		w.Logger.Warn("the handler failed", "number", event.Number, "error", err, "pause", pause)
-		if !sleep(ctx, pause) {
+		if err := report(map[string]any{"failure": shortened(err)}); err != nil {
 			return err
 		}
-		pause = min(2*pause, longestHandlerPause)
+		sleep(ctx, pause)
 	}
+	return ctx.Err()
 }
+
+func shortened(reason error) string { return fmt.Sprintf("%.*s", maxReason, reason.Error()) }
 
 // release lets another worker take over at once. If it fails, the lease expires.
 func (w *worker) release(ctx context.Context) {
-	if w.mayHold {
+	if w.mayHold && !w.isInCountedAttempt {
 		_, _ = w.claim(ctx, 0)
 	}
 }

@@ -43,7 +43,8 @@ class Exchange(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         self.server.posts.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-        self.answer('{"epoch":1,"cursor":"0"}')
+        lease = '{"epoch":1,"cursor":"0","counts_attempts":true}'
+        self.answer('{"failures":0,"reason":""}' if self.path.endswith("/attempt") else lease)
 
     def answer(self, body: str) -> None:
         self.send_response_only(200)
@@ -91,17 +92,21 @@ def test_a_stopped_worker_acknowledges_its_last_event(gateway: Gateway) -> None:
         raise SetAside(f"{event.value.price!r} \ud800")
 
     Client(gateway.url).consume("a/b", "mail", handle, Order, stop=stop)
-    assert [post["aside"] for post in gateway.posts if "cursor" in post] == ["Decimal('1.5') ?"]
+    assert [post.get("aside") for post in gateway.posts if "cursor" in post] == [None, "Decimal('1.5') ?"]
 
 
-def test_an_interrupt_releases_the_lease_without_an_acknowledgement(gateway: Gateway) -> None:
+@pytest.mark.parametrize(("end", "leases"), [(KeyboardInterrupt, {6000, 0}), (SystemExit, {6000})])
+def test_an_interrupt_releases_the_lease_but_an_exit_leaves_the_attempt_to_count(
+    gateway: Gateway, end: type[BaseException], leases: set[int]
+) -> None:
     def handle(_: Event[int]) -> None:
-        raise KeyboardInterrupt
+        raise end
 
     gateway.values = ["1"]
-    with pytest.raises(KeyboardInterrupt):
+    with pytest.raises(end):
         Client(gateway.url).consume("a/b", "mail", handle)
-    assert {post.get("lease_ms") for post in gateway.posts} == {6000, 0}
+    assert {post["lease_ms"] for post in gateway.posts if "cursor" not in post} == leases
+    assert sum("cursor" in post for post in gateway.posts) == 1, "an announcement, and no acknowledgement"
 
 
 def test_a_worker_refuses_arguments_that_would_lose_events(gateway: Gateway) -> None:

@@ -71,8 +71,9 @@ export class Worker<Value> {
   }
 
   /** Ends when the worker is stopped, or may have lost the lease. */
-  async #work({ epoch, cursor }: Lease): Promise<void> {
+  async #work(lease: Lease): Promise<void> {
     if (this.#stop.aborted) return;
+    const { epoch, cursor } = lease;
     const [held, interruption] = [new AbortController(), new AbortController()];
     const { signal } = interruption;
     this.#stop.addEventListener("abort", () => interruption.abort(), { signal });
@@ -80,15 +81,17 @@ export class Worker<Value> {
       held.abort();
       interruption.abort();
     });
+    const turn = { lease, held: held.signal, interruption: signal, isFirst: true };
     try {
       for await (const event of new Subscription(this.stream, {
         from: cursor,
         deadlineMs: LEASE_MS,
         signal,
       })) {
-        const outcome = await this.#handle(event, held.signal, signal);
+        const outcome = await this.#handle(event, turn);
         if (!outcome) break;
-        const aside = outcome.aside?.slice(0, MAX_REASON_LENGTH).toWellFormed();
+        turn.isFirst = false;
+        const aside = outcome.aside && shortened(outcome.aside);
         await this.#ask("acknowledge", { epoch, cursor: event.cursor, aside });
       }
     } finally {
@@ -114,11 +117,21 @@ export class Worker<Value> {
   /** Resolves to undefined if a pause was interrupted. */
   async #handle(
     event: StreamEvent | Gap,
-    held: AbortSignal,
-    interruption: AbortSignal,
+    { lease, held, interruption, isFirst }: Turn,
   ): Promise<{ aside?: string } | undefined> {
     if (event.gap) return { aside: "the replicas had different values for it" };
-    for (let attempt = 1; ; attempt++) {
+    const [limit, about] = [this.options.attempts ?? Infinity, { epoch: lease.epoch, cursor: event.cursor }];
+    let failures = 0;
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+      // An announced attempt counts even if it kills this process.
+      if (lease.counts_attempts && (isFirst || failures > 0)) {
+        const earlier = (await this.#ask("attempt", about)) as { failures: number; reason: string };
+        failures = earlier.failures;
+        if (failures >= limit) {
+          this.#onError(new SetAside(earlier.reason), event);
+          return { aside: earlier.reason };
+        }
+      }
       try {
         await this.handler(checkEvent(event, this.options.schema), held);
         return {};
@@ -127,9 +140,11 @@ export class Worker<Value> {
         // A handler that obeys its signal has not failed at the event.
         if (held.aborted) return undefined;
         this.#onError(error, event);
-        if (attempt === this.options.attempts) return { aside: String(error) };
+        if (++failures >= limit) return { aside: String(error) };
+        if (lease.counts_attempts) {
+          await this.#ask("attempt", { ...about, failure: shortened(String(error)) });
+        }
       }
-      const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (attempt - 1), MAX_PAUSE_MS);
       if (!(await pause(pauseMs, interruption))) return undefined;
     }
   }
@@ -160,7 +175,7 @@ export type EventHandler<Value> = (event: StreamEvent<Value>, signal: AbortSigna
 export interface ConsumeOptions<Value> {
   /** Checks each value. A mismatch counts as a failure of the handler. */
   schema?: Schema<unknown, Value>;
-  /** An event is set aside after so many failures. Without it, the handler is repeated for ever. */
+  /** An event is set aside after so many failures, or deaths of workers. The default is no limit. */
   attempts?: number;
   /** Stops the worker. A running handler finishes first. */
   signal?: AbortSignal;
@@ -176,4 +191,20 @@ export class SetAside extends Error {
 interface Lease {
   epoch: number;
   cursor: string;
+  /** Before release 0.4.0, each worker counts alone. */
+  counts_attempts?: boolean;
+}
+
+/** The place of an event in a lease. */
+interface Turn {
+  lease: Lease;
+  /** An earlier worker may have failed at the first event. */
+  isFirst: boolean;
+  held: AbortSignal;
+  interruption: AbortSignal;
+}
+
+/** The gateway refuses a lone surrogate. */
+function shortened(reason: string): string {
+  return reason.slice(0, MAX_REASON_LENGTH).toWellFormed();
 }

@@ -1,6 +1,5 @@
 """A worker of an outbox: it holds the lease of a consumer, calls a handler, and moves the cursor."""
 
-import itertools
 import json
 import logging
 import threading
@@ -9,7 +8,7 @@ import uuid
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote
 
 from ._subscription import Connect, Event, Gap, StreamError, Subscription, accepted, connected
@@ -40,7 +39,14 @@ class SetAside(Exception):
     """A handler raises it for an event that it can never handle. The service keeps the event and the text."""
 
 
-@dataclass(frozen=True, kw_only=True)
+class _Lease(NamedTuple):
+    epoch: int
+    cursor: str
+    # Before release 0.4.0, each worker counts alone.
+    counts_attempts: bool
+
+
+@dataclass(kw_only=True)
 class Worker:
     connect: Connect
     # Of the stream.
@@ -50,15 +56,15 @@ class Worker:
     attempts: int | None
     stop: threading.Event
     name: str = field(default_factory=lambda: uuid.uuid4().hex)
+    _must_release: bool = False
 
     def run(self) -> None:
-        has_held = False
         try:
             while not self.stop.is_set():
                 try:
                     lease = self._claim(_LEASE_MS)
-                    has_held = True
-                    self._work(*lease)
+                    self._must_release = True
+                    self._work(lease)
                 except StreamError as error:
                     # After a restore or a correction, the cursor of the consumer still holds.
                     if error.is_lasting and error.code != "diverged":
@@ -69,20 +75,22 @@ class Worker:
         finally:
             # If this fails, the lease expires.
             with suppress(StreamError):
-                if has_held:
+                if self._must_release:
                     self._claim(0)
 
-    def _work(self, epoch: int, cursor: str) -> None:
+    def _work(self, lease: _Lease) -> None:
         """Returns when the worker is stopped, or may have lost the lease."""
-        events = Subscription(self.connect, self.path, cursor, _LEASE_MS / 1000, lambda value: value)
+        events = Subscription(self.connect, self.path, lease.cursor, _LEASE_MS / 1000, lambda value: value)
         finished = threading.Event()
-        renewals = threading.Thread(target=self._renew, args=(epoch, events, finished), daemon=True)
+        renewals = threading.Thread(target=self._renew, args=(lease.epoch, events, finished), daemon=True)
         renewals.start()
         try:
-            for event in events:
-                if self.stop.is_set() or (outcome := self._handle(event, events._closed)) is None:
+            for index, event in enumerate(events):
+                if self.stop.is_set():
                     return
-                self._ask("acknowledge", {"epoch": epoch, "cursor": event.cursor, **outcome}, dict)
+                if (outcome := self._handle(lease, event, events._closed, may_repeat=index == 0)) is None:
+                    return
+                self._ask("acknowledge", {"epoch": lease.epoch, "cursor": event.cursor, **outcome}, dict)
         finally:
             events.close()
             finished.set()
@@ -97,36 +105,62 @@ class Worker:
                     events.close()
                 if time.monotonic() >= due_s:
                     due_s = time.monotonic() + _RENEW_EVERY_S
-                    if self._claim(_LEASE_MS)[0] != epoch:
+                    if self._claim(_LEASE_MS).epoch != epoch:
                         return
         except StreamError as error:
             _LOG.warning("consumer %s: the lease was not renewed: %s", self.consumer, error)
         finally:
             events.close()
 
-    def _handle(self, event: Event[Any] | Gap, interrupted: threading.Event) -> dict[str, str] | None:
+    def _handle(
+        self, lease: _Lease, event: Event[Any] | Gap, interrupted: threading.Event, *, may_repeat: bool
+    ) -> dict[str, str] | None:
         """The further fields of the acknowledgement, or None if a pause was interrupted."""
         if event.gap:
-            return _aside("the replicas had different values for it")
-        pause_s = _PAUSE_FIRST_S
-        for attempt in itertools.count(1):
+            return {"aside": "the replicas had different values for it"}
+        failures, reason, pause_s = 0, "", _PAUSE_FIRST_S
+        while True:
+            # An announced attempt counts even if it kills this process.
+            if lease.counts_attempts and (may_repeat or failures):
+                failures, reason = self._report(lease, event)
+            if self._gives_up(failures):
+                break
             try:
                 self.handler(event)
-            except SetAside as reason:
-                return _aside(str(reason))
+            except SetAside as aside:
+                return {"aside": _shortened(str(aside))}
             except Exception as error:
-                _LOG.exception("consumer %s: attempt %d at event %d", self.consumer, attempt, event.number)
-                if attempt == self.attempts:
-                    return _aside(f"{type(error).__name__}: {error}")
+                failures, reason = failures + 1, _shortened(f"{type(error).__name__}: {error}")
+                _LOG.exception("consumer %s: attempt %d at event %d", self.consumer, failures, event.number)
+            except BaseException as error:
+                # A release would withdraw the attempt.
+                self._must_release = isinstance(error, KeyboardInterrupt) or not lease.counts_attempts
+                raise
             else:
                 return {}
-            if interrupted.wait(pause_s):
+            if self._gives_up(failures):
                 break
+            if lease.counts_attempts:
+                self._report(lease, event, failure=reason)
+            if interrupted.wait(pause_s):
+                return None
             pause_s = min(2 * pause_s, _PAUSE_MAX_S)
-        return None
+        _LOG.warning("consumer %s: event %d is set aside: %s", self.consumer, event.number, reason)
+        return {"aside": reason}
 
-    def _claim(self, lease_ms: int) -> tuple[int, str]:
-        return self._ask("claim", {"lease_ms": lease_ms}, lambda lease: (lease["epoch"], lease["cursor"]))
+    def _gives_up(self, failures: int) -> bool:
+        return self.attempts is not None and failures >= self.attempts
+
+    def _report(self, lease: _Lease, event: Event[Any], **outcome: str) -> tuple[int, str]:
+        """Returns the number of failures at the event, and the reason of the last one."""
+        fields = {"epoch": lease.epoch, "cursor": event.cursor, **outcome}
+        return self._ask("attempt", fields, lambda answer: (answer["failures"], answer["reason"]))
+
+    def _claim(self, lease_ms: int) -> _Lease:
+        def read(answer: dict[str, Any]) -> _Lease:
+            return _Lease(answer["epoch"], answer["cursor"], answer.get("counts_attempts", False))
+
+        return self._ask("claim", {"lease_ms": lease_ms}, read)
 
     def _ask(self, verb: str, fields: dict[str, Any], read: Callable[[Any], T]) -> T:
         path = f"{self.path}/consumers/{quote(self.consumer, safe='')}/{verb}"
@@ -137,6 +171,6 @@ class Worker:
                 return read(json.load(accepted(response)))
 
 
-def _aside(reason: str) -> dict[str, str]:
+def _shortened(reason: str) -> str:
     # The gateway refuses a lone surrogate.
-    return {"aside": reason[:_REASON_CHARACTERS_MAX].encode(errors="replace").decode()}
+    return reason[:_REASON_CHARACTERS_MAX].encode(errors="replace").decode()

@@ -72,7 +72,16 @@ final class Worker {
     }
   }
 
-  private record Lease(long epoch, String cursor) {}
+  /** Before release 0.4.0, the service counts no attempts, and each worker counts alone. */
+  private record Lease(long epoch, String cursor, boolean countsAttempts) {}
+
+  /** The failed attempts at one event, with the reason of the last one. */
+  private record Failures(long count, String reason) {
+    static Failures parse(JsonNode answer) {
+      return new Failures(
+          answer.required("failures").asLong(), answer.required("reason").asString());
+    }
+  }
 
   private void outlast(StreamException failure) throws InterruptedException {
     // After a restore or a correction, the cursor of the consumer still holds.
@@ -99,9 +108,13 @@ final class Worker {
         await(delivery);
         if (claim().epoch() != lease.epoch()) {
           throw new StreamException(
-              "lease_lost", "another worker has held the lease meanwhile", null);
+              "lease_lost", "another worker or an operator has interrupted the lease", null);
         }
       }
+    } catch (Error death) {
+      // A release would withdraw the attempt.
+      mayHold = !lease.countsAttempts();
+      throw death;
     } finally {
       isHeld = false;
       stop(thread);
@@ -143,23 +156,36 @@ final class Worker {
 
   private Void deliver(Lease lease) throws InterruptedException {
     try (var events = new Subscription(http, stream, lease.cursor(), Request.DEFAULT_DEADLINE)) {
+      boolean mayRepeat = true;
       for (Event event : events) {
-        ObjectNode request = request().put("epoch", lease.epoch()).put("cursor", event.cursor());
-        attempt(event).ifPresent(reason -> request.put("aside", aside(event, reason)));
+        ObjectNode request = request(lease, event);
+        attempt(lease, event, mayRepeat)
+            .ifPresent(reason -> request.put("aside", aside(event, reason)));
         post("acknowledge", request, LEASE_MS - RENEW_EVERY_MS, answer -> answer);
         requireHeld();
+        mayRepeat = false;
       }
     }
     return null;
   }
 
   /** Returns the reason to set the event aside, unless it is handled. */
-  private Optional<String> attempt(Event event) throws InterruptedException {
+  private Optional<String> attempt(Lease lease, Event event, boolean mayRepeat)
+      throws InterruptedException {
     if (event.isGap()) {
       return Optional.of("the replicas had different values for it");
     }
     long pauseMs = FIRST_PAUSE_MS;
     for (long attempt = 1; ; attempt++) {
+      // An announced attempt counts even if it kills this process.
+      if (lease.countsAttempts() && (mayRepeat || attempt > 1)) {
+        Failures earlier = report(request(lease, event));
+        if (attempts > 0 && earlier.count() >= attempts) {
+          return Optional.of(earlier.reason());
+        }
+        attempt = earlier.count() + 1;
+        requireHeld();
+      }
       try {
         handler.handle(event);
         return Optional.empty();
@@ -173,15 +199,27 @@ final class Worker {
           return Optional.of(failure.toString());
         }
         LOG.log(WARNING, consumer + ": the handler failed at event " + event.number(), failure);
+        if (lease.countsAttempts()) {
+          report(request(lease, event).put("failure", shortened(failure.toString())));
+        }
       }
       Thread.sleep(pauseMs);
       pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);
     }
   }
 
-  /** Logs the reason, and shortens it. UTF-8 replaces a lone surrogate, which a gateway refuses. */
+  private Failures report(ObjectNode request) {
+    return post("attempt", request, LEASE_MS - RENEW_EVERY_MS, Failures::parse);
+  }
+
+  /** Logs the reason, and shortens it. */
   private String aside(Event event, String reason) {
     LOG.log(WARNING, consumer + ": the worker sets event " + event.number() + " aside: " + reason);
+    return shortened(reason);
+  }
+
+  /** UTF-8 replaces a lone surrogate, which a gateway refuses. */
+  private static String shortened(String reason) {
     String start = reason.substring(0, Math.min(reason.length(), MAX_REASON_CHARS));
     return new String(start.getBytes(UTF_8), UTF_8);
   }
@@ -209,7 +247,15 @@ final class Worker {
         "claim",
         request().put("lease_ms", LEASE_MS),
         LEASE_MS - RENEW_EVERY_MS,
-        lease -> new Lease(lease.required("epoch").asLong(), lease.required("cursor").asString()));
+        lease ->
+            new Lease(
+                lease.required("epoch").asLong(),
+                lease.required("cursor").asString(),
+                lease.path("counts_attempts").asBoolean(false)));
+  }
+
+  private ObjectNode request(Lease lease, Event event) {
+    return request().put("epoch", lease.epoch()).put("cursor", event.cursor());
   }
 
   private ObjectNode request() {
