@@ -36,6 +36,7 @@ class Clients:
     def __init__(self, model: Model, urls: Sequence[str], seed: int) -> None:
         # Guards the model's history and readers, and the fields below.
         self.lock = threading.RLock()
+        self.urls = urls
         self._model = model
         # A subscription outlasts each outage. The drill has its own deadlines.
         self._gateways = [sdk.Client(url, deadline=timedelta(days=1)) for url in urls]
