@@ -138,7 +138,45 @@ paths:
                 required: [epoch, cursor]
                 properties:
                   epoch: { type: integer, format: uint64 }
-                  cursor: { type: string, description: Of the last event that was acknowledged. }
+                  cursor:
+                    type: string
+                    description: >-
+                      Of the last event that was acknowledged. While events wait for their redelivery, a
+                      subscription from it gives those first.
+                  counts_attempts: { type: boolean, default: false, description: Whether `attempt` is available. }
+        default: { $ref: "#/components/responses/Failure" }
+  /v1/streams/{stream}/consumers/{consumer}/attempt:
+    parameters:
+      - { $ref: "#/components/parameters/Stream" }
+      - { $ref: "#/components/parameters/Consumer" }
+    post:
+      operationId: attempt
+      summary: Announce an attempt at the next event of a consumer, or report that it has failed.
+      description: An announced attempt counts as failed if the lease expires and another worker takes over.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [worker, epoch, cursor]
+              properties:
+                worker: { type: string }
+                epoch: { type: integer, format: uint64 }
+                cursor: { type: string }
+                failure: { type: string, description: "The reason, if the attempt has failed." }
+      responses:
+        "200":
+          description: The failed attempts of all workers at this event.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [failures, reason]
+                properties:
+                  failures: { type: integer, format: uint32 }
+                  reason: { type: string, description: Of the last one. }
         default: { $ref: "#/components/responses/Failure" }
   /v1/streams/{stream}/consumers/{consumer}/acknowledge:
     parameters:
@@ -205,7 +243,7 @@ components:
         | 405 | method_not_allowed | did not run |
         | 409 | refused | was refused by the application; only for /v1/commands |
         | 409 | held | did not run; another worker has the lease |
-        | 409 | lease_lost | did not run; another worker has taken over |
+        | 409 | lease_lost | did not run; another worker has taken over, or an operator has changed the consumer |
         | 410 | trimmed | names a cursor whose next events are gone |
         | 410 | diverged | names a cursor of another stream or history |
         | 413 | too_large | did not run |
