@@ -12,6 +12,7 @@ mod pending;
 mod queue;
 mod recent;
 pub mod release;
+mod report;
 mod rulings;
 mod streams;
 pub mod timers;
@@ -39,7 +40,7 @@ pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
 pub use config::{BadHostConfig, HostConfig};
 pub use interface::{AnyHost, CheckpointFailure, EventSink, HostError, HostEvent, Strategy, WhichCommand};
-pub use kept::{HostState, Waiting, without_waiting};
+pub use kept::{HostState, Waiting, with_time, without_waiting};
 pub use meter::{Failed, Measured, Meter};
 pub use migrations::MigrationProgress;
 use migrations::{Migrated, Restoring};
@@ -197,7 +198,11 @@ impl<A: Application> AnyHost for Host<A> {
     }
 
     fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
-        release::check_pending(&*self.0.application, chunks)
+        self.read_all(chunks, &|_| {})?.check()
+    }
+
+    fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<release::Report, String> {
+        release::read_pending(&*self.0.application, chunks, on_read)
     }
 
     fn scheduler(&self) -> &Scheduler {
@@ -290,7 +295,7 @@ impl<A: Application> Inner<A> {
             Some((state, stored)) => state.cut_of(stored),
             None => self.application.cut(),
         };
-        let kept = HostState::new(trace, waiting, &self.timers);
+        let kept = HostState::new(trace, waiting, &self.timers).at(self.queue().time);
         self.queue().cut_taken();
         let host = Arc::downgrade(self);
         let timers = kept.pages.clone();
@@ -314,7 +319,7 @@ impl<A: Application> Inner<A> {
     fn restore(self: &Arc<Self>, slot: Slot, chunks: &[Chunk], restores: u64) {
         self.progress().begin();
         let before = self.queue().replace_dormant(None);
-        let restored = match HostState::read(chunks) {
+        let restored = match HostState::read(chunks).inspect(|(kept, _)| self.queue().time = kept.time) {
             Ok((kept, chunks))
                 if self.application.state().is_some_and(|state| state.must_migrate(chunks)) =>
             {

@@ -29,6 +29,7 @@ pub(crate) struct Declared {
     /// With different names, and of known kinds.
     pub(crate) migrations: Vec<Migration>,
     pub(crate) reads_samples: bool,
+    pub(crate) keeps_fields: bool,
 }
 
 /// Where the state of an application is.
@@ -87,6 +88,7 @@ impl Declared {
             is_atomic: atomic,
             migrations: declaration.migrations,
             reads_samples: declaration.reads_samples,
+            keeps_fields: declaration.keeps_fields,
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 
+use smr_app::host::release::Report;
 use smr_app::host::{BadHostConfig, Meter, MigrationProgress};
 use smr_app::state::{Chunk, State};
 use smr_app::{
@@ -16,8 +17,8 @@ use crate::declaration::Declared;
 use crate::link::{Link, Recipe};
 use crate::migration;
 use crate::note::{self, Note, OnNote};
-use crate::pending;
 use crate::process::{GRACE, Launch, Process, StartError};
+use crate::rehearsal::Reader;
 use crate::relay::Relay;
 
 /// An application that has started once and declared itself. Each of its hosts has a process of its own.
@@ -197,13 +198,15 @@ impl AnyHost for RemoteHost {
     }
 
     fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
-        self.host.examine(chunks)?;
+        self.read_all(chunks, &|_| {})?.check()
+    }
+
+    fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String> {
         if !self.declared.reads_samples {
-            return Ok(());
+            return self.host.read_all(chunks, on_read);
         }
-        let read = |state| migration::read_samples(state, &self.declared, &self.link, self.runtime);
-        self.containers().map_or(Ok(()), read)?;
-        pending::decode_samples(chunks, &self.declared, &self.link, self.runtime)
+        let reader = Reader { declared: &self.declared, link: &self.link, runtime: self.runtime, on_read };
+        reader.read_all(chunks, self.containers())
     }
 
     fn scheduler(&self) -> &Scheduler {

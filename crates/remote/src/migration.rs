@@ -1,22 +1,20 @@
-//! The runs that are no commands: batches of migrations, and the samples of the trial before a release.
+//! The runs that are no commands, and among them the batches of migrations.
 //!
 //! The process reports a failure for a whole run. To name the entry, the host repeats each one alone.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use smr_app::host::JsonNumbers;
-use smr_app::state::{Batch, Converted, Converter, Migration, State, Unconverted, entry_name};
+use smr_app::state::{Batch, Converted, Converter, Migration, State, Unconverted};
 use smr_app::{Context, Place};
 use smr_commands::json;
 use smr_crypto::{Digest, PublicKey};
-use smr_proto::v1::container::Kind;
 use smr_proto::v1::migration::Change;
 use smr_proto::v1::start::Handler;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
-use smr_proto::v1::{self, Entry, Sample, Start, Step};
+use smr_proto::v1::{self, Entry, Start, Step};
 use smr_wire::{ClientId, Timestamp};
-use tokio::runtime::Handle;
 
 use crate::broken::Broken;
 use crate::declaration::Declared;
@@ -66,7 +64,7 @@ impl Conversion {
         Arc::new(move |batch| Box::pin(self.clone().convert(batch)))
     }
 
-    async fn convert(self, Batch { number, entries }: Batch) -> Converted {
+    async fn convert(self, Batch { number, entries, .. }: Batch) -> Converted {
         let entries = decoded(entries)?;
         let name = &self.declared.migrations[self.index as usize].name;
         let ctx = context(number, Digest::of_value("SMRCLOUD-MIGRATION-V1", &(name, self.reverses)));
@@ -124,49 +122,6 @@ impl Conversion {
     }
 }
 
-/// Has the process decode some entries of each table and cell, while no command runs. Blocks meanwhile.
-pub(crate) fn read_samples(
-    state: &State,
-    declared: &Declared,
-    link: &Arc<Link>,
-    runtime: &Handle,
-) -> Result<(), String> {
-    let has_values =
-        |(_, container): &(u32, &v1::Container)| matches!(container.kind(), Kind::Table | Kind::Cell);
-    for (index, container) in (0..).zip(&declared.containers).filter(has_values) {
-        let ((answer, answered), link, entries) =
-            (mpsc::channel(), link.clone(), state.sample(&container.name));
-        runtime.spawn(async move { drop(answer.send(read_sample(&link, index, entries).await)) });
-        answered.recv().expect("the runtime never ends").map_err(|Unconverted { key, why, .. }| {
-            format!("it cannot read {}: {why}", entry_name(&container.name, &key.unwrap_or_default()))
-        })?;
-    }
-    Ok(())
-}
-
-async fn read_sample(
-    link: &Link,
-    container: u32,
-    entries: Vec<(Vec<u8>, Vec<u8>)>,
-) -> Result<(), Unconverted> {
-    let (ctx, mut entries) = (context(container, Digest::default()), decoded(entries)?);
-    entries.sort_by(|one, other| one.key.cmp(&other.key));
-    let read = async |entries| {
-        let turn =
-            Turn::Start(start(&ctx, Handler::Sample(Sample { container, entries, encodes_again: false })));
-        match step(&mut link.open(ctx.place().clone()), turn).await?.end {
-            Some(End::Failure(why)) => Err(failed(summary(&why))),
-            Some(_) => Ok(()),
-            None => Err(failed(Broken::Unknown)),
-        }
-    };
-    if entries.is_empty() {
-        return Ok(());
-    }
-    let Err(failure) = read(entries.clone()).await else { return Ok(()) };
-    Err(at_its_entry(failure, entries, |entry| read(vec![entry])).await)
-}
-
 /// Finds the entry at which a run has failed, unless that run was given up.
 async fn at_its_entry<T, F: Future<Output = Result<T, Unconverted>>>(
     failure: Unconverted,
@@ -185,7 +140,7 @@ async fn at_its_entry<T, F: Future<Output = Result<T, Unconverted>>>(
     failure
 }
 
-fn failed(why: impl std::fmt::Display) -> Unconverted {
+pub(crate) fn failed(why: impl std::fmt::Display) -> Unconverted {
     Unconverted::new(None, why.to_string())
 }
 
@@ -220,7 +175,7 @@ pub(crate) fn start(ctx: &Context, handler: Handler) -> Start {
 }
 
 /// A table stores the length before the bytes of a value. A counter does not.
-fn decoded(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<Vec<Entry>, Unconverted> {
+pub(crate) fn decoded(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<Vec<Entry>, Unconverted> {
     let decode = |(key, value): (Vec<u8>, Vec<u8>)| match smr_wire::decode(&value, value.len()) {
         Ok(value) => Ok(Entry { key, value: Some(value) }),
         Err(_) => Err(Unconverted::new(Some(key), "it is no table and no cell".to_owned())),

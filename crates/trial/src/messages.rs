@@ -17,7 +17,10 @@ pub(crate) const VARIABLE: &str = "SMRCLOUD_TRIAL";
 pub(crate) const SEQUENTIAL: &str = "sequential";
 
 /// Rises whenever a message changes, because a Rust program may be built with another release.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
+
+/// The version of release 0.3.0. A trial still speaks it.
+pub(crate) const FIRST_VERSION: u32 = 1;
 
 #[derive(Default, BorshSerialize, BorshDeserialize)]
 pub(crate) struct Hello {
@@ -54,7 +57,24 @@ pub(crate) enum Request {
         current: Vec<Chunk>,
         reversed: Vec<Chunk>,
     },
+    /// `Report`, or `()` in the first version.
     Rehearse(StateAt),
+    /// Not in the first version.
+    Migrations,
+}
+
+impl Request {
+    /// The bytes for a process that speaks `version`.
+    pub(crate) fn encoded(&self, version: u32) -> std::io::Result<Vec<u8>> {
+        match self {
+            Request::Execute(slot) if version == FIRST_VERSION => {
+                let (work, SlotRules { over_limit, json_numbers, is_replay, begins_release, reverses, .. }) =
+                    &**slot;
+                borsh::to_vec(&(0_u8, work, over_limit, json_numbers, is_replay, begins_release, reverses))
+            }
+            _ => borsh::to_vec(self),
+        }
+    }
 }
 
 /// The state after a slot, and the agreed time.

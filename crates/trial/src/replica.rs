@@ -14,7 +14,9 @@ use smr_serial::Schedule;
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::{NotStarted, TrialError};
-use crate::messages::{Endless, Executed, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION};
+use crate::messages::{
+    Endless, Executed, FIRST_VERSION, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION,
+};
 use crate::processes;
 use crate::program::{Limits, Machine, Printed, Program};
 
@@ -32,6 +34,8 @@ pub(crate) enum Role {
 /// Dropping it ends its process.
 pub(crate) struct Replica {
     pub(crate) hello: Hello,
+    /// Of the messages that its process speaks.
+    pub(crate) version: u32,
     /// The time of the earliest delayed command or end of a wait.
     pub(crate) due: Option<Timestamp>,
     process: Child,
@@ -71,6 +75,7 @@ impl Replica {
         command.env(VARIABLE, if schedule == Schedule::Sequential { SEQUENTIAL } else { "auto" });
         Ok(Replica {
             hello: Hello::default(),
+            version: VERSION,
             due: None,
             process: command.env_remove("SMRCLOUD_TOKEN").spawn().map_err(cannot_run)?,
             socket: BufReader::new(socket),
@@ -86,8 +91,12 @@ impl Replica {
         let exited = |error| {
             NotStarted::new(format!("{error}. A Rust program must call `smr::main` of 0.3.0 or later"))
         };
-        if self.read::<u32>().map_err(exited)? != VERSION {
-            return Err(NotStarted::new("it is built with another release of the crate `smr`").into());
+        self.version = self.read().map_err(exited)?;
+        if !(FIRST_VERSION..=VERSION).contains(&self.version) {
+            return Err(NotStarted::new(
+                "it is built with a later release of the crate `smr`; upgrade smrcloud",
+            )
+            .into());
         }
         self.hello = match self.read::<Result<Hello, NotStarted>>()? {
             Err(error) if self.printed == Printed::Shown => Err(NotStarted::new(error.why)),
@@ -135,7 +144,7 @@ impl Replica {
 
     fn send(&mut self, request: &Request) -> Result<(), TrialError> {
         assert!(!std::mem::replace(&mut self.is_busy, true), "the last request has no answer yet");
-        let sent = borsh::to_vec(request).and_then(|bytes| self.socket.get_mut().write_all(&bytes));
+        let sent = request.encoded(self.version).and_then(|bytes| self.socket.get_mut().write_all(&bytes));
         sent.map_err(|_| self.kill())
     }
 

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_app::Behaviour;
+use smr_app::host::with_time;
 use smr_app::state::Chunk;
 use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Write};
 use smr_crypto::Digest;
@@ -335,6 +336,8 @@ impl Drop for Trial {
     }
 }
 
+/// It leaves out the time of the last command, so that a command without an effect does not change it.
 fn digest(chunks: &[Chunk]) -> Digest {
+    let chunks = with_time(chunks, Timestamp(0)).unwrap_or_else(|_| chunks.to_vec());
     Digest::of_value("SMRCLOUD-TRIAL-STATE-V1", &chunks.iter().map(Chunk::digest).collect::<Vec<_>>())
 }

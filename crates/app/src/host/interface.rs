@@ -9,6 +9,7 @@ use smr_wire::{Slot, Timestamp};
 use super::activity::{CommandResult, Computing};
 use super::meter::Meter;
 use super::migrations::MigrationProgress;
+use super::report::Report;
 use super::rulings::SlotRules;
 use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
 use crate::application::{Place, RestoreError};
@@ -119,6 +120,16 @@ pub trait AnyHost: Send + Sync {
     fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
         let _ = chunks;
         Ok(())
+    }
+
+    /// As [`AnyHost::examine`], but the report lists the timers that the application would refuse, and the
+    /// stored fields that it does not know. `on_read` gets the number of items read since its last call.
+    ///
+    /// # Errors
+    /// The application would refuse a waiting command, or cannot read a row or a waiting event.
+    fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String> {
+        let _ = on_read;
+        self.examine(chunks).map(|()| Report::default())
     }
 
     /// The scheduler of the commands. The owner of the host must poll it.

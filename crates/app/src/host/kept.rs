@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   header: one or more pieces | the pages of timers | the application's chunks
-//!   \_ trace, waiting commands, list of timers; times of the waiting commands; blocks of the pages
+//!   \_ trace, waiting commands, list of timers; times of the waiting commands; blocks of the pages; time
 //! ```
 //!
 //! The header ends early if its further parts would be empty. So it keeps the bytes of earlier releases.
@@ -28,6 +28,8 @@ pub struct HostState {
     waiting: Vec<Arc<PendingCommand>>,
     listed: Arc<Listed>,
     pub(super) pages: TimerPages,
+    /// The agreed time of the last slot with a task, which migrations get. 0 before release 0.4.0.
+    pub(super) time: Timestamp,
 }
 
 /// A command that waits on a condition.
@@ -47,7 +49,11 @@ pub struct Waiting<'a> {
 impl HostState {
     pub(super) fn new(trace: u64, waiting: Vec<Arc<PendingCommand>>, timers: &Timers) -> HostState {
         let (listed, pages) = timers.cut();
-        HostState { trace, waiting, listed, pages }
+        HostState { trace, waiting, listed, pages, time: Timestamp(0) }
+    }
+
+    pub(super) fn at(self, time: Timestamp) -> HostState {
+        HostState { time, ..self }
     }
 
     /// Decodes the state of the host at the beginning of `chunks`, and returns those of the application.
@@ -90,14 +96,23 @@ impl HostState {
 
     pub(super) fn header(&self) -> Vec<Chunk> {
         let mut bytes = smr_wire::encode(&(self.trace, &self.waiting, &self.listed));
-        let (times, has_pages) = (times::of(&self.waiting), self.pages.page_bytes() > 0);
-        if has_pages || times.iter().any(Option::is_some) {
+        let (times, has_time) = (times::of(&self.waiting), self.time > Timestamp(0));
+        let has_blocks = has_time || self.pages.page_bytes() > 0;
+        if has_blocks || times.iter().any(Option::is_some) {
             smr_wire::encode_onto(&mut bytes, &times);
         }
-        if has_pages {
+        if has_blocks {
             smr_wire::encode_onto(&mut bytes, &self.pages.blocks());
         }
+        if has_time {
+            smr_wire::encode_onto(&mut bytes, &self.time);
+        }
         Chunk::before_others(&bytes)
+    }
+
+    /// The chunks of a whole checkpoint.
+    fn before(&self, application: &[Chunk]) -> Vec<Chunk> {
+        self.header().into_iter().chain(self.pages.chunks()).chain(application.iter().cloned()).collect()
     }
 
     /// Restores the timers, and returns the commands that wait on a condition.
@@ -113,8 +128,10 @@ fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
     if !bytes.is_empty() {
         times::read(&mut bytes, &mut waiting)?;
     }
-    let blocks = if bytes.is_empty() { TimerBlocks::default() } else { borsh::from_slice(bytes)? };
-    Ok((HostState { trace, waiting, listed, pages: TimerPages::default() }, blocks))
+    let blocks =
+        if bytes.is_empty() { TimerBlocks::default() } else { TimerBlocks::deserialize(&mut bytes)? };
+    let time = if bytes.is_empty() { Timestamp(0) } else { borsh::from_slice(bytes)? };
+    Ok((HostState { trace, waiting, listed, pages: TimerPages::default(), time }, blocks))
 }
 
 /// The state in `chunks` without the commands that wait on a condition. Their clients belong to a service
@@ -124,8 +141,15 @@ fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
 /// The chunks are no state of a host and its application.
 pub fn without_waiting(chunks: &[Chunk]) -> Result<Vec<Chunk>, RestoreError> {
     let (state, application) = HostState::read(chunks)?;
-    let state = HostState { trace: 0, waiting: Vec::new(), ..state };
-    Ok(state.header().into_iter().chain(state.pages.chunks()).chain(application.iter().cloned()).collect())
+    Ok(HostState { trace: 0, waiting: Vec::new(), ..state }.before(application))
+}
+
+/// The state in `chunks` with another time for its migrations.
+///
+/// # Errors
+/// The chunks are no state of a host and its application.
+pub fn with_time(chunks: &[Chunk], time: Timestamp) -> Result<Vec<Chunk>, RestoreError> {
+    HostState::read(chunks).map(|(state, application)| state.at(time).before(application))
 }
 
 #[cfg(test)]
@@ -145,7 +169,7 @@ mod tests {
         let mut pages = TimerPages::default();
         timers.iter().step_by(2).for_each(|timer| pages.change(&timer.name, Some(timer)));
         let waiting = vec![Arc::new(PendingCommand::child(place, caller, b"waits".to_vec()))];
-        let state = HostState { trace: 7, waiting, listed: Arc::new(listed), pages };
+        let state = HostState { trace: 7, waiting, listed: Arc::new(listed), pages, time: Timestamp(3) };
         let own = Chunk::new(b"own".to_vec());
         let chunks = [state.header(), state.pages.chunks().collect(), vec![own.clone()]].concat();
         assert_eq!(HostState::read(&chunks).expect("a state").0.waiting().count(), 1);
@@ -153,6 +177,7 @@ mod tests {
         let (state, application) = HostState::read(&without).expect("a state");
         assert_eq!((state.waiting().count(), application), (0, &[own][..]));
         assert!(state.timers().eq(timers));
+        assert_eq!(state.time, Timestamp(3));
         assert!((0..3).all(|count| without_waiting(&chunks[..count]).is_err()));
     }
 
@@ -160,7 +185,7 @@ mod tests {
     fn a_changed_page_of_timers_is_refused_or_read_without_a_panic() {
         let (due, caller, mut pages) = (Timestamp(5), ClientId(PublicKey([7; 32])), TimerPages::default());
         pages.change("a", Some(&Timer { name: "a".into(), due, caller, command: b"later".into() }));
-        let state = HostState { trace: 0, waiting: Vec::new(), listed: Arc::default(), pages };
+        let state = HostState { trace: 0, waiting: Vec::new(), listed: Arc::default(), pages, time: due };
         let chunks = [state.header(), state.pages.chunks().collect()].concat();
         for (at, bit) in (0..chunks.len()).flat_map(|at| (0..512).map(move |bit| (at, bit))) {
             let mut changed = chunks.clone();

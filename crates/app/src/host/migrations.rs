@@ -21,7 +21,9 @@ use smr_wire::{Slot, Timestamp};
 use super::pending::PendingCommand;
 use super::{CheckpointFailure, HostEvent, Inner, ROOM};
 use crate::application::{Application, RestoreError};
-use crate::state::{Batch, Chunk, Converted, Converter, Migrator, State, Stored, Transaction, Unconverted};
+use crate::state::{
+    Batch, Chunk, Converted, Converter, MigrationReport, Migrator, State, Stored, Transaction, Unconverted,
+};
 
 /// How far the migrations of a host have come.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,6 +31,10 @@ use crate::state::{Batch, Chunk, Converted, Converter, Migrator, State, Stored, 
 pub struct MigrationProgress {
     /// Number of batches that were converted so far.
     pub batches: u64,
+    /// Number of their rows.
+    pub rows: u64,
+    /// What the migrations of the last restore or reversal have done.
+    pub reports: Vec<MigrationReport>,
     /// Why a migration of the last restore or reversal failed.
     pub failure: Option<String>,
     /// Whether this host has given up a batch of it.
@@ -39,6 +45,7 @@ impl MigrationProgress {
     /// A restore or a reversal begins.
     pub(super) fn begin(&mut self) {
         (self.failure, self.has_given_up) = (None, false);
+        self.reports.clear();
     }
 }
 
@@ -103,7 +110,7 @@ impl<A: Application> Inner<A> {
         };
         let Some(state) = self.application.state() else { return end(self, None, None) };
         let stored = before.as_ref().map_or_else(|| state.stored(), |before| before.stored.clone());
-        let migrator = Migrator::back(state, stored.clone(), first);
+        let migrator = Migrator::back(state, stored.clone(), self.time(), first);
         let stay = move |host: &Arc<Self>| {
             let lost = HostEvent::CheckpointFailed { slot, why: CheckpointFailure::Panicked };
             if host.progress().has_given_up {
@@ -143,7 +150,7 @@ impl<A: Application> Inner<A> {
             host.note_failure(&result);
             then(host, result);
         };
-        self.migrate(Migrator::forward(self.state(), stored), restores, Box::new(take));
+        self.migrate(Migrator::forward(self.state(), stored, self.time()), restores, Box::new(take));
     }
 
     fn migrate(self: &Arc<Self>, migrator: Result<Migrator, String>, restores: u64, then: Then<A, Stored>) {
@@ -166,10 +173,15 @@ impl<A: Application> Inner<A> {
         });
         let ((converter, batch), migrator) = match next {
             Ok((Some(work), migrator)) => (work, migrator),
-            Ok((None, migrator)) => return self.suspend(Ok(migrator.finish()), then),
+            Ok((None, migrator)) => {
+                let (stored, reports) = migrator.finish();
+                self.progress().reports.extend(reports);
+                return self.suspend(Ok(stored), then);
+            }
             Err(why) => return self.suspend(Err(why), then),
         };
         let (host, is_atomic) = (Arc::downgrade(self), self.atomic.is_some());
+        let rows = batch.entries.len() as u64;
         let ended = move |end| {
             let Some(host) = host.upgrade() else { return };
             let converted = match end {
@@ -177,6 +189,7 @@ impl<A: Application> Inner<A> {
                 TaskEnd::Fault(fault) => Err(Unconverted::new(None, fault.to_string())),
             };
             host.progress().batches += 1;
+            host.progress().rows += rows;
             host.progress().has_given_up |= converted.as_ref().is_err_and(|failure| failure.is_local);
             let stored = unless_panicking(|| migrator.store(host.state(), converted));
             host.next_batch(stored.map(|()| migrator), restores, then);
@@ -211,6 +224,10 @@ impl<A: Application> Inner<A> {
     fn end_migrations(self: &Arc<Self>, migrated: Migrated) {
         self.queue().migrated(migrated);
         self.pump();
+    }
+
+    fn time(&self) -> Timestamp {
+        self.queue().time
     }
 
     fn state(&self) -> &State {

@@ -70,6 +70,8 @@ pub(super) struct ExecutionQueue {
     carried: Vec<Arc<PendingCommand>>,
     /// The state of checkpoints, while its migrations have not taken effect.
     dormant: Option<Dormant>,
+    /// The agreed time of the last slot with a task, as checkpoints have it.
+    pub(super) time: Timestamp,
     /// The end of the migrations of the current pause, until the host acts on it.
     migrated: Option<Box<Migrated>>,
     /// Whether the last entry into the scheduler was a fill marker.
@@ -108,6 +110,7 @@ impl ExecutionQueue {
             spawned: 0,
             carried: Vec::new(),
             dormant: None,
+            time: Timestamp(0),
             migrated: None,
             filled: true,
             restores: 0,

@@ -6,18 +6,21 @@
 //!                  \---none---------------------------------------------> rehearse (next program)
 //! ```
 //!
+//! A second process [migrates](Rehearsal::migrate) too, and the results are [compared](compare).
 //! Each error is a reason for the operator.
 
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
+pub use super::report::{Report, StrandedTimers, UnknownField, not_taken};
 use super::{
     AnyHost, CommandFault, CommandOutcome, HostEvent, HostState, JsonNumbers, Rulings, SlotRules, SlotWork,
     Strategy,
 };
 use crate::application::Application;
 use crate::application::declared::Origin;
-use crate::state::{Chunk, Section, shown};
+use crate::behaviour::Behaviour;
+use crate::state::{Chunk, MigrationReport, Section};
 
 /// A host whose commands run.
 pub trait Driven {
@@ -29,6 +32,11 @@ pub trait Driven {
     /// # Errors
     /// The host will report nothing more.
     fn event(&mut self) -> Result<Option<HostEvent>, String>;
+
+    /// The program has read this many further rows, timers or events.
+    fn on_read(&self, count: u64) {
+        let _ = count;
+    }
 }
 
 /// A copy of the state, and the circumstances of its next slot.
@@ -46,23 +54,163 @@ pub struct StateCopy {
     pub json_numbers: JsonNumbers,
 }
 
-/// The whole trial in one process. Returns the chunks with which the next program begins. Both hosts need a
-/// restore afterwards.
+/// The steps of a release on a copy, under the behaviour of its service.
+#[derive(Clone, Debug)]
+pub struct Rehearsal {
+    /// The state with which each step begins.
+    pub copy: StateCopy,
+    behaviour: Behaviour,
+}
+
+impl Rehearsal {
+    /// `behaviour` overrides [`StateCopy::json_numbers`].
+    #[must_use]
+    pub fn new(copy: StateCopy, behaviour: Behaviour) -> Rehearsal {
+        Rehearsal { copy, behaviour }
+    }
+
+    /// All steps in one process. Returns the chunks with which the next program begins. Both hosts need a
+    /// restore afterwards.
+    ///
+    /// # Errors
+    /// The release is refused.
+    pub fn whole(mut self, current: &mut dyn Driven, next: &mut dyn Driven) -> Result<Vec<Chunk>, String> {
+        if let Some(first) = first_to_reverse(next.host(), &self.copy.chunks)? {
+            let reversed = self.reverse(current, &first)?;
+            check_reversed(next.host(), &self.copy.chunks, &reversed)?;
+            self.copy.chunks = reversed;
+        }
+        self.migrate(next)?;
+        self.examine(next)?.check()?;
+        Ok(self.copy.chunks)
+    }
+
+    /// Whether the program converts rows when it migrates the copy, or `reverses` a migration.
+    pub fn converts(&self, host: &dyn AnyHost, reverses: Option<&str>) -> bool {
+        host.containers().is_some_and(|state| state.converts(of_application(&self.copy.chunks), reverses))
+    }
+
+    /// Whether the state has an agreed time for its migrations. Those of earlier releases have none.
+    #[must_use]
+    pub fn has_time(&self) -> bool {
+        HostState::read(&self.copy.chunks).is_ok_and(|(state, _)| state.time > Timestamp(0))
+    }
+
+    /// Restores the copy, and runs the migrations that it lacks.
+    ///
+    /// # Errors
+    /// The program cannot start with this state.
+    pub fn migrate(&self, driven: &mut dyn Driven) -> Result<(), String> {
+        driven.host().restore(self.copy.slot, self.copy.chunks.clone());
+        loop {
+            if let Some(HostEvent::Restored { slot, result }) = driven.event()? {
+                let unreadable = |why| format!("it cannot read the state after slot {slot}: {why}");
+                return result
+                    .map_err(|why| driven.host().migration_progress().failure.unwrap_or(unreadable(why)));
+            }
+        }
+    }
+
+    /// The state without the migration `first` and the later ones.
+    ///
+    /// # Errors
+    /// One of them has no reverse, or fails.
+    pub fn reverse(&self, current: &mut dyn Driven, first: &str) -> Result<Vec<Chunk>, String> {
+        self.migrate(current)?;
+        let (slot, mut rules) = (self.copy.slot.next(), SlotRules::of(self.behaviour));
+        rules.reverses = Some(first.into());
+        current.host().execute_under(self.copy.work(slot), rules).map_err(|error| error.to_string())?;
+        current.host().checkpoint(slot, Strategy::Rolling).map_err(|error| error.to_string())?;
+        loop {
+            match current.event()? {
+                Some(HostEvent::Checkpointed { state, .. }) => {
+                    current.host().migration_progress().failure.map_or(Ok(()), Err)?;
+                    return Ok(Section::flat(&state.sections().map_err(|error| error.to_string())?));
+                }
+                None | Some(HostEvent::Executed { .. }) => {}
+                Some(other) => {
+                    let failure = current.host().migration_progress().failure;
+                    return Err(failure.unwrap_or_else(|| format!("the application reported {other:?}")));
+                }
+            }
+        }
+    }
+
+    /// After [`Rehearsal::migrate`], the program [reads all data](AnyHost::read_all), and runs the waiting
+    /// and due commands. The caller has to [check](Report::check) the report.
+    ///
+    /// # Errors
+    /// The program cannot continue with this state.
+    pub fn examine(&self, next: &mut dyn Driven) -> Result<Report, String> {
+        let migrated = Report { migrations: migrations(next.host()), ..Report::default() };
+        let read = next.host().read_all(&self.copy.chunks, &|count| next.on_read(count));
+        // A misspelt conversion is the likely cause of a row that was not converted.
+        let read = read.map_err(|why| match migrated.check_collections() {
+            Ok(()) => why,
+            Err(cause) => format!("{cause}. Besides, {why}"),
+        })?;
+        // Such a service cannot park a timer.
+        if self.behaviour < Behaviour::V0_4_0 {
+            read.check_timers()?;
+        }
+        self.run_pending(next)?;
+        Ok(Report { migrations: migrated.migrations, ..read })
+    }
+
+    fn run_pending(&self, next: &mut dyn Driven) -> Result<(), String> {
+        let mut work = SlotWork { timers: true, ..self.copy.work(self.copy.slot.next()) };
+        loop {
+            let slot = work.slot;
+            next.host()
+                .execute_under(work, SlotRules::of(self.behaviour))
+                .map_err(|error| error.to_string())?;
+            match next.event()? {
+                Some(HostEvent::Executed { late, .. }) => {
+                    return late.into_iter().try_for_each(|late| match late.outcome {
+                        CommandOutcome::Fault(CommandFault::Task(fault)) => Err(format!(
+                            "it fails at the command that waits since slot {}: {fault}",
+                            late.slot
+                        )),
+                        _ => Ok(()),
+                    });
+                }
+                Some(other) => return Err(format!("the application reported {other:?}")),
+                None => work = self.copy.work(slot.next()),
+            }
+        }
+    }
+}
+
+/// What the last [`Rehearsal::migrate`] or [`Rehearsal::reverse`] on this host has done.
+pub fn migrations(host: &dyn AnyHost) -> Vec<MigrationReport> {
+    let reports = host.migration_progress().reports;
+    // After a reversal, the host has run the migrations again.
+    reports.chunk_by(|one, next| one.reversed == next.reversed).next().unwrap_or_default().to_vec()
+}
+
+/// Compares the [`migrations`] of two processes.
+///
+/// # Errors
+/// Replicas would get different states.
+pub fn compare(one: &[MigrationReport], other: &[MigrationReport]) -> Result<(), String> {
+    match one.iter().zip(other).find(|(one, other)| one != other) {
+        Some((report, _)) => Err(format!(
+            "{} gives different results for `{}` in two processes, so the replicas would differ; it must not \
+             depend on a local clock, random source, order of hashes or file",
+            report.subject(),
+            report.collection
+        )),
+        None if one.len() != other.len() => Err("two processes declare different migrations".to_owned()),
+        None => Ok(()),
+    }
+}
+
+/// [`Rehearsal::whole`], under the first behaviour with the numbers of `copy`.
 ///
 /// # Errors
 /// The release is refused.
-pub fn trial(
-    current: &mut dyn Driven,
-    next: &mut dyn Driven,
-    mut copy: StateCopy,
-) -> Result<Vec<Chunk>, String> {
-    if let Some(first) = first_to_reverse(next.host(), &copy.chunks)? {
-        let reversed = reverse(current, &copy, &first)?;
-        check_reversed(next.host(), &copy.chunks, &reversed)?;
-        copy.chunks = reversed;
-    }
-    rehearse(next, &copy)?;
-    Ok(copy.chunks)
+pub fn trial(current: &mut dyn Driven, next: &mut dyn Driven, copy: StateCopy) -> Result<Vec<Chunk>, String> {
+    copy.rehearsal().whole(current, next)
 }
 
 /// The oldest migration that the current program has to reverse, if `next` is an earlier version.
@@ -73,30 +221,12 @@ pub fn first_to_reverse(next: &dyn AnyHost, chunks: &[Chunk]) -> Result<Option<S
     next.containers().map_or(Ok(None), |state| state.first_to_reverse(of_application(chunks)))
 }
 
-/// The state without the migration `first` and the later ones.
+/// [`Rehearsal::reverse`], under the first behaviour with the numbers of `copy`.
 ///
 /// # Errors
 /// One of them has no reverse, or fails.
 pub fn reverse(current: &mut dyn Driven, copy: &StateCopy, first: &str) -> Result<Vec<Chunk>, String> {
-    restore(current, copy)?;
-    let mut rules = SlotRules::new(copy.json_numbers);
-    rules.reverses = Some(first.into());
-    let work = copy.work(copy.slot.next());
-    current.host().execute_under(work, rules).map_err(|error| error.to_string())?;
-    current.host().checkpoint(copy.slot.next(), Strategy::Rolling).map_err(|error| error.to_string())?;
-    loop {
-        match current.event()? {
-            Some(HostEvent::Checkpointed { state, .. }) => {
-                current.host().migration_progress().failure.map_or(Ok(()), Err)?;
-                return Ok(Section::flat(&state.sections().map_err(|error| error.to_string())?));
-            }
-            None | Some(HostEvent::Executed { .. }) => {}
-            Some(other) => {
-                let failure = current.host().migration_progress().failure;
-                return Err(failure.unwrap_or_else(|| format!("the application reported {other:?}")));
-            }
-        }
-    }
+    copy.clone().rehearsal().reverse(current, first)
 }
 
 /// Checks that `next` is the earlier version that it seems to be.
@@ -119,38 +249,9 @@ pub fn check_reversed(next: &dyn AnyHost, current: &[Chunk], reversed: &[Chunk])
 /// # Errors
 /// The program cannot continue with this state.
 pub fn rehearse(next: &mut dyn Driven, copy: &StateCopy) -> Result<(), String> {
-    restore(next, copy)?;
-    next.host().examine(&copy.chunks)?;
-    let mut work = SlotWork { timers: true, ..copy.work(copy.slot.next()) };
-    loop {
-        let slot = work.slot;
-        next.host()
-            .execute_under(work, SlotRules::new(copy.json_numbers))
-            .map_err(|error| error.to_string())?;
-        match next.event()? {
-            Some(HostEvent::Executed { late, .. }) => {
-                return late.into_iter().try_for_each(|late| match late.outcome {
-                    CommandOutcome::Fault(CommandFault::Task(fault)) => {
-                        Err(format!("it fails at the command that waits since slot {}: {fault}", late.slot))
-                    }
-                    _ => Ok(()),
-                });
-            }
-            Some(other) => return Err(format!("the application reported {other:?}")),
-            None => work = copy.work(slot.next()),
-        }
-    }
-}
-
-fn restore(driven: &mut dyn Driven, copy: &StateCopy) -> Result<(), String> {
-    driven.host().restore(copy.slot, copy.chunks.clone());
-    loop {
-        if let Some(HostEvent::Restored { slot, result }) = driven.event()? {
-            let unreadable = |why| format!("it cannot read the state after slot {slot}: {why}");
-            return result
-                .map_err(|why| driven.host().migration_progress().failure.unwrap_or(unreadable(why)));
-        }
-    }
+    let rehearsal = copy.clone().rehearsal();
+    rehearsal.migrate(next)?;
+    rehearsal.examine(next)?.check()
 }
 
 /// Empty if the chunks are no state of a host. The restore reports that.
@@ -159,6 +260,10 @@ fn of_application(chunks: &[Chunk]) -> &[Chunk] {
 }
 
 impl StateCopy {
+    fn rehearsal(self) -> Rehearsal {
+        Rehearsal { behaviour: self.json_numbers.into(), copy: self }
+    }
+
     fn work(&self, slot: Slot) -> SlotWork {
         let StateCopy { time, seed, .. } = *self;
         SlotWork {
@@ -173,13 +278,22 @@ impl StateCopy {
     }
 }
 
-/// Fails at the first waiting or delayed command in `chunks` that `application` would refuse.
-pub(super) fn check_pending(application: &impl Application, chunks: &[Chunk]) -> Result<(), String> {
+/// Fails at the first waiting command in `chunks` that `application` would refuse, and lists such timers.
+pub(super) fn read_pending(
+    application: &impl Application,
+    chunks: &[Chunk],
+    on_read: &dyn Fn(u64),
+) -> Result<Report, String> {
     let (pending, _) = HostState::read(chunks).map_err(|error| error.to_string())?;
-    let check = |kind: &str, origin, command: &[u8]| {
-        let refused = |why| format!("it does not take the {kind} command {}: {why}", shown(command));
-        application.check_command(command, origin).map_err(refused)
-    };
-    pending.waiting().try_for_each(|waiting| check("waiting", Origin::Client, waiting.command))?;
-    pending.timers().try_for_each(|timer| check("delayed", Origin::Program, &timer.command))
+    for waiting in pending.waiting() {
+        let checked = application.check_command(waiting.command, Origin::Client);
+        checked.map_err(|why| not_taken("waiting", waiting.command, &why))?;
+    }
+    let mut report = Report::default();
+    for timer in pending.timers() {
+        let checked = application.check_command(&timer.command, Origin::Program);
+        checked.or_else(|why| report.strand(&timer.command, &why))?;
+        on_read(1);
+    }
+    Ok(report)
 }

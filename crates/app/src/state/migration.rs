@@ -8,6 +8,8 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 
+use smr_wire::Timestamp;
+
 use super::key::Key;
 use super::value::Value;
 
@@ -38,6 +40,16 @@ pub(super) enum Change {
     Drop(String),
     Rename { from: String, to: String },
     Convert { container: String, forward: Converter, back: Option<Converter> },
+}
+
+impl Change {
+    /// The container before the change, and after it.
+    pub(super) fn containers(&self) -> [&str; 2] {
+        match self {
+            Change::Drop(container) | Change::Convert { container, .. } => [container, container],
+            Change::Rename { from, to } => [from, to],
+        }
+    }
 }
 
 impl Migration {
@@ -121,6 +133,8 @@ pub type Converted = Result<Vec<Option<Vec<u8>>>, Unconverted>;
 pub struct Batch {
     /// Counts the batches of one migration.
     pub number: u32,
+    /// The agreed time of the state.
+    pub time: Timestamp,
     /// Encoded keys and values.
     pub entries: Vec<(Vec<u8>, Vec<u8>)>,
 }

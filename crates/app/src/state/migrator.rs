@@ -7,8 +7,11 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use smr_wire::Timestamp;
+
 use super::differing::DIFFERS;
 use super::migration::{Batch, Change, Converted, Converter, Migration, Unconverted};
+use super::migration_report::MigrationReport;
 use super::stored::{Stored, entry_name, has_entries, untyped};
 use super::stripes::Stripes;
 use super::tree::Tree;
@@ -23,6 +26,10 @@ pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) struct Migrator {
     stored: Stored,
+    /// The state before the migration that is under way.
+    before: Stored,
+    time: Timestamp,
+    reports: Vec<MigrationReport>,
     direction: Direction,
     /// Positions among the program's migrations. The first one is under way.
     left: VecDeque<usize>,
@@ -47,15 +54,32 @@ struct Conversion {
 
 impl Migrator {
     /// For the migrations of `state` that `stored` has not recorded.
-    pub(crate) fn forward(state: &State, stored: Stored) -> Result<Migrator, String> {
+    pub(crate) fn forward(state: &State, stored: Stored, time: Timestamp) -> Result<Migrator, String> {
         let left = record::pending(&state.migrations, &stored.record)?.collect();
-        Ok(Migrator { stored, direction: Direction::Forward, left, conversion: None })
+        Ok(Migrator::new(stored, time, Direction::Forward, left))
     }
 
     /// For the reverses of the migration `first` and all later ones.
-    pub(crate) fn back(state: &State, stored: Stored, first: &str) -> Result<Migrator, String> {
+    pub(crate) fn back(
+        state: &State,
+        stored: Stored,
+        time: Timestamp,
+        first: &str,
+    ) -> Result<Migrator, String> {
         let left = record::reversal(&state.migrations, &stored.record, first)?.into();
-        Ok(Migrator { stored, direction: Direction::Back, left, conversion: None })
+        Ok(Migrator::new(stored, time, Direction::Back, left))
+    }
+
+    fn new(stored: Stored, time: Timestamp, direction: Direction, left: VecDeque<usize>) -> Migrator {
+        Migrator {
+            before: stored.clone(),
+            stored,
+            time,
+            reports: Vec::new(),
+            direction,
+            left,
+            conversion: None,
+        }
     }
 
     /// The next batch to convert, or `None` after the last migration.
@@ -69,6 +93,12 @@ impl Migrator {
                 Direction::Forward => self.stored.record.push(migration.name.clone()),
                 Direction::Back => drop(self.stored.record.pop()),
             }
+            let earlier = &state.migrations[..self.left[0]];
+            let is_declared = |name: &str| {
+                state.declares(name) || earlier.iter().any(|other| other.change.containers().contains(&name))
+            };
+            let before = std::mem::replace(&mut self.before, self.stored.clone());
+            self.reports.push(MigrationReport::of(migration, [&before, &self.stored], is_declared));
             self.left.pop_front();
         }
         Ok(None)
@@ -93,9 +123,9 @@ impl Migrator {
     }
 
     /// The result, without empty containers: the next program may declare them in another form.
-    pub(crate) fn finish(mut self) -> Stored {
+    pub(crate) fn finish(mut self) -> (Stored, Vec<MigrationReport>) {
         self.stored.tables.retain(|_, trees| has_entries(trees));
-        self.stored
+        (self.stored, self.reports)
     }
 
     /// Continues with `migration`. `None` once it is complete.
@@ -136,7 +166,7 @@ impl Migrator {
             self.conversion = Some(self.lend(state, container, converter)?);
         }
         let Some(conversion) = &mut self.conversion else { return Ok(None) };
-        if let Some(batch) = conversion.next_batch() {
+        if let Some(batch) = conversion.next_batch(self.time) {
             return Ok(Some((Arc::clone(&conversion.converter), batch)));
         }
         let target = Arc::clone(&conversion.target);
@@ -195,7 +225,7 @@ impl Migrator {
 
 impl Conversion {
     /// An entry on which replicas differ stays as it is, until a command writes it.
-    fn next_batch(&mut self) -> Option<Batch> {
+    fn next_batch(&mut self, time: Timestamp) -> Option<Batch> {
         let last = self.keys.last();
         let stripe = last.map_or(0, |key| self.target.place_of(key));
         let after = last.map_or(Bound::Unbounded, |key| Bound::Excluded(&key[..]));
@@ -204,21 +234,21 @@ impl Conversion {
         let entries = up_to_a_batch(all);
         self.keys = entries.iter().map(|(key, _)| key.clone()).collect();
         self.batches += 1;
-        (!entries.is_empty()).then_some(Batch { number: self.batches, entries })
+        (!entries.is_empty()).then_some(Batch { number: self.batches, time, entries })
     }
 }
 
-/// The first readable ones of `entries` that fit into a batch.
+/// The first readable ones of `entries` that fit into a batch. It consumes no further one.
 pub(super) fn up_to_a_batch<'a>(
     entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
 ) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let mut bytes = 0;
-    let has_room = |(key, value): &(&[u8], &[u8])| {
-        let before = bytes;
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    for (key, value) in entries.filter(|(_, value)| *value != DIFFERS).take(BATCH_ENTRIES_MAX) {
+        batch.push((key.to_vec(), value.to_vec()));
         bytes += key.len() + value.len();
-        before < BATCH_BYTES_MAX
-    };
-    let readable = entries.filter(|(_, value)| *value != DIFFERS);
-    let taken = readable.take(BATCH_ENTRIES_MAX).take_while(has_room);
-    taken.map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
+        if bytes >= BATCH_BYTES_MAX {
+            break;
+        }
+    }
+    batch
 }

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use super::cut::{self, Cut};
-use super::migration::Migration;
-use super::migrator::{BATCH_ENTRIES_MAX, up_to_a_batch};
+use super::migration::{Change, Migration};
+use super::migrator::up_to_a_batch;
 use super::stored::Stored;
 use super::{Chunk, RestoreError, Section, State, record};
 
@@ -39,14 +39,35 @@ impl State {
         self.migrations.push(migration);
     }
 
-    /// Encoded entries from all parts of a container, at most a batch, while no command runs.
+    /// Gives `read` all encoded entries of a container in batches, while no command runs.
+    #[doc(hidden)]
+    pub fn with_batches<R>(
+        &self,
+        container: &str,
+        read: impl FnOnce(&mut dyn Iterator<Item = Vec<(Vec<u8>, Vec<u8>)>>) -> R,
+    ) -> R {
+        let trees = self.tables.get(container).map(|table| table.at_rest()).unwrap_or_default();
+        let mut entries = trees.iter().flat_map(|tree| tree.from(Bound::Unbounded));
+        read(
+            &mut std::iter::repeat_with(|| up_to_a_batch(&mut entries)).take_while(|batch| !batch.is_empty()),
+        )
+    }
+
+    /// Whether the program has a container with this name.
     #[doc(hidden)]
     #[must_use]
-    pub fn sample(&self, container: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let trees = self.tables.get(container).map(|table| table.at_rest()).unwrap_or_default();
-        let count: u64 = trees.iter().map(|tree| tree.load().entries).sum();
-        let step = usize::try_from(count).unwrap_or(usize::MAX).div_ceil(BATCH_ENTRIES_MAX).max(1);
-        up_to_a_batch(trees.iter().flat_map(|tree| tree.from(Bound::Unbounded)).step_by(step))
+    pub fn declares(&self, container: &str) -> bool {
+        self.tables.contains_key(container)
+    }
+
+    /// Whether a migration that `chunks` lack is a conversion, or one from `reverses` on.
+    pub(crate) fn converts(&self, chunks: &[Chunk], reverses: Option<&str>) -> bool {
+        let record = cut::read_head(chunks).map(|head| head.record).unwrap_or_default();
+        let staying = record.iter().take_while(|name| Some(name.as_str()) != reverses).count();
+        self.migrations
+            .iter()
+            .skip(staying)
+            .any(|migration| matches!(migration.change, Change::Convert { .. }))
     }
 
     /// Whether migrations have to run before commands can use the state in `chunks`.

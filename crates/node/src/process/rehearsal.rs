@@ -6,27 +6,28 @@
 //!   current rehearse DIR --reverse NAME    writes that state without the migrations from NAME on to a file
 //!   next rehearse DIR --reversed           tries the state in that file, and deletes it
 //! ```
+//!
+//! Conversions run in two processes, one after the other, and their results are compared.
 
 mod findings;
+mod second;
+mod tried;
 
 use std::ffi::OsString;
 use std::fs;
 use std::io::{Write, stderr, stdout};
-use std::num::NonZeroUsize;
 use std::panic;
 use std::path::Path;
 use std::process::{ExitCode, exit};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Arc, OnceLock};
-use std::thread::available_parallelism;
+use std::thread::sleep;
 use std::time::Duration;
 
-use smr_app::host::HostState;
-use smr_app::host::release::{self, Driven, StateCopy};
-use smr_app::{AnyHost, HostEvent};
+use smr_app::host::release::{self, Driven, Rehearsal, Report};
+use smr_app::host::{HostState, with_time};
+use smr_app::state::MigrationReport;
 use smr_transport::untrusted::one_line;
-use smr_uds::Workers;
 
 use crate::clock::clock;
 use crate::dir::initial_state::{read_chunks, write_chunks};
@@ -36,6 +37,8 @@ use crate::run::applications::Applications;
 use crate::store::read_only::read_newest_state;
 use crate::store::recovery::DiskError;
 pub use findings::Findings;
+pub use tried::{MIGRATING, PROGRESS};
+use tried::{Task, Tried};
 
 /// The first argument.
 pub const VERB: &str = "rehearse";
@@ -47,6 +50,9 @@ pub const NO_STATE: u8 = 3;
 /// migration that the current program has to reverse.
 pub const MUST_REVERSE: u8 = 4;
 
+/// Exit code if the program can continue, but its [`REPORT`] needs the consent of the operator.
+pub const NEEDS_CONSENT: u8 = 5;
+
 /// Has the current program reverse the migration in the next argument, and the later ones.
 pub const REVERSE: &str = "--reverse";
 
@@ -56,8 +62,9 @@ pub const REVERSED: &str = "--reversed";
 /// The file with that result, in the directory of the replica.
 pub const REVERSED_FILE: &str = "reversed.state";
 
-/// A line on standard output, whenever migrations have made progress.
-pub const MIGRATING: &str = "smrcloud: migrating";
+/// Begins a line on standard output with a [`Report`] in JSON. The first one shows that the program can start
+/// with the state, and the last one is complete.
+pub const REPORT: &str = "smrcloud: report ";
 
 /// Whether the copy is restored, and commands run on it. A migration reports its own panic, with the key.
 static RUNS_COMMANDS: AtomicBool = AtomicBool::new(false);
@@ -69,18 +76,29 @@ pub(super) const FAILED: u8 = 1;
 
 pub(super) const USAGE: u8 = 2;
 
-/// Pause between looks whether the commands wait for a fill marker.
-const LOOK: Duration = Duration::from_millis(5);
+/// Pause between the two processes. A clock that is read in whole seconds differs after it.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs the command with the arguments after [`VERB`]. It returns 0 if the program can continue, and
 /// otherwise writes the reason to standard error.
 pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applications) -> ExitCode {
-    run_with(arguments, |_| Ok(applications.clone()))
+    if second::is_this() {
+        return second::serve(applications);
+    }
+    run_as(Runs::InThisProcess, arguments, |_| Ok(applications.clone()))
 }
 
 /// As [`run`], for an application that has to be started first. `start` gets the directory of the replica, if
 /// that has a state.
 pub fn run_with(
+    arguments: impl IntoIterator<Item = OsString>,
+    start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
+) -> ExitCode {
+    run_as(Runs::BesideEachHost, arguments, start)
+}
+
+fn run_as(
+    runs: Runs,
     arguments: impl IntoIterator<Item = OsString>,
     start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
 ) -> ExitCode {
@@ -101,8 +119,8 @@ pub fn run_with(
             exit(FAILED.into());
         }
     }));
-    match rehearse(Path::new(dir), stage, start) {
-        Ok(()) => ExitCode::SUCCESS,
+    match rehearse(Path::new(dir), stage, runs, start) {
+        Ok(report) => report.check().map_or_else(|why| ended(NEEDS_CONSENT, &why), |()| ExitCode::SUCCESS),
         Err(Failure::NoState(why)) => ended(NO_STATE, &why),
         Err(Failure::Program(why)) => ended(FAILED, &why),
         Err(Failure::MustReverse(migration)) => {
@@ -136,11 +154,19 @@ enum Stage {
     Reversed,
 }
 
+/// Where the code of the application runs.
+#[derive(Clone, Copy)]
+enum Runs {
+    InThisProcess,
+    BesideEachHost,
+}
+
 fn rehearse(
     dir: &Path,
     stage: Stage,
+    runs: Runs,
     start: impl FnOnce(&Path) -> Result<Applications, NodeError>,
-) -> Result<(), Failure> {
+) -> Result<Report, Failure> {
     let no_state = |error: &dyn ToString| Failure::NoState(error.to_string());
     let program = |error: &dyn ToString| Failure::Program(error.to_string());
     let genesis = read_genesis(&dir.join(GENESIS_FILE)).map_err(|error| no_state(&error))?;
@@ -152,90 +178,85 @@ fn rehearse(
     };
     let (system, chunks) = state.read(&genesis).map_err(|error| program(&error))?;
     let applications = start(dir).map_err(|error| program(&error))?;
-    let (sender, events) = channel();
-    let sink = Arc::new(move |event| drop(sender.send(event)));
-    let config = genesis.host_config_for(&system.configurations.current().scheduling);
-    let host = applications.start(&genesis.application, config, sink);
-    let host = host.ok_or_else(|| program(&format!("it has no application `{}`", genesis.application)))?;
-    let host = host.map_err(|error| program(&error))?;
-    let cores = available_parallelism().unwrap_or(NonZeroUsize::MIN);
-    let _workers = Workers::start(host.scheduler(), cores).map_err(|error| no_state(&error))?;
-    let (slot, time, seed) = (certificate.checkpoint.slot, system.time.max(clock()), system.history);
-    let mut copy = StateCopy { slot, chunks, time, seed, json_numbers: system.version.json_numbers() };
-    let (mut tried, file) = (Tried { host: &*host, events, batches: 0 }, dir.join(REVERSED_FILE));
+    let mut task = Task {
+        dir: dir.as_os_str().as_encoded_bytes().to_vec(),
+        scheduling: system.configurations.current().scheduling.clone(),
+        behaviour: system.version.behaviour(),
+        slot: certificate.checkpoint.slot,
+        chunks,
+        time: system.time.max(clock()),
+        seed: system.history,
+        reverses: None,
+    };
+    let (tried, file) =
+        (Tried::start(&applications, &task).map_err(Failure::Program)?, dir.join(REVERSED_FILE));
     match stage {
         Stage::First => {
-            let first = release::first_to_reverse(&*host, &copy.chunks).map_err(Failure::Program)?;
+            let first = release::first_to_reverse(tried.host(), &task.chunks).map_err(Failure::Program)?;
             first.map_or(Ok(()), |first| Err(Failure::MustReverse(first)))?;
         }
-        Stage::Reverse(first) => {
-            let reversed = release::reverse(&mut tried, &copy, &first).map_err(Failure::Program)?;
-            return write_chunks(&file, &reversed).map_err(|error| program(&error));
-        }
+        Stage::Reverse(first) => task.reverses = Some(first),
         Stage::Reversed => {
             let reversed = read_chunks(&file).map_err(|error| program(&error))?;
             let _ = fs::remove_file(&file);
-            release::check_reversed(&*host, &copy.chunks, &reversed).map_err(Failure::Program)?;
-            copy.chunks = reversed;
+            release::check_reversed(tried.host(), &task.chunks, &reversed).map_err(Failure::Program)?;
+            task.chunks = reversed;
         }
     }
-    release::rehearse(&mut Rehearsing(tried, &copy), &copy).map_err(|why| {
-        let panic = PANIC.get().filter(|_| host.migration_progress().failure.is_none());
-        Failure::Program(panic.cloned().unwrap_or(why))
+    perform(&task, tried, (&applications, runs), &file).map_err(Failure::Program)
+}
+
+/// Writes the result of a reversal to `file`.
+fn perform(
+    task: &Task,
+    mut tried: Tried,
+    (applications, runs): (&Applications, Runs),
+    file: &Path,
+) -> Result<Report, String> {
+    let (rehearsal, mut other) = (task.rehearsal(), None);
+    if rehearsal.converts(tried.host(), task.reverses.as_deref()) {
+        other = Some(migrate_elsewhere(task.clone(), tried, runs)?);
+        sleep(PAUSE);
+        tried = Tried::start(applications, task)?.again();
+    }
+    let reversed = tried.migrate(task).map_err(|why| {
+        PANIC.get().filter(|_| tried.host().migration_progress().failure.is_none()).cloned().unwrap_or(why)
+    })?;
+    let mut report = Report::default();
+    report.migrations = release::migrations(tried.host());
+    other.map_or(Ok(()), |other| compare(&rehearsal, &other, &report.migrations))?;
+    if let Some(reversed) = reversed {
+        write_chunks(file, &reversed).map_err(|error| error.to_string())?;
+        print_report(&report);
+        return Ok(report);
+    }
+    if let (Some(state), Ok((_, chunks))) = (tried.host().containers(), HostState::read(&task.chunks)) {
+        let _ = write!(stdout(), "\n{}", Findings::of(state, chunks));
+    }
+    print_report(&report);
+    RUNS_COMMANDS.store(true, Ordering::Relaxed);
+    rehearsal.examine(&mut tried).inspect(print_report)
+}
+
+/// Runs the migrations in a process that ends afterwards, so that its memory is free for the next one.
+fn migrate_elsewhere(mut task: Task, mut tried: Tried, runs: Runs) -> Result<Vec<MigrationReport>, String> {
+    // A new migration that stores the agreed time then differs, instead of storing 1970 twice.
+    if !task.rehearsal().has_time() && task.reverses.is_none() {
+        task.chunks = with_time(&task.chunks, task.time).map_err(|error| error.to_string())?;
+    }
+    match runs {
+        Runs::InThisProcess => second::migrate(&task),
+        Runs::BesideEachHost => tried.migrate(&task).map(|_| release::migrations(tried.host())),
+    }
+}
+
+fn compare(rehearsal: &Rehearsal, one: &[MigrationReport], other: &[MigrationReport]) -> Result<(), String> {
+    release::compare(one, other).map_err(|why| match rehearsal.has_time() {
+        true => why,
+        false => format!("{why}. An agreed time needs a command under format version 11 before this release"),
     })
 }
 
-/// A host with threads.
-struct Tried<'a> {
-    host: &'a dyn AnyHost,
-    events: Receiver<HostEvent>,
-    /// Batches of migrations at the last look.
-    batches: u64,
-}
-
-impl Driven for Tried<'_> {
-    fn host(&self) -> &dyn AnyHost {
-        self.host
-    }
-
-    fn event(&mut self) -> Result<Option<HostEvent>, String> {
-        loop {
-            match self.events.recv_timeout(LOOK) {
-                Ok(event) => return Ok(Some(event)),
-                Err(RecvTimeoutError::Timeout) if self.host.scheduler().is_starving() => return Ok(None),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(error) => return Err(error.to_string()),
-            }
-            let batches = self.host.migration_progress().batches;
-            if std::mem::replace(&mut self.batches, batches) < batches {
-                let _ = writeln!(stdout(), "\n{MIGRATING}");
-            }
-        }
-    }
-}
-
-/// The host of the next program, and the copy that it tries. A panic of its commands ends the process.
-struct Rehearsing<'a>(Tried<'a>, &'a StateCopy);
-
-impl Rehearsing<'_> {
-    fn print_findings(&self) {
-        if let (Some(state), Ok((_, chunks))) = (self.0.host.containers(), HostState::read(&self.1.chunks)) {
-            let _ = write!(stdout(), "\n{}", Findings::of(state, chunks));
-        }
-    }
-}
-
-impl Driven for Rehearsing<'_> {
-    fn host(&self) -> &dyn AnyHost {
-        self.0.host
-    }
-
-    fn event(&mut self) -> Result<Option<HostEvent>, String> {
-        let event = self.0.event()?;
-        if matches!(event, Some(HostEvent::Restored { result: Ok(()), .. })) {
-            self.print_findings();
-        }
-        RUNS_COMMANDS.fetch_or(matches!(event, Some(HostEvent::Restored { .. })), Ordering::Relaxed);
-        Ok(event)
-    }
+fn print_report(report: &Report) {
+    let _ = writeln!(stdout(), "\n{REPORT}{}", serde_json::to_string(report).expect("plain data"));
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use smr_app::Behaviour;
 use smr_app::host::JsonNumbers;
-use smr_app::host::release::{self, StateCopy};
+use smr_app::host::release::{Rehearsal, StateCopy};
 use smr_app::{Application, SlotRules};
 use smr_crypto::Digest;
 use smr_replica::scheduling::Scheduling;
@@ -75,11 +75,11 @@ impl<A: Application> Service<A> {
         let copy =
             StateCopy { slot, chunks, time, seed: Digest::default(), json_numbers: JsonNumbers::Exact };
         let mut current = Replica::hosting((self.make)(), &Scheduling::auto(), 1);
-        let chunks =
-            match release::trial(&mut current, &mut Replica::hosting(make(), &Scheduling::auto(), 1), copy) {
-                Ok(chunks) => chunks,
-                Err(why) => return Err(Refused { service: Box::new(self), why }),
-            };
+        let mut next = Replica::hosting(make(), &Scheduling::auto(), 1);
+        let chunks = match Rehearsal::new(copy, Behaviour::LATEST).whole(&mut current, &mut next) {
+            Ok(chunks) => chunks,
+            Err(why) => return Err(Refused { service: Box::new(self), why }),
+        };
         let Service { waiting, woken, checker, command_bytes_max, .. } = self;
         let mut next =
             Service { slot, now: time, waiting, woken, checker, command_bytes_max, ..Service::new(make) };

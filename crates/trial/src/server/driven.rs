@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use borsh::BorshSerialize;
-use smr_app::host::release::{self, Driven, StateCopy};
+use smr_app::host::release::{self, Driven, Rehearsal, Report, StateCopy};
 use smr_app::host::{Failed, JsonNumbers, Measured, Meter};
 use smr_app::state::Section;
-use smr_app::{AnyHost, HostEvent, Place, SlotRules, SlotWork, Strategy, WhichCommand};
+use smr_app::{AnyHost, Behaviour, HostEvent, Place, SlotRules, SlotWork, Strategy, WhichCommand};
 use smr_crypto::Digest;
 use smr_replica::config::ENDLESS_MS;
 use smr_serial::Recorder;
@@ -62,11 +62,12 @@ impl DrivenHost {
                 encoded(&Ok(self.process.iter().all(|process| process.close(time_limit))))
             }
             Request::FirstToReverse(chunks) => encoded(&release::first_to_reverse(&*self.host, &chunks)),
-            Request::Reverse { state, first } => encoded(&release::reverse(self, &copy_of(state), &first)),
+            Request::Reverse { state, first } => encoded(&rehearsal_of(state).reverse(self, &first)),
             Request::CheckReversed { current, reversed } => {
                 encoded(&release::check_reversed(&*self.host, &current, &reversed))
             }
             Request::Rehearse(state) => encoded(&self.rehearse(state)),
+            Request::Migrations => encoded(&Ok(release::migrations(&*self.host))),
         }
     }
 
@@ -110,8 +111,9 @@ impl DrivenHost {
         result.map(|()| self.host.due()).map_err(|error| error.to_string())
     }
 
-    fn rehearse(&mut self, state: StateAt) -> Result<(), String> {
-        let rehearsed = release::rehearse(self, &copy_of(state));
+    fn rehearse(&mut self, state: StateAt) -> Result<Report, String> {
+        let rehearsal = rehearsal_of(state);
+        let rehearsed = rehearsal.migrate(self).and_then(|()| rehearsal.examine(self));
         let refusal =
             |Failure { why, .. }: &Failure| Err(format!("it fails at a waiting or timed command: {why}"));
         self.observer.take_failures().first().map_or(rehearsed, refusal)
@@ -185,8 +187,9 @@ impl Meter for Observer {
     }
 }
 
-fn copy_of(StateAt { slot, chunks, time }: StateAt) -> StateCopy {
-    StateCopy { slot, chunks, time, seed: Digest::default(), json_numbers: JsonNumbers::Exact }
+fn rehearsal_of(StateAt { slot, chunks, time }: StateAt) -> Rehearsal {
+    let copy = StateCopy { slot, chunks, time, seed: Digest::default(), json_numbers: JsonNumbers::Exact };
+    Rehearsal::new(copy, Behaviour::LATEST)
 }
 
 fn encoded(answer: &Result<impl BorshSerialize, String>) -> io::Result<Vec<u8>> {

@@ -1,13 +1,16 @@
 //! Continues a trial with another version of its program, by the [steps](smr_app::host::release) of a
 //! service.
 
-use smr_app::state::Chunk;
+use std::io::{Write, stderr};
+
+use smr_app::host::release::{self, Report};
+use smr_app::state::{Chunk, MigrationReport};
 
 use super::scratch::Spares;
 use super::{GRACE, Trial, Tried};
 use crate::error::TrialError;
-use crate::messages::{Request, StateAt};
-use crate::program::Program;
+use crate::messages::{FIRST_VERSION, Request, StateAt};
+use crate::program::{Printed, Program};
 use crate::replica::{Replica, Role};
 
 impl Trial {
@@ -44,11 +47,35 @@ impl Trial {
         let mut state = StateAt { slot, chunks, time: self.now };
         if let Some(first) = next.ask(&Request::FirstToReverse(state.chunks.clone()))? {
             let reverse = Request::Reverse { state: state.clone(), first };
-            let reversed: Vec<Chunk> = Replica::start(&self.program, Role::Second)?.ask(&reverse)?;
+            let start = || Replica::start(&self.program, Role::Second);
+            let mut pair = [start()?, start()?];
+            let reversed: Vec<Chunk> = pair[0].ask(&reverse)?;
+            pair[1].ask::<Vec<Chunk>>(&reverse)?;
+            compare(&mut pair)?;
             let current = std::mem::replace(&mut state.chunks, reversed.clone());
             next.ask::<()>(&Request::CheckReversed { current, reversed })?;
         }
-        next.ask::<()>(&Request::Rehearse(state.clone()))?;
+        let rehearse = Request::Rehearse(state.clone());
+        let report = match next.version {
+            FIRST_VERSION => next.ask(&rehearse).map(|()| Report::default())?,
+            _ => next.ask(&rehearse)?,
+        };
+        report.check().map_err(TrialError::Failed)?;
+        replicas[0].restore(slot, &state.chunks)?;
+        compare(&mut replicas)?;
+        for warning in report.warnings().iter().filter(|_| program.printed == Printed::Shown) {
+            let _ = writeln!(stderr(), "warning: {warning}");
+        }
         Ok((replicas, state.chunks))
     }
+}
+
+/// Fails if the last migrations of two processes have different results.
+fn compare(pair: &mut [Replica; 2]) -> Result<(), TrialError> {
+    if pair[0].version == FIRST_VERSION {
+        return Ok(());
+    }
+    let [one, other] =
+        pair.each_mut().map(|replica| replica.ask::<Vec<MigrationReport>>(&Request::Migrations));
+    release::compare(&one?, &other?).map_err(TrialError::Failed)
 }

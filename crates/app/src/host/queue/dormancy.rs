@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{ExecutionQueue, KNOWN, Ticket};
+use crate::behaviour::Behaviour;
 use crate::host::migrations::{Dormant, Migrated};
 use crate::host::{SlotRules, SlotWork};
 
@@ -31,6 +32,10 @@ impl ExecutionQueue {
     /// Whether the slot passes a dormant state by. Otherwise its migrations take effect.
     pub(super) fn stays_dormant(&mut self, work: &SlotWork, rules: &SlotRules) -> bool {
         let has_tasks = || !work.commands.is_empty() || work.timers || !work.rulings.corrections.is_empty();
+        // A program that awaits its release skips the other slots, so these must not change the state.
+        if rules.behaviour() >= Behaviour::V0_4_0 && has_tasks() {
+            self.time = work.time;
+        }
         self.dormant.take_if(|_| rules.begins_release || has_tasks());
         self.dormant.is_some()
     }

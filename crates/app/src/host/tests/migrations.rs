@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::application::declared::Origin;
-use crate::host::release::{self, Driven, StateCopy};
-use crate::state::{BATCH_ENTRIES_MAX, Converter, Counter, Migration, Table, Unconverted};
+use crate::host::release::{self, Driven, Report, StateCopy};
+use crate::state::{BATCH_ENTRIES_MAX, Converter, Counter, Migration, MigrationReport, Table, Unconverted};
 
 /// `set KEY NUMBER`, `get KEY`, `await KEY`, `count`, and `later COMMAND`.
 struct Shop {
@@ -209,6 +209,86 @@ fn slots_that_are_given_during_migrations_follow_them() {
     let answer = Some(CommandOutcome::Answer(b"100".to_vec()));
     let restored = HostEvent::Restored { slot: Slot(1), result: Ok(()) };
     assert_eq!(plain(node.bench.run()), [restored, executed(2, vec![answer], Vec::new())]);
+}
+
+/// The reports of the migrations that `shop` runs on `state`.
+fn reports(shop: Shop, state: &StateCopy) -> Vec<MigrationReport> {
+    release::migrations(Node::restoring(shop, 1, state).unwrap().host())
+}
+
+#[test]
+fn each_migration_and_reverse_reports_its_rows() {
+    let state = state_of(first(), &["set a 1", "set b 0", "set c 2"]);
+    let lines = |reports: Vec<MigrationReport>| Vec::from_iter(reports.iter().map(ToString::to_string));
+    assert_eq!(
+        lines(reports(second(), &state)),
+        [
+            "migration `offers` renames `prices` with 3 rows",
+            "migration `cents` changes 3 of 3 rows of `offers` (it removes 1), and 1 row of other collections"
+        ]
+    );
+    assert_eq!(
+        lines(reports(failing(0..0, false), &state)),
+        ["migration `same` changes 0 of 3 rows of `prices`"]
+    );
+    let mut node = Node::restoring(second(), 1, &state_of(second(), &["set a 100"])).unwrap();
+    node.reverse("cents");
+    assert_eq!(
+        lines(release::migrations(node.host())),
+        ["the reverse of migration `cents` changes 1 of 1 row of `offers`"]
+    );
+}
+
+/// A version whose migration stores its time and `local`.
+fn stamping(local: u64) -> Shop {
+    let converter: Converter = Arc::new(move |batch| {
+        Box::pin(
+            async move { Ok(vec![Some(smr_wire::encode(&(batch.time.0 + local))); batch.entries.len()]) },
+        )
+    });
+    let mut shop = first();
+    shop.state.migrate(Migration::convert_batches("stamp", "prices", converter, None));
+    shop
+}
+
+#[test]
+fn a_migration_with_two_results_is_named() {
+    let state = state_of(first(), &["set a 1"]);
+    let compared = |local| release::compare(&reports(stamping(0), &state), &reports(stamping(local), &state));
+    assert_eq!(compared(0), Ok(()));
+    assert!(compared(1).unwrap_err().starts_with("migration `stamp` gives different results for `prices`"));
+}
+
+#[test]
+fn a_migration_gets_the_same_time_from_every_checkpoint_after_the_last_command() {
+    let time = work(1, &[]).time.0;
+    assert!(0 < time && time < work(2, &[]).time.0);
+    for (behaviour, time) in [(Behaviour::LATEST, time), (Behaviour::V0_3_0, 0)] {
+        let mut node = Node::new(first(), 1);
+        node.execute(&["set a 1"], SlotRules::of(behaviour));
+        let mut dormant = Node::restoring(stamping(0), 1, &node.state()).unwrap();
+        for node in [&mut node, &mut dormant] {
+            node.execute(&[], SlotRules::of(behaviour));
+            assert_eq!(
+                Node::restoring(stamping(0), 1, &node.state()).unwrap().call(&["get a"]),
+                [time.to_string()]
+            );
+        }
+    }
+}
+
+#[test]
+fn a_conversion_of_an_unknown_collection_is_refused_and_a_rename_is_warned_of() {
+    let coupons = |migrations| shop("coupons", migrations);
+    let state = state_of(coupons(&[]), &["set a 1"]);
+    assert!(
+        refusal(coupons(&[]), coupons(&["cents"]), &state)
+            .starts_with("migration `cents` converts `offers`, which")
+    );
+    let report = Report { migrations: reports(coupons(&["offers", "cents"]), &state), ..Report::default() };
+    assert_eq!(report.check(), Ok(()));
+    assert!(matches!(&report.warnings()[..], [one] if one.contains("it names `prices`")));
+    assert!(reports(coupons(&["small"]), &state_of(first(), &[]))[0].known, "the state has an empty table");
 }
 
 #[test]

@@ -31,8 +31,7 @@ impl Findings {
         // in both cases.
         let migrates = state.restore(chunks).is_err();
         let mut undeclared = filled(state).unwrap_or_default();
-        // Only a declared container gives a sample.
-        undeclared.retain(|name| state.sample(name).is_empty());
+        undeclared.retain(|name| !state.declares(name));
         Findings { migrates, undeclared }
     }
 

@@ -1,0 +1,129 @@
+//! What a rehearsal has found, and its sentences for the operator.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use serde::{Deserialize, Serialize};
+
+use crate::state::{MigrationKind, MigrationReport, counted, shown};
+
+/// Most verbs of stranded timers in a report.
+const STRANDED_VERBS_MAX: usize = 64;
+
+const UNKNOWN: &str = "which is in neither the state, the program nor an earlier migration";
+
+/// The consequences of a release for the stored data.
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Report {
+    /// In the order in which they ran.
+    pub migrations: Vec<MigrationReport>,
+    /// The stored fields that the types of the next program lack.
+    pub unknown_fields: Vec<UnknownField>,
+    /// The timers that the next program does not take.
+    pub stranded_timers: Vec<StrandedTimers>,
+}
+
+/// A stored field that the type of its collection lacks.
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UnknownField {
+    /// A table or a cell.
+    pub collection: String,
+    /// Such as `visits[].doses.*.unit`, with `[]` for the items of a list and `*` for the keys of a map.
+    pub field: String,
+    /// The number of rows that have it.
+    pub rows: u64,
+    /// Whether it stays in a value that the program reads and writes again.
+    pub kept: bool,
+}
+
+/// The timers with one verb that the next program does not take.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StrandedTimers {
+    /// The first word of their commands.
+    pub verb: String,
+    /// Their number.
+    pub timers: u64,
+    /// The refusal of the first one.
+    pub why: String,
+}
+
+impl Report {
+    /// Fails if the release needs the consent of the operator.
+    ///
+    /// # Errors
+    /// As [`Report::check_collections`] and [`Report::check_timers`].
+    pub fn check(&self) -> Result<(), String> {
+        self.check_collections().and_then(|()| self.check_timers())
+    }
+
+    /// # Errors
+    /// A conversion names an unknown collection. It would be recorded, and its correction would never run.
+    pub fn check_collections(&self) -> Result<(), String> {
+        match self.of_unknown_collections().find(|migration| migration.kind == MigrationKind::Convert) {
+            Some(MigrationReport { name, collection, .. }) => {
+                Err(format!("migration `{name}` converts `{collection}`, {UNKNOWN}; correct the name"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// # Errors
+    /// The next program does not take a timer.
+    pub fn check_timers(&self) -> Result<(), String> {
+        self.stranded_timers.first().map_or(Ok(()), |stranded| Err(stranded.why.clone()))
+    }
+
+    /// A sentence for each finding that may be a mistake.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let collections =
+            self.of_unknown_collections().map(|MigrationReport { name, collection, .. }| {
+                format!("migration `{name}` has no effect: it names `{collection}`, {UNKNOWN}")
+            });
+        let fields = self.unknown_fields.iter().map(|UnknownField { collection, field, rows, kept }| {
+            let fate = match kept {
+                true => "it stays if such a row is read and written again, but is lost if a new value replaces the row",
+                false => "each write of such a row loses it",
+            };
+            let rows = counted(*rows, "row");
+            format!("the next program does not know the field `{field}` in {rows} of `{collection}`; {fate}")
+        });
+        let timers = self.stranded_timers.iter().map(|StrandedTimers { verb, timers, .. }| {
+            format!("the next program does not take {} with the verb `{verb}`", counted(*timers, "timer"))
+        });
+        collections.chain(fields).chain(timers).collect()
+    }
+
+    /// Notes a timer that the next program does not take.
+    ///
+    /// # Errors
+    /// Its refusal, if too many verbs have such timers.
+    #[doc(hidden)]
+    pub fn strand(&mut self, command: &[u8], why: &str) -> Result<(), String> {
+        let verb = command.trim_ascii_start().split(u8::is_ascii_whitespace).next().unwrap_or_default();
+        let (verb, all) = (String::from_utf8_lossy(verb), &mut self.stranded_timers);
+        if let Some(stranded) = all.iter_mut().find(|stranded| stranded.verb == verb) {
+            stranded.timers += 1;
+            return Ok(());
+        }
+        let why = not_taken("delayed", command, why);
+        if all.len() == STRANDED_VERBS_MAX {
+            return Err(why);
+        }
+        all.push(StrandedTimers { verb: verb.into_owned(), timers: 1, why });
+        Ok(())
+    }
+
+    fn of_unknown_collections(&self) -> impl Iterator<Item = &MigrationReport> {
+        self.migrations.iter().filter(|migration| !migration.known)
+    }
+}
+
+/// The refusal of a pending command, which `kind` describes.
+#[doc(hidden)]
+#[must_use]
+pub fn not_taken(kind: &str, command: &[u8], why: &str) -> String {
+    format!("it does not take the {kind} command {}: {why}", shown(command))
+}
