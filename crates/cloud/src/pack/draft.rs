@@ -14,6 +14,7 @@ use smr_transport::untrusted::one_line;
 
 use super::archive::Archive;
 use super::manifest::Tar;
+use super::rootfs::Mismatch;
 use super::{Manifest, Pack, PackError, Pinned, Stored, command, image, rootfs};
 
 /// Finds what belongs into the packs of one description.
@@ -39,13 +40,16 @@ impl Packer<'_> {
     }
 
     /// `name` is that of an archive, or of an image in the engine of this machine.
-    pub(crate) async fn image(&self, name: &str) -> Result<Draft, PackError> {
+    pub(crate) async fn image(&self, name: &str, rules: Rules) -> Result<Draft, PackError> {
         let refused = |why: &str| PackError::ImageArchive { name: name.to_owned(), why: one_line(why) };
         let is_archive = smr_plan::description::is_image_archive(name);
         if self.is_confined {
             let archive =
                 if is_archive { File::open(self.base.join(name)) } else { Ok(image::save(name).await?) };
-            return archive.and_then(rootfs::draft).map_err(|error| refused(&error.to_string()));
+            let mismatch = if rules.is_strict { Mismatch::Refused } else { Mismatch::Warned };
+            return archive
+                .and_then(|archive| rootfs::draft(archive, mismatch))
+                .map_err(|error| refused(&error.to_string()));
         }
         let manifest = match image::contents(name).await {
             Err(_) if is_archive => return Err(refused("it needs `confine = true` in [application]")),

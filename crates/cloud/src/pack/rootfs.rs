@@ -1,6 +1,9 @@
 //! Reads an image archive, as `docker save` writes it or in the OCI layout. Its files become the packages of
 //! a confined command, so no machine needs an engine.
 
+mod digests;
+#[cfg(test)]
+mod tests;
 pub(super) mod tree;
 
 use std::collections::BTreeMap;
@@ -15,6 +18,8 @@ use super::archive::{Archive, Entry};
 use super::manifest::Runtime;
 use super::spool::{BYTES_MAX, Spool};
 use super::{CommandLine, Draft, Manifest};
+pub(super) use digests::Mismatch;
+use digests::{Blob, Verifier};
 use tree::Tree;
 
 /// The root of the image among the packages.
@@ -29,19 +34,21 @@ const DEPTH_MAX: usize = 4;
 
 const MOUNT_POINTS: [&str; 3] = ["dev", "proc", "tmp"];
 
-pub(super) fn draft(archive: impl Read) -> io::Result<Draft> {
+pub(super) fn draft(archive: impl Read, mismatch: Mismatch) -> io::Result<Draft> {
     let (archive, mut files) = (Spool::new()?.add(archive)?, Tree::default());
     files.apply(&archive)?;
-    let (config, layers) = if files.file("manifest.json").is_ok() { saved(&files)? } else { oci(&files)? };
+    let mut verifier = Verifier { files: &files, mismatch, warnings: Vec::new() };
+    let (config, layers) =
+        if files.file("manifest.json").is_ok() { saved(&files)? } else { oci(&mut verifier)? };
     if layers.len() > LAYERS_MAX {
         return Err(io::Error::other(format!("it has more than {LAYERS_MAX} layers")));
     }
     // A layer may be listed many times, and decompress to nothing.
-    let sizes = layers.iter().map(|layer| files.file(layer).map(|part| part.bytes));
+    let sizes = layers.iter().map(|layer| files.file(&layer.path).map(|part| part.bytes));
     if sizes.sum::<io::Result<u64>>()? > BYTES_MAX {
         return Err(io::Error::other(format!("its layers have more than {BYTES_MAX} bytes")));
     }
-    let image = json(&files, &config)?;
+    let image = verified_json(&mut verifier, &config)?;
     let dir = Path::new("/").join(text(&image["config"]["WorkingDir"]));
     if let Some(point) =
         MOUNT_POINTS.iter().find(|it| dir.parent().is_some_and(|up| up.starts_with(format!("/{it}"))))
@@ -53,30 +60,35 @@ pub(super) fn draft(archive: impl Read) -> io::Result<Draft> {
     let mut line = line(&image, dir.clone())?;
     line.stamp = Some(Digest::of_stream(archive.reader(u64::MAX))?);
     let (spool, mut root) = (Spool::new()?, Tree::default());
-    for layer in &layers {
-        root.apply(&spool.add(files.file(layer)?.reader(u64::MAX))?)?;
+    let diff_ids = verifier.diff_ids(&image, layers.len())?;
+    for (index, layer) in layers.iter().enumerate() {
+        let plain = spool.add(verifier.open(layer)?.reader(u64::MAX))?;
+        if let Some(diff_id) = diff_ids.get(index) {
+            verifier.verify(&format!("layer {}", index + 1), &plain, &text(diff_id))?;
+        }
+        root.apply(&plain)?;
     }
     for folder in MOUNT_POINTS.map(PathBuf::from).into_iter().chain([root.resolve(&dir)?]) {
         root.insert(&folder, Entry::Folder)?;
     }
     let manifest = Manifest::Command(Box::new(line));
-    Ok(Draft { manifest, files: Archive::default(), packages: packages(root), warnings: Vec::new() })
+    Ok(Draft { manifest, files: Archive::default(), packages: packages(root), warnings: verifier.warnings })
 }
 
-/// The paths of the configuration and the layers in the format of Docker.
-fn saved(files: &Tree) -> io::Result<(String, Vec<String>)> {
+/// The configuration and the layers in the format of Docker.
+fn saved(files: &Tree) -> io::Result<(Blob, Vec<Blob>)> {
     let images = json(files, "manifest.json")?;
     let image = only(items(&images))?;
-    Ok((text(&image["Config"]), items(&image["Layers"]).map(text).collect()))
+    Ok((Blob::named(&image["Config"]), items(&image["Layers"]).map(Blob::named).collect()))
 }
 
 /// The same in the OCI layout.
-fn oci(files: &Tree) -> io::Result<(String, Vec<String>)> {
-    let blob = |descriptor: &Value| format!("blobs/{}", text(&descriptor["digest"]).replace(':', "/"));
-    let mut found = json(files, "index.json")?;
+fn oci(verifier: &mut Verifier<'_>) -> io::Result<(Blob, Vec<Blob>)> {
+    let blob = Blob::described;
+    let mut found = json(verifier.files, "index.json")?;
     for _ in 0..DEPTH_MAX {
         let fits = |it: &&Value| it["platform"].is_null() || runs_here(&it["platform"]);
-        found = json(files, &blob(only(items(&found["manifests"]).filter(fits))?))?;
+        found = verified_json(verifier, &blob(only(items(&found["manifests"]).filter(fits))?))?;
         if found["manifests"].is_null() {
             return Ok((blob(&found["config"]), items(&found["layers"]).map(blob).collect()));
         }
@@ -134,6 +146,11 @@ fn only<'a>(images: impl Iterator<Item = &'a Value>) -> io::Result<&'a Value> {
         [image] => Ok(image),
         ref all => Err(io::Error::other(format!("it has {} images for this machine; save one", all.len()))),
     }
+}
+
+fn verified_json(verifier: &mut Verifier<'_>, blob: &Blob) -> io::Result<Value> {
+    verifier.open(blob)?;
+    json(verifier.files, &blob.path)
 }
 
 fn json(files: &Tree, path: &str) -> io::Result<Value> {

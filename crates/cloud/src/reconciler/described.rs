@@ -96,7 +96,8 @@ impl Described {
         let packing = application.is_separate().then(|| Scratch::create(dir.to_owned())).transpose()?;
         let rules = next_rules(service, blueprint.rules);
         let (mut files, mut warnings) = (Vec::new(), Vec::new());
-        for (build, source) in Source::all(service.home(), blueprint, options).await?.into_iter().enumerate()
+        for (build, source) in
+            Source::all(service.home(), blueprint, options, rules).await?.into_iter().enumerate()
         {
             warnings.extend(source.warnings(current.get(build)));
             files.push(source.into_file(&current, &options.binary, rules, dir.join(build.to_string()))?);

@@ -35,6 +35,7 @@ impl Source {
         home: &Path,
         blueprint: &Blueprint,
         options: &DeployOptions,
+        rules: Rules,
     ) -> Result<Vec<Source>, PackError> {
         if blueprint.is_confined {
             if blueprint.application.is_separate() {
@@ -77,7 +78,7 @@ impl Source {
                         draft => draft?,
                     }))
                 }
-                Application::Image(name) => Source::Draft(Box::new(packer.image(&name).await?)),
+                Application::Image(name) => Source::Draft(Box::new(packer.image(&name, rules).await?)),
             });
         }
         Ok(sources)
@@ -152,11 +153,11 @@ pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, opti
     if options.rollback_to.is_some() {
         return is_on_disk(blueprint);
     }
+    let rules = next_rules(service, blueprint.rules);
     // The attempt to release it reports the error.
-    let Ok(sources) = Source::all(service.home(), blueprint, options).await else { return true };
+    let Ok(sources) = Source::all(service.home(), blueprint, options, rules).await else { return true };
     let programs = Programs::of(service);
     let Ok(Some(runs)) = programs.runs() else { return false };
-    let rules = next_rules(service, blueprint.rules);
     let differs = |(source, current): (&Source, Digest)| match source {
         Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.binary, rules),
         Source::HandedOver(pack) => !pack.is_in(&programs.path(current), rules),
@@ -197,7 +198,7 @@ mod tests {
             blueprint.places.iter_mut().for_each(|place| place.image = Some("python".to_owned()));
             let builds = vec![vec![program.to_owned()]];
             blueprint.application = Application::Command(Commands { builds, ..Commands::default() });
-            let source = Source::all(dir.path(), &blueprint, &options).await.ok()?.remove(0);
+            let source = Source::all(dir.path(), &blueprint, &options, Rules::ALL).await.ok()?.remove(0);
             let pack = source.into_file(
                 &[],
                 &options.binary,
