@@ -15,6 +15,7 @@ from smrcloud import Refusal
 from smrcloud import client as sdk
 
 from .model.facts import Audit, Entry, Event, Receipt, Version, Violation, Write, require
+from .model.history import History
 from .model.service import Model
 
 _T = TypeVar("_T")
@@ -80,14 +81,19 @@ class Clients:
         return self._call(self._gateways[0], ["audit"], deadline=within) is not None
 
     def repeat_writes(self, random: Random) -> None:
-        """Repeats the oldest, the newest and a random write. One gateway has to ask the service for each."""
+        """Repeats the oldest, the newest and a random write."""
         with self.lock:
             history = self._model.history
             writes = [history.writes[name] for name in history.receipts if name not in self._repeated]
         for write in {writes[0], random.choice(writes), writes[-1]}:
-            self._repeated.add(write.name)
-            for gateway in self._gateways:
-                self._insist(f"the repeat of write {write.name}", partial(self._deposit, gateway, write))
+            self._repeat(write)
+
+    def repeat_lost_writes(self, before: History) -> None:
+        """Repeats the last acknowledged writes that a restore has lost. Each has to run again, once."""
+        with self.lock:
+            lost = [name for name in before.receipts if name not in self._model.history.writes]
+        for name in lost[-len(self._gateways) :]:
+            self._repeat(before.writes[name])
 
     def audit(self) -> Audit:
         state = self._read("audit")
@@ -144,6 +150,11 @@ class Clients:
                 self._guard(lambda: self._model.consumer.receive(_event(event)))
 
         self._gateways[-1].consume(_STREAM, "drill", handle)
+
+    def _repeat(self, write: Write) -> None:
+        self._repeated.add(write.name)
+        for gateway in self._gateways:
+            self._insist(f"the repeat of write {write.name}", partial(self._deposit, gateway, write))
 
     def _deposit(self, gateway: sdk.Client, write: Write) -> Receipt | None:
         with self.lock:

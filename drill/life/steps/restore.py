@@ -16,7 +16,9 @@ def run(service: Service, random: Random) -> None:
     service.note(f"{backup.file} of {backup.protocol}")
     # So that the restore loses writes which the gateways remember.
     service.clients.wait_until_served()
+    before = service.model.history
     service.command.run("down", NAME, "--erase")
     with service.clients.lock:
         service.model.restore(backup)
     service.command.run("restore", backup.file, "--passphrase-file", PASSPHRASE)
+    service.clients.repeat_lost_writes(before)
