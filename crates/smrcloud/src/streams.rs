@@ -54,7 +54,7 @@ impl StreamArgs {
         let trouble = Trouble::new(format!("the stream `{}`: {failure}", self.stream));
         match failure {
             StreamFailure::Refused(StreamError::Trimmed { .. } | StreamError::Diverged) => trouble.help(
-                "`watch --from oldest` shows what is kept. A consumer begins there after `smrcloud consumers --forget`",
+                "`watch --from oldest` shows what is kept. A consumer begins there after `smrcloud consumers --skip` or `--forget`",
             ),
             _ => trouble,
         }

@@ -13,11 +13,12 @@ use smr_plan::PlaceName;
 use smr_replica::programs::Released;
 use smr_replica::witness::Difference;
 use smr_replica::{OldShares, Rights, Settings};
+use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::inventory::backups::BackupStatus;
-use crate::inventory::consumers::consumers;
+use crate::inventory::consumers::{consumers, streams};
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::memory::StateUse;
 use crate::inventory::problem::Watch;
@@ -45,6 +46,8 @@ pub struct ServiceStatus {
     pub promises: Vec<Promise>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub consumers: Vec<ConsumerStatus>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub streams: Vec<StreamStatus>,
     /// Places that get no replicas.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drained: Vec<PlaceName>,
@@ -126,6 +129,7 @@ impl ServiceStatus {
         let rights = reports.rights().cloned();
         ServiceStatus {
             consumers: consumers(&diagnosis),
+            streams: streams(&diagnosis),
             group: diagnosis,
             replicas,
             programs: programs.unwrap_or_default(),

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use smr_wire::Timestamp;
+use smr_wire::delivery::StreamStatus;
 
 /// A write to the log that takes this long has cost the replica its votes. It equals the time after which
 /// `status` calls a service stalled, so the cause is known by then.
@@ -43,6 +44,7 @@ pub struct Vitals {
     pub checkpoint_write_ms: u64,
     /// For how long the first timer has been due while this process ran.
     pub timer_delay_ms: u64,
+    pub streams: Vec<StreamStatus>,
 }
 
 impl Vitals {

@@ -168,6 +168,7 @@ fn render(
         backups,
         promises,
         consumers,
+        streams,
         drained,
         ..
     }: &ServiceStatus,
@@ -242,8 +243,10 @@ fn render(
     lines.extend(drained.iter().map(|place| format!("the place {place} is drained")));
     lines.extend(cores(replicas));
     lines.extend(core_use::render(replicas.iter().filter_map(|replica| Some((replica.id, replica.cores?)))));
+    let deliveries =
+        |name: &str| streams.iter().find(|it| it.stream == name).map_or(&[][..], |it| &it.deliveries);
     lines.extend(
-        (!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers, |_| &[]))),
+        (!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers, deliveries))),
     );
     lines.extend(backups.as_ref().map(|backups| format!("\n{}", backups.words())));
     let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use smr_replica::vitals::{RiskKind, Vitals};
+use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 use tokio::time::timeout;
 
@@ -56,6 +57,7 @@ impl Monitored for ReplicaMonitor {
         if let Some((status, vitals)) = &status {
             of_status(&mut page, status, vitals);
             of_vitals(&mut page, vitals);
+            of_streams(&mut page, &vitals.streams);
             of_consumers(&mut page, &status.consumers);
         }
         of_metrics(&mut page, &runtime.metrics);
@@ -179,6 +181,18 @@ fn of_vitals(page: &mut Exposition, vitals: &Vitals) {
         ("smrcloud_timer_delay_seconds", "Time for which the first timer is due.", vitals.timer_delay_ms),
     ] {
         page.gauge(name, help).is(ms as f64 / 1e3);
+    }
+}
+
+fn of_streams(page: &mut Exposition, streams: &[StreamStatus]) {
+    let mut full = page.gauge("smrcloud_stream_full", "Whether a stream refuses commands that append.");
+    streams.iter().for_each(|it| full.value(&[("stream", &it.stream)], u8::from(it.full)));
+    let mut failed =
+        page.gauge("smrcloud_consumer_failed_attempts", "Failed attempts at a consumer's next event.");
+    for StreamStatus { stream, deliveries, .. } in streams {
+        for it in deliveries {
+            failed.value(&[("stream", stream), ("consumer", &it.consumer)], u64::from(it.failures));
+        }
     }
 }
 

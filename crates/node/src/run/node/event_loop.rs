@@ -236,6 +236,12 @@ impl EventLoop {
             log_write_ms: disk.map_or(0, |disk| disk.log_wait.ms(now)),
             checkpoint_write_ms: disk.map_or(0, |disk| disk.checkpoint_wait.ms(now)),
             timer_delay_ms: self.timer_delay.ms(),
+            streams: self
+                .execution
+                .host()
+                .containers()
+                .map(smr_app::state::State::streams)
+                .unwrap_or_default(),
             ..self.replica.vitals(clock())
         }
     }
