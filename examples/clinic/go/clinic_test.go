@@ -8,6 +8,8 @@ import (
 	"github.com/smrcloud/smrcloud/sdk/go/smrtest"
 )
 
+func TestHandlersAreDeterministic(t *testing.T) { smrtest.Vet(t, "./...") }
+
 func TestACancelledSlotGoesToThePatientInTheQueue(t *testing.T) {
 	clinic := smrtest.Start(t, smrtest.Build(t, "."))
 	expect := func(command, want string) {

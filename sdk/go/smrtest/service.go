@@ -30,6 +30,7 @@ type Service struct {
 	input  io.Writer
 	output *json.Decoder
 	woken  []Outcome
+	parked []Parked
 }
 
 // Build compiles a main package, such as ".", and returns the path of the program for [Start].
@@ -40,6 +41,16 @@ func Build(t testing.TB, pkg string) string {
 		t.Fatalf("cannot build %s: %v\n%s", pkg, err, output)
 	}
 	return program
+}
+
+// Vet fails the test if handlers in the packages, such as "./...", reach code that differs between replicas.
+// It needs the line `tool github.com/smrcloud/smrcloud/sdk/go/smrvet` in go.mod.
+func Vet(t testing.TB, packages ...string) {
+	t.Helper()
+	vet := exec.Command("go", append([]string{"tool", "smrvet"}, packages...)...)
+	if output, err := vet.CombinedOutput(); err != nil {
+		t.Errorf("go tool smrvet: %v\n%s", err, output)
+	}
 }
 
 // Start runs the command line of an application until the test ends. Its output goes to the log of the test.
@@ -140,6 +151,20 @@ func (s *Service) Woken() []Outcome {
 	return woken
 }
 
+// Parked returns the timers and spawned commands that a fault has parked since the last call of Parked.
+func (s *Service) Parked() []Parked {
+	parked := s.parked
+	s.parked = nil
+	return parked
+}
+
+// Parked is a timer or spawned command that ended with a fault. Only a timer of SetTimer has a name.
+type Parked struct {
+	Name    string `json:"name"`
+	Command string `json:"command"`
+	Reason  string `json:"reason"`
+}
+
 // Outcome is a reply, a fault, or the fact that the command waits on a condition.
 type Outcome struct {
 	Reply string `json:"reply"`
@@ -174,6 +199,7 @@ func (s *Service) exchange(line string) Outcome {
 	var report struct {
 		Outcome
 		Woken       []Outcome `json:"woken"`
+		Parked      []Parked  `json:"parked"`
 		Differences []string  `json:"differences"`
 	}
 	_, err := fmt.Fprintln(s.input, line)
@@ -187,5 +213,6 @@ func (s *Service) exchange(line string) Outcome {
 		s.t.Fatalf("two replicas differ after %.200s:\n%s", line, strings.Join(report.Differences, "\n"))
 	}
 	s.woken = append(s.woken, report.Woken...)
+	s.parked = append(s.parked, report.Parked...)
 	return report.Outcome
 }

@@ -6,6 +6,8 @@ import (
 	"github.com/smrcloud/smrcloud/sdk/go/smrtest"
 )
 
+func TestHandlersAreDeterministic(t *testing.T) { smrtest.Vet(t, "./...") }
+
 func TestTheLastItemIsTakenOnce(t *testing.T) {
 	service := smrtest.Start(t, smrtest.Build(t, "."))
 	pen := Change{Item: "pen", Count: 1}

@@ -1,0 +1,3 @@
+module github.com/smrcloud/smrcloud/sdk/go
+
+go 1.26.0

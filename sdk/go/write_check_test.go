@@ -1,0 +1,100 @@
+package smrcloud
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/big"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+)
+
+type (
+	masked  string
+	day     time.Time
+	account struct {
+		Name    string
+		balance int
+	}
+	visit struct {
+		time.Time
+		Room int
+	}
+	box[V any] struct{ Value V }
+)
+
+func (masked) MarshalText() ([]byte, error) { return []byte("***"), nil }
+
+func refusalOf[V any](value V) (refusal string) {
+	defer func() { refusal, _ = recover().(string) }()
+	newJSONCodec[box[V]]("rows").encode(box[V]{value})
+	return ""
+}
+
+func TestAStrictWriteNamesTheFieldThatWouldChange(t *testing.T) {
+	t.Setenv("SMRCLOUD_RULES", "keep-fields,strict")
+	type shadowing struct {
+		account
+		Name string
+	}
+	for _, test := range [][2]string{
+		{refusalOf([]*account{{balance: 5}}), "`Value[].balance` is unexported"},
+		{refusalOf[any](account{}), "`Value` has the type smrcloud.account"},
+		{refusalOf(map[string]any{"count": 1}), "`Value[]` has the type int"},
+		{refusalOf[fmt.Stringer](time.Second), ".Value of type fmt.Stringer"},
+		{refusalOf("\xff"), "`Value` is not UTF-8"},
+		{refusalOf(map[string]int{"\xff": 1}), "`Value` would be read with other keys"},
+		{refusalOf(masked("4711")), "`Value` would be read as another"},
+		{refusalOf(visit{Room: 1}), "`Value.Room`"},
+		{refusalOf(day(time.Now())), "`Value`"},
+		{refusalOf(new([]int)), "`Value`"},
+		{refusalOf(time.Now().In(time.FixedZone("", 3208))), "`Value`"},
+		{refusalOf(shadowing{account: account{Name: "a"}}), "`Value.account.Name`"},
+	} {
+		if !strings.Contains(test[0], test[1]) {
+			t.Errorf("got %q, want %q", test[0], test[1])
+		}
+	}
+}
+
+func TestAStrictWriteAcceptsOtherFormsOfTheSameValue(t *testing.T) {
+	t.Setenv("SMRCLOUD_RULES", "strict")
+	type row struct {
+		account
+		Cache int   `json:"-"`
+		cache int   `json:"-"`
+		Tags  []int `json:",omitempty"`
+		At    time.Time
+		Raw   json.RawMessage
+	}
+	for i, refusal := range []string{
+		refusalOf(row{Cache: 1, cache: 1, Tags: []int{}, At: time.Now()}),
+		refusalOf(map[time.Time]account{time.Now(): {}}),
+		refusalOf(map[string]any{"a": []any{1.5, "b", nil, json.Number("1"), []string(nil)}}),
+		refusalOf([]*big.Rat{big.NewRat(2, 1), new(big.Rat)}),
+		refusalOf(net.IP{127, 0, 0, 1}),
+		refusalOf(netip.IPv6Loopback()),
+		refusalOf(json.RawMessage(`{ "a": 1 }`)),
+	} {
+		if refusal != "" {
+			t.Errorf("value %d: %s", i, refusal)
+		}
+	}
+}
+
+func TestWithoutTheRuleAWriteSucceedsAndWarnsOnce(t *testing.T) {
+	t.Setenv("SMRCLOUD_RULES", "keep-fields")
+	var warnings strings.Builder
+	codec := newJSONCodec[account]("accounts")
+	codec.check.warnings = &warnings
+	for range 2 {
+		if stored := codec.encode(account{"a", 5}); string(stored) != `{"Name":"a"}` {
+			t.Errorf("stored %s", stored)
+		}
+	}
+	if strings.Count(warnings.String(), "`balance`") != 1 {
+		t.Errorf("warned: %s", &warnings)
+	}
+}
