@@ -57,6 +57,9 @@ pub trait Application: Send + Sync + 'static {
     /// Checks whether the application would take `command`, without executing it. The trial before a release
     /// asks this for each pending command. By default, only declared commands are checked.
     ///
+    /// A timer that is refused and fails this check is [parked](crate::TimerState::Parked). All replicas must
+    /// agree on that, so it may follow only from the arguments.
+    ///
     /// # Errors
     /// The reason for which it would be refused.
     fn check_command(&self, command: &[u8], origin: Origin) -> Result<(), String> {
@@ -337,7 +340,7 @@ impl Context {
 
     /// The timer of a call of [`Context::after`].
     pub(crate) fn unnamed(&self, due: Timestamp, place: Place, command: Vec<u8>) -> Unnamed {
-        let timer = Timer { name: String::new(), due, caller: self.caller, command };
+        let timer = Timer::scheduled("", due, self.caller, command);
         Unnamed { place, timer, may_be_paged: self.has_rules_of_0_3_0() }
     }
 

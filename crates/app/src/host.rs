@@ -4,6 +4,7 @@
 mod activity;
 mod atomic;
 mod config;
+mod further;
 mod interface;
 mod kept;
 mod meter;
@@ -34,11 +35,12 @@ use crate::application::{
 };
 use crate::behaviour::Behaviour;
 use crate::state::{Chunk, STREAMS_NEED_ATOMIC, State, Stored, Taken};
-use crate::timers::Timers;
+use crate::timers::{TimerSummary, Timers};
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
 pub use config::{BadHostConfig, HostConfig};
+use further::Starter;
 pub use interface::{AnyHost, CheckpointFailure, EventSink, HostError, HostEvent, Strategy, WhichCommand};
 pub use kept::{HostState, Waiting, with_time, without_waiting};
 pub use meter::{Failed, Measured, Meter};
@@ -136,9 +138,20 @@ impl<A: Application> AnyHost for Host<A> {
     }
 
     fn due(&self) -> Option<Timestamp> {
-        let carried = self.0.queue().has_carried_times().then_some(Timestamp(0));
+        let queue = self.0.queue();
+        let (carried, is_state_full) =
+            (queue.has_carried_times().then_some(Timestamp(0)), queue.is_state_full);
+        drop(queue);
         let waits = self.0.scheduler.due().map(Timestamp);
-        carried.into_iter().chain(waits).chain(self.0.timers.due()).min()
+        let timers = self
+            .0
+            .timers
+            .due(&|stream, bytes| stream.map_or(!is_state_full, |it| self.0.has_room(it, bytes)));
+        carried.into_iter().chain(waits).chain(timers).min()
+    }
+
+    fn timers(&self) -> TimerSummary {
+        self.0.timers.summary()
     }
 
     fn computing(&self) -> Vec<Computing> {
@@ -246,7 +259,7 @@ impl<A: Application> Inner<A> {
     fn act(self: &Arc<Self>, act: Act) {
         match act {
             Act::Admit { tickets } => self.admit(tickets),
-            Act::Timers { ticket } => self.admit_timers(ticket),
+            Act::Timers { ticket, rules } => self.admit_timers(ticket, rules),
             Act::Correct { ticket, corrections } => self.admit_corrections(ticket, corrections),
             Act::Fill => self.scheduler.fill().expect(ROOM),
             Act::Suspend => {
@@ -347,34 +360,6 @@ impl<A: Application> Inner<A> {
         assert!(admitted.expect(ROOM) == tickets, "scheduler and execution queue number tasks differently");
     }
 
-    /// Admits a task that starts the due delayed commands.
-    fn admit_timers(self: &Arc<Self>, ticket: Ticket) {
-        let host = Arc::downgrade(self);
-        let make = move || {
-            let host = host.clone();
-            async move {
-                // Until this task ends, it keeps a dropped host in memory. It never waits for anything but
-                // locks.
-                let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
-                let Some((own, now, behaviour)) = host.queue().begins(ticket) else {
-                    return Ok(Vec::new());
-                };
-                let around = Around { host: Arc::downgrade(&host), ticket, now, behaviour };
-                if let Some(times) = own.pending().times {
-                    times.begin(now)?;
-                    smr_uds::wake_due().await;
-                }
-                for (index, (caller, command)) in (0..).zip(host.timers.take_due(now).await) {
-                    let place = Place { path: vec![index], ..own.place().clone() };
-                    host.spawn(&around, PendingCommand::child(place, caller, command), None).await;
-                }
-                Ok(Vec::new())
-            }
-        };
-        let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
-        assert!(admitted.expect(ROOM) == ticket.0, "scheduler and execution queue number tasks differently");
-    }
-
     /// Admits a task that makes entries equal on all replicas.
     fn admit_corrections(self: &Arc<Self>, ticket: Ticket, corrections: Arc<[Correction]>) {
         let host = Arc::downgrade(self);
@@ -414,35 +399,6 @@ impl<A: Application> Inner<A> {
         let decided = times.map_or(now, |times| times.decided);
         let context = Context::hosted(*caller, now, place.clone(), surroundings);
         Some(Begun { context: context.decided_at(decided), activity, atomic: self.atomic.clone() })
-    }
-
-    /// Starts a command in the block of its parent. With `committed`, it runs only if the parent commits.
-    async fn spawn(
-        self: &Arc<Self>,
-        around_parent: &Around<A>,
-        pending: PendingCommand,
-        committed: Option<Committed>,
-    ) {
-        let Around { ticket: parent, now, .. } = *around_parent;
-        let activity = self.queue().spawned(parent, pending);
-        let child = Child { host: Arc::downgrade(self), parent };
-        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ..*around_parent });
-        let (application, atomic) = (Arc::clone(&self.application), self.atomic.clone());
-        smr_uds::spawn(async move {
-            let _child = child;
-            if let Some(committed) = committed
-                && !*committed.lock().await
-            {
-                return;
-            }
-            let PendingCommand { caller, place, command, .. } = activity.pending();
-            let context = Context::hosted(*caller, now, place.clone(), surroundings);
-            match atomic {
-                Some(atomic) => atomic.execute(&*application, &context, &activity).await,
-                None => watched(&activity, declared::execute(&*application, &context, command)).await,
-            };
-        })
-        .await;
     }
 
     fn ended(self: &Arc<Self>, ticket: Ticket, end: TaskEnd<Reply>) {
@@ -563,21 +519,6 @@ impl<A: Application> Sink<Reply> for Follow<A> {
     }
 }
 
-/// Counts a spawned command. It is dropped with the future of the command, however that ends.
-struct Child<A: Application> {
-    host: Weak<Inner<A>>,
-    parent: Ticket,
-}
-
-impl<A: Application> Drop for Child<A> {
-    fn drop(&mut self) {
-        if let Some(host) = self.host.upgrade() {
-            host.queue().spawned_ended(self.parent);
-            host.pump();
-        }
-    }
-}
-
 /// The services of the host for the commands of one ticket.
 struct Around<A> {
     host: Weak<Inner<A>>,
@@ -600,7 +541,7 @@ impl<A: Application> Surroundings for Around<A> {
     ) -> Asked<'_> {
         Box::pin(async move {
             let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
-            host.spawn(self, PendingCommand::child(place, caller, command), parent).await;
+            host.spawn(self, PendingCommand::child(place, caller, command), Starter::Command(parent)).await;
             Ok(())
         })
     }

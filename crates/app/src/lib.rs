@@ -62,5 +62,5 @@ pub use host::{
     Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Rulings,
     SlotRules, SlotWork, Strategy, WhichCommand,
 };
-pub use state::Timer;
-pub use writes::{Write, note_failure};
+pub use state::{Timer, TimerState};
+pub use writes::{Write, note_failure, note_undecodable};

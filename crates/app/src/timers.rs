@@ -4,16 +4,33 @@
 //! - The *list* has the timers of slots before release 0.3.0, and those whose command is too long for a page.
 //!   Each checkpoint encodes all of it, so it is bounded. An upgrade moves no timer: the list empties as
 //!   they start.
+//!
+//! From release 0.4.0 on, a timer or spawned command that cannot run returns to the pages:
+//!
+//! ```text
+//!   scheduled --due--> runs --a reply, also a refusal of its handler--> gone
+//!       ^               |  \--a full stream or state--> waiting --room--> runs
+//!       |               fault
+//!       \---retry--- parked
+//! ```
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod change;
+mod summary;
+mod table;
+
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use smr_uds::Mutex;
-use smr_wire::{ClientId, Timestamp};
+use smr_wire::Timestamp;
 
 use crate::place::Place;
-use crate::state::{TIMER_COMMAND_BYTES_MAX, Timer, TimerChanges, TimerPages, lock_timer_names};
+use crate::state::{KeyedTimer, TIMER_COMMAND_BYTES_MAX, Timer, TimerChanges, TimerPages, lock_timer_names};
+pub use change::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
+use summary::Hint;
+pub use summary::{HeldTimer, TimerSummary};
+use table::{HasRoom, Table, is_ready};
+pub(crate) use table::{Listed, by_time};
 
 /// Maximum number of timers that slots before release 0.3.0 have set.
 pub const TIMERS_MAX: usize = 1 << 14;
@@ -34,22 +51,23 @@ pub(crate) struct Timers {
     table: Mutex<Table>,
     /// Whether transactions lock the names of timers.
     is_atomic: bool,
-    /// The time of the earliest one, or `u64::MAX`. It may be outdated.
-    due: AtomicU64,
+    /// It may be outdated.
+    hint: std::sync::Mutex<Hint>,
     /// It may be outdated, too.
     page_bytes: AtomicU64,
 }
 
-#[derive(Debug, Default)]
-struct Table {
-    /// Shared with snapshots. The first write after a snapshot copies the list, but not the commands.
-    listed: Arc<Listed>,
-    listed_bytes: usize,
-    pages: TimerPages,
+/// What the log has decided about the timers of a slot, from release 0.4.0 on.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct TimerRules {
+    /// Most timers that start. `None` starts up to [`DUE_MAX`], whatever their verbs are.
+    pub budget: Option<u16>,
+    /// Whether the state exceeds its limit.
+    pub is_state_full: bool,
+    /// They take effect before timers start, in a slot with [`SlotWork::timers`](crate::SlotWork::timers).
+    pub changes: Vec<TimerChange>,
 }
-
-/// The timers of the list with their clients, by time and position.
-pub(crate) type Listed = BTreeMap<(Timestamp, Place), (ClientId, Arc<[u8]>)>;
 
 /// A new timer without a name.
 pub(crate) struct Unnamed {
@@ -64,14 +82,18 @@ pub(crate) struct ListFull;
 
 impl Timers {
     pub(crate) fn new(is_atomic: bool) -> Timers {
-        Timers { table: Mutex::default(), is_atomic, due: u64::MAX.into(), page_bytes: 0.into() }
+        Timers { table: Mutex::default(), is_atomic, hint: std::sync::Mutex::default(), page_bytes: 0.into() }
     }
 
-    /// The time of the earliest timer, as a hint for proposers. It may be outdated, so execution must not
-    /// use it.
-    pub(crate) fn due(&self) -> Option<Timestamp> {
-        let due = self.due.load(Ordering::Relaxed);
-        (due != u64::MAX).then_some(Timestamp(due))
+    /// The time of the earliest timer that can start, as a hint for proposers. It may be outdated, so
+    /// execution must not use it.
+    pub(crate) fn due(&self, has_room: HasRoom<'_>) -> Option<Timestamp> {
+        let Hint { due, heads, .. } = self.last_hint().clone();
+        heads.iter().filter(|head| is_ready(head, has_room)).map(|head| head.due).chain(due).min()
+    }
+
+    pub(crate) fn summary(&self) -> TimerSummary {
+        self.last_hint().clone().summary()
     }
 
     /// Bytes of all pages. It takes no lock, so it depends on timing while commands run.
@@ -112,25 +134,44 @@ impl Timers {
         self.table.lock().await.pages.clone()
     }
 
-    /// Removes up to [`DUE_MAX`] commands that are due at `now`, sorted by time.
-    pub(crate) async fn take_due(&self, now: Timestamp) -> Vec<(ClientId, Vec<u8>)> {
-        let mut table = self.table.lock().await;
-        if self.is_atomic && table.pages.has_names() {
+    /// Applies the changes in `rules`, and removes the timers that start at `now`. The room of streams is
+    /// equal on all replicas only under the lock of `commits`.
+    pub(crate) async fn take_due(
+        &self,
+        now: Timestamp,
+        rules: &TimerRules,
+        commits: Option<&Mutex<()>>,
+        has_room: HasRoom<'_>,
+    ) -> Vec<KeyedTimer> {
+        let (mut table, mut _commits) = (self.table.lock().await, None);
+        if self.is_atomic && (table.pages.has_names() || table.pages.held.has_waiting()) {
             // A transaction may have seen a timer, and cancel it at its commit. The commit needs this lock.
             drop(table);
             lock_timer_names().await;
+            if let Some(commits) = commits {
+                _commits = Some(commits.lock().await);
+            }
             table = self.table.lock().await;
         }
-        let mut taken = Vec::new();
-        while taken.len() < DUE_MAX && table.first_due().is_some_and(|due| due <= now) {
-            taken.extend(table.pop_first());
-        }
+        rules.changes.iter().for_each(|change| table.change(change));
+        let taken = table.take_due(now, rules.budget, has_room);
         self.hint(&table);
         taken
     }
 
+    /// Keeps a timer that could not run at `place`.
+    pub(crate) async fn hold(&self, keyed: KeyedTimer, place: &Place) {
+        let mut table = self.table.lock().await;
+        table.pages.hold(keyed, place);
+        self.hint(&table);
+    }
+
+    fn last_hint(&self) -> MutexGuard<'_, Hint> {
+        self.hint.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn hint(&self, table: &Table) {
-        self.due.store(table.first_due().map_or(u64::MAX, |due| due.0), Ordering::Relaxed);
+        *self.last_hint() = table.hint();
         self.page_bytes.store(table.pages.page_bytes(), Ordering::Relaxed);
     }
 
@@ -148,22 +189,3 @@ impl Timers {
 }
 
 const AT_REST: &str = "nothing runs meanwhile";
-
-impl Table {
-    fn first_listed(&self) -> Option<Timestamp> {
-        self.listed.first_key_value().map(|((due, _), _)| *due)
-    }
-
-    fn first_due(&self) -> Option<Timestamp> {
-        self.first_listed().into_iter().chain(self.pages.first_due()).min()
-    }
-
-    fn pop_first(&mut self) -> Option<(ClientId, Vec<u8>)> {
-        if self.first_listed() != self.first_due() {
-            return self.pages.pop_first().map(|timer| (timer.caller, timer.command));
-        }
-        let (_, (caller, command)) = Arc::make_mut(&mut self.listed).pop_first()?;
-        self.listed_bytes -= command.len();
-        Some((caller, command.to_vec()))
-    }
-}

@@ -33,6 +33,8 @@ struct Inner {
     met_differing: AtomicBool,
     /// Whether its reply stands for an exception.
     has_raised: AtomicBool,
+    /// Whether its arguments were refused before its handler ran.
+    is_undecodable: AtomicBool,
     /// Why the command has failed. It is local, so replicas do not compare it.
     failure: OnceLock<String>,
 }
@@ -70,6 +72,10 @@ impl Writes {
 
     pub(crate) fn has_raised(&self) -> bool {
         self.0.has_raised.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_undecodable(&self) -> bool {
+        self.0.is_undecodable.load(Ordering::Relaxed)
     }
 
     pub(crate) fn met_differing(&self) -> bool {
@@ -121,6 +127,17 @@ pub(crate) fn note_raised() {
     RUNNING.with_borrow(|writes| {
         if let Some(Writes(inner)) = writes {
             inner.has_raised.store(true, Ordering::Relaxed);
+        }
+    });
+}
+
+/// Notes that the running command is refused for its arguments, although they pass
+/// [`check_command`](crate::Application::check_command). A timer is parked then.
+#[doc(hidden)]
+pub fn note_undecodable() {
+    RUNNING.with_borrow(|writes| {
+        if let Some(Writes(inner)) = writes {
+            inner.is_undecodable.store(true, Ordering::Relaxed);
         }
     });
 }

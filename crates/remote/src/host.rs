@@ -164,6 +164,10 @@ impl AnyHost for RemoteHost {
         self.host.due()
     }
 
+    fn timers(&self) -> smr_app::host::timers::TimerSummary {
+        self.host.timers()
+    }
+
     fn computing(&self) -> Vec<Computing> {
         let computing = self.link.computing();
         self.host.computing_elsewhere(|place| computing.get(place).copied())

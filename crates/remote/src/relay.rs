@@ -7,12 +7,13 @@ use std::sync::Arc;
 use smr_app::declared::{self, Executing};
 use smr_app::host::JsonNumbers;
 use smr_app::state::State;
-use smr_app::{Application, Context, Origin, RestoreError};
+use smr_app::{Application, Behaviour, Context, Origin, RestoreError};
 use smr_commands::{Arguments, Builds, Call, DroppedFields, Handler, json};
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Nothing, Start, from_host, start};
+use smr_wire::client::is_error;
 
 use crate::broken::Broken;
 use crate::declaration::{Declared, Keeper};
@@ -84,6 +85,24 @@ impl Relay {
         }
     }
 
+    /// A process refuses arguments that it cannot decode just as a handler refuses. Only the first parks a
+    /// timer, so the process decodes them once more.
+    async fn check_arguments(&self, ctx: &Context, command: &[u8]) {
+        if ctx.behaviour() >= Behaviour::V0_4_0
+            && self.declared.reads_samples
+            && let Ok(call @ Call { arguments: Arguments::Typed(_), .. }) =
+                self.declared.commands.call(ctx, command)
+        {
+            let mut remote = self.link.open(ctx.place().clone());
+            let answer = remote.send(Turn::Start(Start { only_decodes: true, ..start(ctx, call) }));
+            if let Progress::Step(step) = smr_uds::compute_elsewhere(remote.progress(answer)).await
+                && matches!(step.end, Some(End::Reply(reply)) if is_error(&reply))
+            {
+                smr_app::note_undecodable();
+            }
+        }
+    }
+
     /// Ends a command with a fault, which names the exception if all replicas have the same name for it.
     fn fault(&self, ctx: &Context, broken: &Broken) -> Vec<u8> {
         if let Broken::Failed { exception, .. } = broken
@@ -107,13 +126,17 @@ impl Relay {
 impl declared::Declared<Relay> for Relay {
     fn execute<'a>(&'a self, _: &'a Relay, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
         Box::pin(async move {
-            match self.declared.commands.call(ctx, command) {
+            let ran = match self.declared.commands.call(ctx, command) {
                 Ok(call) => {
                     self.dropped.warn_of(&call);
-                    self.run(ctx, call).await.unwrap_or_else(|broken| self.fault(ctx, &broken))
+                    self.run(ctx, call).await
                 }
-                Err(reply) => reply,
+                Err(reply) => return reply,
+            };
+            if ran.as_deref().is_ok_and(is_error) && Origin::of(ctx.place()) == Origin::Program {
+                Box::pin(self.check_arguments(ctx, command)).await;
             }
+            ran.unwrap_or_else(|broken| self.fault(ctx, &broken))
         })
     }
 

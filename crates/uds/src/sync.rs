@@ -25,7 +25,7 @@ pub use keys::{Undone, lock_keys};
 pub use mutex::{Mutex, MutexGuard};
 pub use rwlock::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 pub use semaphore::{Semaphore, SemaphorePermit};
-pub use task::{advance, compute_elsewhere, spawn, yield_now};
+pub use task::{advance, compute_elsewhere, on_fault, spawn, yield_now};
 pub use time::{set_time, wake_due};
 
 /// The value could not be read, because it was locked or the call came from inside a task.

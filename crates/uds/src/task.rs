@@ -208,6 +208,40 @@ where
     }
 }
 
+/// Makes the future of [`crate::on_fault`].
+pub(crate) type Cleanup = Box<dyn FnOnce(Fault) -> CleanupFuture + Send>;
+
+type CleanupFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// A task that runs its cleanup.
+pub(crate) struct Failing {
+    pub(crate) failed: Box<dyn Work>,
+    pub(crate) fault: Fault,
+    pub(crate) cleanup: Option<CleanupFuture>,
+}
+
+impl Work for Failing {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.cleanup.as_mut().expect("a task that is over is not polled").as_mut().poll(cx)
+    }
+
+    fn abandon(&mut self) {
+        self.cleanup = None;
+    }
+
+    fn waits(&mut self) {
+        self.failed.waits();
+    }
+
+    fn woken(&mut self, by: WokenBy) {
+        self.failed.woken(by);
+    }
+
+    fn report(self: Box<Self>, _: Option<Fault>) {
+        self.failed.report(Some(self.fault));
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Panicked;
 

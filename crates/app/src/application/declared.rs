@@ -115,6 +115,11 @@ pub fn fault_in(reply: &[u8]) -> Option<String> {
     reply.strip_prefix(RAISED).and_then(fault_of)
 }
 
+/// The text of a fault without the beginning that all have.
+pub(crate) fn cause_of(fault: &str) -> &str {
+    fault.strip_prefix(FAILED).unwrap_or(fault)
+}
+
 /// Whether the log of a replica has a traceback for the fault with this text.
 #[must_use]
 pub fn has_traceback(fault: &str) -> bool {

@@ -21,7 +21,7 @@ impl Context {
             return Err(TimerError::CommandTooLong { bytes: command.len() });
         }
         let due = self.now.plus_ms(delay_ms);
-        let timer = Timer { name: name.to_owned(), due, caller: self.caller, command };
+        let timer = Timer::scheduled(name, due, self.caller, command);
         match Transaction::current() {
             Some(transaction) => _ = transaction.change_timer(name, Some(timer)).await,
             None => _ = timers.change(name, Some(&timer)).await,
@@ -31,7 +31,8 @@ impl Context {
 
     /// Removes the timer with this name. Returns whether there was one; its command never starts then.
     ///
-    /// A timer is gone when its command starts, and that command may still run after this one.
+    /// A timer is gone when its command starts, and that command may still run after this one. It
+    /// returns under its name if it has to [wait or is parked](crate::TimerState).
     ///
     /// # Errors
     /// [`TimerError`]; nothing has changed then.

@@ -3,8 +3,8 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -15,6 +15,7 @@ use super::pending::PendingCommand;
 use super::{CommandFault, CommandOutcome};
 use crate::application::{Place, declared};
 use crate::behaviour::Behaviour;
+use crate::state::TimerState;
 use crate::writes::{Recording, Write, Writes, hashed};
 
 /// A command that a thread executes, and its last operation.
@@ -70,6 +71,8 @@ pub(super) struct Activity {
     /// By the clock of a [`Meter`].
     started_us: AtomicU64,
     repeats: AtomicU32,
+    /// What becomes of a further command whose commit was refused. Boxed, because few have one.
+    obstacle: OnceLock<Box<TimerState>>,
 }
 
 impl Activity {
@@ -93,6 +96,7 @@ impl Activity {
             outcome: AtomicU64::new(0),
             started_us: AtomicU64::new(0),
             repeats: AtomicU32::new(0),
+            obstacle: OnceLock::new(),
         })
     }
 
@@ -139,6 +143,14 @@ impl Activity {
             return Some(CommandFault::Endless);
         }
         self.writes.met_differing().then_some(CommandFault::ReadsDiffering)
+    }
+
+    pub(super) fn obstacle(&self) -> Option<&TimerState> {
+        self.obstacle.get().map(|state| &**state)
+    }
+
+    pub(super) fn note_obstacle(&self, state: TimerState) {
+        self.obstacle.get_or_init(|| Box::new(state));
     }
 
     pub(super) fn note_outcome(&self, outcome: &CommandOutcome) {

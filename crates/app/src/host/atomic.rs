@@ -24,13 +24,13 @@ use super::Correction;
 use super::activity::{Activity, watched};
 use super::streams::{Admitted, NoRoom, page_room};
 use crate::application::{Application, Committed, Context, Unavailable, declared};
-use crate::state::{Effects, Further, Interrupt, State, Transaction, lock_key};
+use crate::state::{Effects, Further, Interrupt, State, TimerState, Transaction, lock_key};
 use crate::timers::Timers;
 
 /// What the commands of an atomic application share.
 #[derive(Debug)]
 pub(super) struct Atomic {
-    commits: Mutex<()>,
+    pub(super) commits: Mutex<()>,
     /// The conditions of keys at which a command has waited. They change only under the lock of commits.
     conditions: std::sync::Mutex<BTreeMap<Vec<u8>, Arc<Condvar>>>,
     timers: Arc<Timers>,
@@ -48,6 +48,18 @@ enum Refusal {
     Unavailable(#[from] Unavailable),
     #[error(transparent)]
     Stream(#[from] NoRoom),
+}
+
+impl Refusal {
+    /// What becomes of a timer or spawned command that gets it.
+    fn timer_state(&self) -> TimerState {
+        match self {
+            Refusal::Stream(NoRoom::Full { stream, bytes }) => {
+                TimerState::Waiting { stream: Some(stream.to_string()), bytes: *bytes }
+            }
+            _ => TimerState::parked(self),
+        }
+    }
 }
 
 impl Atomic {
@@ -73,11 +85,22 @@ impl Atomic {
             let run = declared::execute(application, context, command);
             Some((access, Transaction::attempt(access, context.now(), run).await))
         };
+        // A client's command was checked before it began. A timer may need no room without declaring so.
+        let needs_room = move |reply: &[u8], effects: &Effects| {
+            !context.place().path.is_empty()
+                && !activity.pending().allowed.includes(application, context, command)
+                && !is_error(reply)
+                && effects.grow_state()
+        };
         Box::pin(async move {
             loop {
                 match watched(activity, attempt()).await.filter(|_| activity.fault().is_none()) {
                     // The execution queue replaces the reply by the fault.
                     None => return Vec::new(),
+                    Some((_, Ok((reply, effects)))) if needs_room(&reply, &effects) => {
+                        activity.note_obstacle(TimerState::STATE_FULL);
+                        return Vec::new();
+                    }
                     Some((access, Ok((reply, effects)))) => {
                         return self.finish(context, activity, access, reply, effects).await;
                     }
@@ -152,7 +175,7 @@ impl Atomic {
         } else {
             self.commit(context, activity, effects).await
         };
-        match committed {
+        match committed.inspect_err(|why| activity.note_obstacle(why.timer_state())) {
             Ok(()) => reply,
             Err(why) => [ERROR_PREFIX, format!("{why}; the command has had no effect").as_bytes()].concat(),
         }

@@ -14,6 +14,7 @@ use super::rulings::SlotRules;
 use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
 use crate::application::{Place, RestoreError};
 use crate::state::{Chunk, Damaged, State, Taken};
+use crate::timers::TimerSummary;
 
 /// A [`Host`](super::Host) without the type of its application, as a node or a simulation uses it.
 ///
@@ -60,6 +61,11 @@ pub trait AnyHost: Send + Sync {
     /// The time of the earliest delayed command or end of a wait, as a hint for proposers. A delayed command
     /// starts only in a slot with [`SlotWork::timers`], and a wait ends there.
     fn due(&self) -> Option<Timestamp>;
+
+    /// How many timers are scheduled, wait for room, or are parked. The cost does not grow with their number.
+    fn timers(&self) -> TimerSummary {
+        TimerSummary::default()
+    }
 
     /// The commands that threads execute at this moment. They differ between replicas.
     fn computing(&self) -> Vec<Computing>;

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   header: one or more pieces | the pages of timers | the application's chunks
-//!   \_ trace, waiting commands, list of timers; times of the waiting commands; blocks of the pages; time
+//!   \_ trace, waiting commands, list of timers; times of the waiting commands; blocks of the pages;
+//!      time, blocks of the held timers
 //! ```
 //!
 //! The header ends early if its further parts would be empty. So it keeps the bytes of earlier releases.
@@ -16,7 +17,7 @@ use super::pending::PendingCommand;
 use super::times;
 use crate::application::RestoreError;
 use crate::state::{Chunk, Timer, TimerBlocks, TimerPages};
-use crate::timers::{Listed, Timers};
+use crate::timers::{Listed, Timers, by_time};
 
 /// The state of a host without its application. Equal on every replica. Creating it costs only references.
 #[derive(Debug)]
@@ -68,20 +69,19 @@ impl HostState {
         Ok((HostState { pages, ..state }, application))
     }
 
-    /// All timers, sorted by time. Each is decoded when it is read.
+    /// The timers that will start, sorted by time: all but the parked ones. Each is decoded when it is read.
     pub fn timers(&self) -> impl Iterator<Item = Timer> {
-        let listed = self.listed.iter().map(|((due, _), (caller, command))| Timer {
-            name: String::new(),
-            due: *due,
-            caller: *caller,
-            command: command.to_vec(),
-        });
-        let (mut listed, mut paged) = (listed.peekable(), self.pages.iter().peekable());
-        std::iter::from_fn(move || {
-            listed
-                .next_if(|one| paged.peek().is_none_or(|other| one.due <= other.due))
-                .or_else(|| paged.next())
-        })
+        self.all_timers().filter(|timer| !timer.state.is_parked())
+    }
+
+    /// As [`HostState::timers`], with the parked ones.
+    pub fn all_timers(&self) -> impl Iterator<Item = Timer> {
+        by_time(&self.listed, &self.pages)
+    }
+
+    /// The parked timers, sorted by time. The others cost nothing.
+    pub fn parked_timers(&self) -> impl Iterator<Item = Timer> {
+        self.pages.held.parked().map(|keyed| keyed.timer)
     }
 
     /// The commands that wait on a condition, in the order in which they run again.
@@ -96,16 +96,17 @@ impl HostState {
 
     pub(super) fn header(&self) -> Vec<Chunk> {
         let mut bytes = smr_wire::encode(&(self.trace, &self.waiting, &self.listed));
-        let (times, has_time) = (times::of(&self.waiting), self.time > Timestamp(0));
+        let [by_time, by_name, held] = self.pages.blocks();
+        let (times, has_time) = (times::of(&self.waiting), self.time > Timestamp(0) || !held.is_empty());
         let has_blocks = has_time || self.pages.page_bytes() > 0;
         if has_blocks || times.iter().any(Option::is_some) {
             smr_wire::encode_onto(&mut bytes, &times);
         }
         if has_blocks {
-            smr_wire::encode_onto(&mut bytes, &self.pages.blocks());
+            smr_wire::encode_onto(&mut bytes, &(by_time, by_name));
         }
         if has_time {
-            smr_wire::encode_onto(&mut bytes, &self.time);
+            smr_wire::encode_onto(&mut bytes, &(self.time, held));
         }
         Chunk::before_others(&bytes)
     }
@@ -128,9 +129,10 @@ fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
     if !bytes.is_empty() {
         times::read(&mut bytes, &mut waiting)?;
     }
-    let blocks =
-        if bytes.is_empty() { TimerBlocks::default() } else { TimerBlocks::deserialize(&mut bytes)? };
-    let time = if bytes.is_empty() { Timestamp(0) } else { borsh::from_slice(bytes)? };
+    let (by_time, by_name) =
+        if bytes.is_empty() { Default::default() } else { BorshDeserialize::deserialize(&mut bytes)? };
+    let (time, held) = if bytes.is_empty() { Default::default() } else { borsh::from_slice(bytes)? };
+    let blocks = [by_time, by_name, held];
     Ok((HostState { trace, waiting, listed, pages: TimerPages::default(), time }, blocks))
 }
 
@@ -163,7 +165,7 @@ mod tests {
     fn timers_and_the_application_stay_when_waiting_commands_are_dropped() {
         let place = Place { slot: Slot(1), position: 0, path: Vec::new(), history: Digest::default() };
         let caller = ClientId(PublicKey([7; 32]));
-        let timer = |name: &str, due| Timer { name: name.into(), due, caller, command: b"later".into() };
+        let timer = |name: &str, due| Timer::scheduled(name, due, caller, b"later".into());
         let timers = [timer("a", Timestamp(4)), timer("", Timestamp(5)), timer("b", Timestamp(6))];
         let listed: Listed = [((Timestamp(5), place.clone()), (caller, b"later".as_slice().into()))].into();
         let mut pages = TimerPages::default();
@@ -184,7 +186,13 @@ mod tests {
     #[test]
     fn a_changed_page_of_timers_is_refused_or_read_without_a_panic() {
         let (due, caller, mut pages) = (Timestamp(5), ClientId(PublicKey([7; 32])), TimerPages::default());
-        pages.change("a", Some(&Timer { name: "a".into(), due, caller, command: b"later".into() }));
+        for name in ["a", "b"] {
+            pages.change(name, Some(&Timer::scheduled(name, due, caller, b"later".into())));
+        }
+        let mut held = pages.iter().next().expect("just set");
+        pages.remove(&held);
+        held.timer.state = crate::TimerState::STATE_FULL;
+        pages.put_back(&held);
         let state = HostState { trace: 0, waiting: Vec::new(), listed: Arc::default(), pages, time: due };
         let chunks = [state.header(), state.pages.chunks().collect()].concat();
         for (at, bit) in (0..chunks.len()).flat_map(|at| (0..512).map(move |bit| (at, bit))) {
@@ -193,7 +201,7 @@ mod tests {
             if let Ok((mut state, _)) = HostState::read(&changed) {
                 assert!(state.timers().count() >= state.pages.named("").count());
                 state.pages.change("a", None);
-                while state.pages.pop_first().is_some() {}
+                state.pages.clone().iter().for_each(|keyed| state.pages.remove(&keyed));
             }
         }
     }

@@ -38,6 +38,7 @@ use super::{
 use crate::application::{Place, declared};
 use crate::behaviour::Behaviour;
 use crate::state::{Chunk, Stored};
+use crate::timers::TimerRules;
 use crate::writes::last;
 use open::{OpenSlot, Part};
 
@@ -91,6 +92,8 @@ pub(super) struct ExecutionQueue {
     acting: bool,
     pub(super) meter: Option<Arc<dyn Meter>>,
     pub(super) has_streams: bool,
+    /// By the rules of the last slot passed. It is only a hint.
+    pub(super) is_state_full: bool,
 }
 
 impl ExecutionQueue {
@@ -121,6 +124,7 @@ impl ExecutionQueue {
             acting: false,
             meter: None,
             has_streams: false,
+            is_state_full: false,
         }
     }
 
@@ -131,7 +135,9 @@ impl ExecutionQueue {
             return Err(HostError::NotNext { slot: work.slot, expected });
         }
         let reverses = rules.reverses.take();
+        let is_state_full = rules.timers.is_state_full;
         self.give(Operation::Execute(work, rules))?;
+        self.is_state_full = is_state_full;
         if let Some(first) = reverses {
             self.waiting.push_back(Operation::Reverse(expected, first));
         }
@@ -156,6 +162,7 @@ impl ExecutionQueue {
         self.open.clear();
         self.carried.clear();
         self.recent.clear();
+        self.is_state_full = false;
         self.next_slot = Some(slot.next());
         self.waiting.push_back(Operation::Restore(slot, chunks));
     }
@@ -493,7 +500,7 @@ impl ExecutionQueue {
             self.entering.push_back(Entry::Corrections(own(u32::MAX - 1), corrections.into()));
         }
         if timers {
-            self.entering.push_back(Entry::Timers(own(u32::MAX)));
+            self.entering.push_back(Entry::Timers(own(u32::MAX), Arc::new(rules.timers)));
         }
         for (position, command) in commands.into_iter().enumerate() {
             let index = u32::try_from(position).expect("a batch has fewer commands");
@@ -509,7 +516,7 @@ impl ExecutionQueue {
 
     fn enter(&mut self) -> Entered {
         match self.entering.front() {
-            Some(Entry::Command(..) | Entry::Timers(_) | Entry::Corrections(..)) if self.is_crowded() => {
+            Some(Entry::Command(..) | Entry::Timers(..) | Entry::Corrections(..)) if self.is_crowded() => {
                 return Entered::Crowded;
             }
             _ => {}
@@ -539,8 +546,8 @@ impl ExecutionQueue {
                 let ticket = self.ticket(pending, Part::Inner);
                 Entered::Act(Act::Correct { ticket, corrections })
             }
-            Some(Entry::Timers(pending)) => {
-                Entered::Act(Act::Timers { ticket: self.ticket(pending, Part::Inner) })
+            Some(Entry::Timers(pending, rules)) => {
+                Entered::Act(Act::Timers { ticket: self.ticket(pending, Part::Inner), rules })
             }
         }
     }
@@ -612,7 +619,7 @@ pub(super) enum Act {
     Admit { tickets: Range<u64> },
     /// Admit a task that starts the due delayed commands, and call [`ExecutionQueue::ended`] when it has
     /// ended.
-    Timers { ticket: Ticket },
+    Timers { ticket: Ticket, rules: Arc<TimerRules> },
     /// Admit a task that makes these entries equal on all replicas.
     Correct { ticket: Ticket, corrections: Arc<[Correction]> },
     /// Admit a fill marker, which ends the round.
@@ -658,7 +665,7 @@ enum Operation {
 enum Entry {
     Resume,
     Command(Arc<PendingCommand>, Part),
-    Timers(Arc<PendingCommand>),
+    Timers(Arc<PendingCommand>, Arc<TimerRules>),
     Corrections(Arc<PendingCommand>, Arc<[Correction]>),
     Fill,
 }

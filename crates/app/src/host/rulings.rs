@@ -8,6 +8,7 @@ use smr_wire::Slot;
 use super::times::Deadlines;
 use crate::application::{JsonNumbers, Place};
 use crate::behaviour::Behaviour;
+use crate::timers::TimerRules;
 
 /// Decisions that take effect in a slot.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
@@ -44,6 +45,9 @@ pub struct SlotRules {
     /// until a slot has a command or begins a release.
     pub reverses: Option<Box<str>>,
     pub(crate) behaviour: Behaviour,
+    /// Only a trial encodes rules, and it has the default ones for timers.
+    #[borsh(skip)]
+    pub timers: TimerRules,
 }
 
 impl SlotRules {

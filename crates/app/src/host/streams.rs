@@ -8,7 +8,7 @@ use smr_wire::{Slot, Timestamp, encode, encoded_len};
 
 use super::activity::Activity;
 use super::{CommandOutcome, LateOutcome};
-use crate::state::{Events, Room, event_key};
+use crate::state::{Events, Room, event_bytes, event_key};
 use crate::writes::Write;
 
 /// Most bytes of the events in a push. Subscribers read the others.
@@ -23,8 +23,8 @@ const REPLY_BYTES: usize = 512;
 /// The reason why a stream does not take the events of a command. The texts are replies.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoRoom {
-    #[error("the stream `{0}` is full: its consumers have to catch up, or it needs more bytes")]
-    Full(Arc<str>),
+    #[error("the stream `{stream}` is full: its consumers have to catch up, or it needs more bytes")]
+    Full { stream: Arc<str>, bytes: u64 },
     #[error("the events of this command have more bytes than `bytes_max` of the stream `{0}`")]
     TooMany(Arc<str>),
     #[error("an event of the stream `{0}` does not fit into a reply of `reply_bytes_max`")]
@@ -45,7 +45,8 @@ impl Admitted {
             if !events.stream.can_take(&events.values) {
                 return Err(NoRoom::TooMany(name()));
             }
-            let room = events.stream.room_for(&events.values).ok_or_else(|| NoRoom::Full(name()))?;
+            let full = || NoRoom::Full { stream: name(), bytes: event_bytes(&events.values) };
+            let room = events.stream.room_for(&events.values).ok_or_else(full)?;
             Ok((events, room))
         };
         all.into_iter().map(admit).collect::<Result<_, _>>().map(Admitted)

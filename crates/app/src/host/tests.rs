@@ -3,6 +3,7 @@
 mod deadlines;
 mod declared;
 mod determinism;
+mod held_timers;
 mod migrations;
 mod reads;
 mod rulings;

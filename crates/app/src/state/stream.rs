@@ -25,7 +25,7 @@ use smr_wire::stream::{Answer, ConsumerStatus, EVENT_BYTES_MAX, NAME_BYTES_MAX, 
 use super::State;
 use super::stripes::Stripes;
 use crate::behaviour::Behaviour;
-pub(crate) use log::{Log, Room, event_key};
+pub(crate) use log::{Log, Room, bytes_of as event_bytes, event_key};
 pub use log::{is_event_key, stream_entry};
 
 /// The reason why an application that is not atomic has no streams.
@@ -166,6 +166,14 @@ impl State {
     #[must_use]
     pub fn streams(&self) -> Vec<StreamStatus> {
         self.streams.values().filter(|stream| stream.is_readable()).map(|stream| stream.status()).collect()
+    }
+
+    /// Whether the consumers of `stream` have to catch up before it takes events of so many `bytes`.
+    pub(crate) fn lacks_room(&self, stream: &str, bytes: u64) -> bool {
+        self.streams.get(stream).is_some_and(|stream| {
+            let _outside = stream.table.at(0).outside();
+            stream.with(|log| log.lacks_room(bytes))
+        })
     }
 
     pub(crate) fn has_streams(&self) -> bool {

@@ -4,10 +4,13 @@
 //! ```text
 //!   by time:   due, 0, place of the command  -->  client, command
 //!              due, 1, name                  -->  client, command
-//!   by name:   name                          -->  due
+//!   by name:   name                          -->  due, queue if it is held
 //! ```
 //!
-//! Numbers are big endian, so that keys sort by time.
+//! Numbers are big endian, so that keys sort by time. A timer that could not run is in [`held`], and not by
+//! time.
+
+mod held;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,8 +22,11 @@ use smr_wire::{ClientId, Timestamp};
 use super::chunk::{Chunk, RestoreError};
 use super::page::Page;
 use super::stripes::VALUE_BYTES_MAX;
+use super::timer::Timer;
 use super::tree::{Block, Tree};
 use crate::place::Place;
+use held::Held;
+pub(crate) use held::QueueHead;
 
 /// Maximum bytes of the command of a timer with a name.
 pub const TIMER_COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX - size_of::<ClientId>();
@@ -29,61 +35,73 @@ const UNNAMED: u8 = 0;
 
 const NAMED: u8 = 1;
 
-/// A command that starts at an agreed time.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Timer {
-    /// Empty for a timer of [`Context::after`](crate::Context::after).
-    pub name: String,
-    /// The agreed time from which the command starts.
-    pub due: Timestamp,
-    /// The client of the command that has set the timer.
-    pub caller: ClientId,
-    /// The bytes that the application parses.
-    pub command: Vec<u8>,
+/// A timer with its key by time, which it keeps in all its states.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyedTimer {
+    key: Vec<u8>,
+    pub(crate) timer: Timer,
+}
+
+impl KeyedTimer {
+    /// A timer without a name. No other one has its `place`.
+    pub(crate) fn at(place: &Place, timer: Timer) -> KeyedTimer {
+        KeyedTimer { key: unnamed_key(timer.due, place), timer: Timer { name: String::new(), ..timer } }
+    }
 }
 
 /// Changes of timers by name. `None` cancels the timer.
 pub(crate) type TimerChanges = BTreeMap<String, Option<Timer>>;
 
-/// The number of pages in each block, by time and by name.
-pub(crate) type TimerBlocks = [Vec<u32>; 2];
+/// The number of pages in each block: by time, by name, and held.
+pub(crate) type TimerBlocks = [Vec<u32>; 3];
 
-/// Timers, sorted by time and by name. A clone costs two references.
+/// Timers, sorted by time and by name. A clone costs only references.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimerPages {
     by_time: Tree,
     by_name: Tree,
+    pub(crate) held: Held,
 }
 
 impl TimerPages {
     /// Reads the pages at the beginning of `chunks`. Also returns the chunks after them.
     pub(crate) fn read<'a>(
-        [by_time, by_name]: &TimerBlocks,
+        [by_time, by_name, held]: &TimerBlocks,
         chunks: &'a [Chunk],
     ) -> Result<(TimerPages, &'a [Chunk]), RestoreError> {
         let (by_time, rest) = read_tree(by_time, chunks, |key, value| decode(key, value).is_some())?;
-        let (by_name, rest) = read_tree(by_name, rest, |_, due| due.len() == size_of::<u64>())?;
-        Ok((TimerPages { by_time, by_name }, rest))
+        let (by_name, rest) = read_tree(by_name, rest, |_, due| time(due).is_some())?;
+        let (held, rest) = read_tree(held, rest, held::fits)?;
+        Ok((TimerPages { by_time, by_name, held: Held::of(held) }, rest))
     }
 
     /// Adds a timer without a name. No other one has its `place`.
     pub(crate) fn add(&mut self, place: &Place, timer: &Timer) {
-        let Place { slot, position, path, history } = place;
-        let mut key = time_key(timer.due, UNNAMED, &slot.0.to_be_bytes());
-        key.extend(position.to_be_bytes());
-        path.iter().for_each(|index| key.extend([1].into_iter().chain(index.to_be_bytes())));
-        key.push(0);
-        // A service that was restored under a new key counts its slots from 1 again.
-        key.extend(history.0);
-        self.insert(&key, timer);
+        self.insert(&unnamed_key(timer.due, place), timer);
+    }
+
+    /// Adds a timer to the queue of its state. If a later timer has taken its name, it stays without one, at
+    /// the `place` where it ran.
+    pub(crate) fn hold(&mut self, keyed: KeyedTimer, place: &Place) {
+        let is_taken = self.contains(&keyed.timer.name);
+        self.put_back(&if is_taken { KeyedTimer::at(place, keyed.timer) } else { keyed });
+    }
+
+    /// As [`TimerPages::hold`], for a timer whose name is free.
+    pub(crate) fn put_back(&mut self, KeyedTimer { key, timer }: &KeyedTimer) {
+        let queue = self.held.insert(key, timer);
+        if !timer.name.is_empty() {
+            self.by_name.set(timer.name.as_bytes(), &[&timer.due.0.to_be_bytes()[..], &queue].concat());
+        }
     }
 
     /// Sets, replaces or cancels the timer of `name`.
     pub(crate) fn change(&mut self, name: &str, timer: Option<&Timer>) {
         let name = name.as_bytes();
-        if let Some(due) = self.by_name.get(name).and_then(time) {
-            self.by_time.remove(&time_key(due, NAMED, name));
+        match self.by_name.get(name).and_then(|value| located(name, value)) {
+            Some(([], key)) => _ = self.by_time.remove(&key),
+            Some((queue, key)) => self.held.remove(queue, &key),
+            None => {}
         }
         self.by_name.store(name, timer.map(|timer| timer.due.0.to_be_bytes()).as_ref().map(|due| &due[..]));
         if let Some(timer) = timer {
@@ -96,16 +114,19 @@ impl TimerPages {
         self.by_time.set(key, &[&caller.0.0[..], command].concat());
     }
 
-    /// Removes the earliest timer.
-    pub(crate) fn pop_first(&mut self) -> Option<Timer> {
-        let (key, value) = self.by_time.from(Bound::Unbounded).next()?;
-        let (timer, key) = (decode(key, value).expect(CHECKED), key.to_vec());
-        self.by_time.remove(&key);
+    pub(crate) fn remove(&mut self, KeyedTimer { key, timer }: &KeyedTimer) {
+        if !self.by_time.remove(key) {
+            self.held.remove(&held::queue_of(&timer.state), key);
+        }
         self.by_name.remove(timer.name.as_bytes());
-        Some(timer)
     }
 
-    /// The time of the earliest timer.
+    /// The number of timers that are not held.
+    pub(crate) fn count(&self) -> u64 {
+        self.by_time.load().entries
+    }
+
+    /// The time of the earliest of them.
     pub(crate) fn first_due(&self) -> Option<Timestamp> {
         self.by_time.from(Bound::Unbounded).next().and_then(|(key, _)| time(key))
     }
@@ -118,27 +139,30 @@ impl TimerPages {
         self.by_name.load().entries > 0
     }
 
-    /// All timers, sorted by time.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Timer> {
-        self.by_time.from(Bound::Unbounded).map(|(key, value)| decode(key, value).expect(CHECKED))
+    /// The timers that are not held, sorted by time.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = KeyedTimer> {
+        let all = self.by_time.from(Bound::Unbounded);
+        all.map(|(key, value)| KeyedTimer { key: key.to_vec(), timer: decode(key, value).expect(CHECKED) })
     }
 
     /// The timers whose names begin with `prefix`, sorted by name.
     pub(crate) fn named(&self, prefix: &str) -> impl Iterator<Item = Timer> {
         let names = self.by_name.from(Bound::Included(prefix.as_bytes()));
-        names.take_while(|(name, _)| name.starts_with(prefix.as_bytes())).filter_map(|(name, due)| {
-            let key = time_key(time(due)?, NAMED, name);
-            decode(&key, self.by_time.get(&key)?)
+        names.take_while(|(name, _)| name.starts_with(prefix.as_bytes())).filter_map(|(name, value)| {
+            match located(name, value)? {
+                ([], key) => decode(&key, self.by_time.get(&key)?),
+                (queue, key) => self.held.get(queue, &key),
+            }
         })
     }
 
     /// Bytes of all pages.
     pub(crate) fn page_bytes(&self) -> u64 {
-        self.by_time.page_bytes() + self.by_name.page_bytes()
+        self.trees().into_iter().map(Tree::page_bytes).sum()
     }
 
     pub(crate) fn blocks(&self) -> TimerBlocks {
-        [self.by_time.blocks(), self.by_name.blocks()]
+        self.trees().map(Tree::blocks)
     }
 
     /// The pages, as a checkpoint has them.
@@ -147,7 +171,11 @@ impl TimerPages {
     }
 
     pub(super) fn shared_blocks(&self) -> impl Iterator<Item = &Arc<Block>> {
-        self.by_time.shared_blocks().iter().chain(self.by_name.shared_blocks())
+        self.trees().into_iter().flat_map(Tree::shared_blocks)
+    }
+
+    fn trees(&self) -> [&Tree; 3] {
+        [&self.by_time, &self.by_name, &self.held.tree]
     }
 }
 
@@ -155,6 +183,21 @@ const CHECKED: &str = "timers are encoded here, or checked when they come from o
 
 fn time_key(due: Timestamp, kind: u8, rest: &[u8]) -> Vec<u8> {
     [&due.0.to_be_bytes()[..], &[kind], rest].concat()
+}
+
+fn unnamed_key(due: Timestamp, Place { slot, position, path, history }: &Place) -> Vec<u8> {
+    let mut key = time_key(due, UNNAMED, &slot.0.to_be_bytes());
+    key.extend(position.to_be_bytes());
+    path.iter().for_each(|index| key.extend([1].into_iter().chain(index.to_be_bytes())));
+    key.push(0);
+    // A service that was restored under a new key counts its slots from 1 again.
+    key.extend(history.0);
+    key
+}
+
+/// The queue and the key of a timer, from its entry by name.
+fn located<'a>(name: &[u8], value: &'a [u8]) -> Option<(&'a [u8], Vec<u8>)> {
+    Some((value.get(size_of::<u64>()..)?, time_key(time(value)?, NAMED, name)))
 }
 
 /// The time at the beginning of `bytes`.
@@ -170,7 +213,7 @@ fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {
     };
     let (caller, command) = value.split_first_chunk()?;
     let caller = ClientId(PublicKey(*caller));
-    Some(Timer { name: name.to_owned(), due: time(key)?, caller, command: command.to_vec() })
+    Some(Timer::scheduled(name, time(key)?, caller, command.to_vec()))
 }
 
 fn read_tree<'a>(

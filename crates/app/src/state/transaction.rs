@@ -17,7 +17,8 @@ use smr_wire::Timestamp;
 use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
 use super::stream::Shared;
 use super::stripes::Stripes;
-use super::timer_pages::{Timer, TimerChanges};
+use super::timer::Timer;
+use super::timer_pages::TimerChanges;
 use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, fits};
 use crate::place::Place;
@@ -353,6 +354,23 @@ impl Effects {
     /// Whether it does anything but notify.
     pub(crate) fn has_changes(&self) -> bool {
         self.has_writes() || !self.further.is_empty() || !self.events.is_empty() || self.timers.is_some()
+    }
+
+    /// Whether the command of a timer adds more bytes to the state than it removes. One further command takes
+    /// the place of that timer.
+    pub(crate) fn grow_state(&self) -> bool {
+        let named = self.timers.iter().flat_map(|all| all.values().flatten()).map(|timer| &timer.command);
+        let further = named.chain(self.further.iter().map(|further| &further.command)).skip(1);
+        let events = self.events.iter().flat_map(|events| &events.values);
+        let (mut added, mut removed) =
+            (further.chain(events).map(|bytes| bytes.len() as u64).sum::<u64>(), 0);
+        for Written { stripes, entries } in self.written.iter().map(|written| &**written) {
+            for (key, value) in entries {
+                added += Load::of(key, value.as_deref()).bytes;
+                removed += stripes.of(key).tree.unordered(|tree| Load::of(key, tree.get(key)).bytes);
+            }
+        }
+        added > removed
     }
 
     /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,

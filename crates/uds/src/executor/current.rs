@@ -51,10 +51,13 @@ impl Current {
 
 /// Polls `body` once and carries out the consequences. Returns the task to poll next.
 pub(crate) fn step(shared: Arc<Shared>, body: Body, choose: &mut impl Choose) -> (Arc<Shared>, Option<Body>) {
-    let (shared, body, polled) = poll(body, shared);
+    let (shared, mut body, polled) = poll(body, shared);
     let next = match polled {
         Polled::Asks(op) => shared.ask(body, op, choose),
         Polled::Away => shared.set_aside(body, choose),
+        Polled::Over(Some(fault)) if let Some(cleanup) = body.stand.cleanup.take() => {
+            Some(body.clean_up(cleanup, fault))
+        }
         Polled::Over(fault) => {
             shared.end(&body);
             body.report(fault);

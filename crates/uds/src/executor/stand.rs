@@ -6,7 +6,7 @@ use std::task::{Poll, Waker};
 use crate::core::{KeyRequest, LockId, Op, Share, TaskId, Then};
 use crate::executor::away::Away;
 use crate::executor::returned::Returned;
-use crate::task::{Fault, Panicked, Polled, WokenBy, Work, guarded};
+use crate::task::{Cleanup, Failing, Fault, Panicked, Polled, WokenBy, Work, guarded};
 
 /// The waker with which tasks are polled. It does nothing, since the core decides which tasks continue. It is
 /// recognised by its address, because its table of functions may exist several times.
@@ -33,6 +33,17 @@ impl Body {
             drop(self.stand);
             work.report(fault);
         });
+    }
+
+    /// Lets a task continue with its cleanup. For the core it has not stopped running.
+    #[cold]
+    pub(crate) fn clean_up(mut self, cleanup: Cleanup, fault: Fault) -> Body {
+        let Stand { task, requests, held, times, .. } = *self.stand;
+        let failed = self.stand.work.take().expect(WORK);
+        let fresh = Stand::new(task, Kind::Restless, self.stand.returned.clone());
+        self.discard();
+        let work = Failing { failed, fault, cleanup: Some(cleanup(fault)) };
+        Body::new(Stand { requests, held, times, ..fresh }, Box::new(work))
     }
 
     /// Reports to the sink that the task waits.
@@ -64,6 +75,7 @@ pub(crate) struct Stand {
     granted: Option<u64>,
     /// The first fault, which ends the task.
     fault: Option<Fault>,
+    pub(crate) cleanup: Option<Cleanup>,
     /// Another task has woken this one since its last request.
     pub(crate) woken: bool,
     /// The task that the outstanding request spawns.
@@ -94,7 +106,7 @@ pub(crate) enum Kind {
     Plain,
     /// Waits only before it has had an effect, and begins from the top.
     Restartable,
-    /// Was spawned by a restartable task, and may not wait.
+    /// May not wait: a restartable task has spawned it, or it runs its cleanup.
     Restless,
 }
 
@@ -116,6 +128,7 @@ impl Stand {
             asked: None,
             granted: None,
             fault: None,
+            cleanup: None,
             woken: false,
             child: None,
             keys: None,
@@ -249,7 +262,8 @@ impl Stand {
     /// run is not taken for a new one.
     pub(crate) fn restart(&mut self) {
         let fresh = Stand::new(self.task, self.kind, self.returned.clone());
-        *self = Stand { requests: self.requests, work: self.work.take(), ..fresh };
+        *self =
+            Stand { requests: self.requests, work: self.work.take(), cleanup: self.cleanup.take(), ..fresh };
     }
 }
 

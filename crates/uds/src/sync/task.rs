@@ -9,7 +9,7 @@ use super::request::request;
 use crate::core::Op;
 use crate::executor::away::Away;
 use crate::executor::current;
-use crate::task::{Job, TaskEnd};
+use crate::task::{Fault, Job, TaskEnd};
 
 /// Creates a task. It may compute at once. Its place is behind its creator and the creator's earlier
 /// children, from the next round on. It has no result: it has to leave one behind a lock.
@@ -28,6 +28,24 @@ where
         Ok(Op::Spawn)
     })
     .await;
+}
+
+/// If the current task has a fault, its future is dropped, and it runs `cleanup` before it ends with that
+/// fault. Unlike a destructor, the cleanup can take locks. The task keeps its key locks meanwhile.
+///
+/// A later call replaces the cleanup. A cleanup cannot wait on a condition.
+///
+/// # Panics
+/// If it is called outside of a task.
+pub fn on_fault<F>(cleanup: impl FnOnce(Fault) -> F + Send + 'static)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let replaced = current::with(|current| {
+        let stand = &mut current.expect("only a task has faults").stand;
+        stand.cleanup.replace(Box::new(|fault| Box::pin(async move { cleanup(fault).await })))
+    });
+    drop(replaced);
 }
 
 /// Takes a turn without a request, so that other tasks have theirs.

@@ -81,12 +81,22 @@ impl<'a> Log<'a> {
 
     /// `None` if the stream cannot take events of so many bytes. It changes nothing.
     pub(super) fn room_for(&self, wanted: u64) -> Option<Room> {
+        let bytes_max = self.options.bytes_max;
+        self.room(wanted, bytes_max - TRIM_BYTES_MAX.min(bytes_max / 8))
+    }
+
+    /// Events that can never fit wait only for an empty stream, and are refused then.
+    pub(crate) fn lacks_room(&self, bytes: u64) -> bool {
+        self.room(bytes.min(self.options.bytes_max), self.options.bytes_max).is_none()
+    }
+
+    /// If the `wanted` bytes need a trim, it leaves `goal` bytes.
+    fn room(&self, wanted: u64, goal: u64) -> Option<Room> {
         let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
         let mut bytes = self.head.bytes + wanted;
         let mut trimmed = self.head.trimmed.number;
         if bytes > bytes_max {
             let free = if awaits_consumers { self.acknowledged_by_all() } else { u64::MAX };
-            let goal = bytes_max - TRIM_BYTES_MAX.min(bytes_max / 8);
             for (cursor, record) in self.events_after(trimmed) {
                 if bytes <= goal || cursor.number > free {
                     break;
@@ -226,7 +236,7 @@ fn number_in(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.strip_prefix(&[PREFIX, EVENT])?.try_into().ok()?))
 }
 
-pub(super) fn bytes_of(values: &[Vec<u8>]) -> u64 {
+pub(crate) fn bytes_of(values: &[Vec<u8>]) -> u64 {
     values.iter().map(|value| EVENT_BYTES + value.len() as u64).sum()
 }
 

@@ -1,0 +1,181 @@
+//! Runs timers and spawned commands. No client learns how they end. So from release 0.4.0 on, the host keeps
+//! each one that could not run; see [`crate::timers`].
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+
+use smr_wire::Timestamp;
+use smr_wire::client::is_error;
+
+use super::activity::{Activity, watched};
+use super::pending::{Allowed, PendingCommand};
+use super::queue::Ticket;
+use super::{Around, Inner, ROOM, Reply};
+use crate::application::declared::{self, Origin};
+use crate::application::{Application, Committed, Context, Place};
+use crate::behaviour::Behaviour;
+use crate::state::{KeyedTimer, Timer, TimerState};
+use crate::timers::{TimerRules, Timers};
+
+/// The text of the refusal itself may differ between the builds of a program.
+const NOT_TAKEN: &str = "the program does not take its verb or its arguments";
+
+/// The cause of a further command.
+pub(super) enum Starter {
+    /// With a decision, the further command runs only if this one commits.
+    Command(Option<Committed>),
+    Timer(Arc<KeyedTimer>),
+}
+
+impl<A: Application> Inner<A> {
+    /// Admits a task that starts the due timers.
+    pub(super) fn admit_timers(self: &Arc<Self>, ticket: Ticket, rules: Arc<TimerRules>) {
+        let host = Arc::downgrade(self);
+        let make = move || start_timers(host.clone(), ticket, Arc::clone(&rules));
+        let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
+        assert!(admitted.expect(ROOM) == ticket.0, "scheduler and execution queue number tasks differently");
+    }
+
+    /// Whether a timer that waits for so many bytes in `stream` should start again.
+    pub(super) fn has_room(&self, stream: &str, bytes: u64) -> bool {
+        self.application.state().is_none_or(|state| !state.lacks_room(stream, bytes))
+    }
+
+    /// Starts a command in the block of its parent.
+    pub(super) async fn spawn(
+        self: &Arc<Self>,
+        around_parent: &Around<A>,
+        pending: PendingCommand,
+        starter: Starter,
+    ) {
+        let Around { ticket: parent, now, behaviour, .. } = *around_parent;
+        let activity = self.queue().spawned(parent, pending);
+        let child = Arc::new(Child { host: Arc::downgrade(self), parent, activity, starter, now });
+        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ..*around_parent });
+        let (application, atomic) = (Arc::clone(&self.application), self.atomic.clone());
+        smr_uds::spawn(async move {
+            if let Starter::Command(Some(committed)) = &child.starter
+                && !*committed.lock().await
+            {
+                return;
+            }
+            let (is_kept, activity) = (behaviour >= Behaviour::V0_4_0, &*child.activity);
+            if is_kept {
+                let child = Arc::clone(&child);
+                smr_uds::on_fault(move |fault| async move {
+                    child.hold(stopped(&child.activity).unwrap_or_else(|| TimerState::parked(&fault))).await;
+                });
+            }
+            let PendingCommand { caller, place, command, allowed, .. } = activity.pending();
+            let context = Context::hosted(*caller, now, place.clone(), surroundings);
+            let reply = match atomic {
+                Some(atomic) => atomic.execute(&*application, &context, activity).await,
+                // Its writes could not be undone.
+                None if !allowed.includes(&*application, &context, command) => {
+                    return child.hold(TimerState::STATE_FULL).await;
+                }
+                None => watched(activity, declared::execute(&*application, &context, command)).await,
+            };
+            if is_kept && let Some(state) = obstacle(&*application, activity, &reply) {
+                child.hold(state).await;
+            }
+        })
+        .await;
+    }
+}
+
+async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rules: Arc<TimerRules>) -> Reply {
+    // Until this task ends, it keeps a dropped host in memory. It never waits for anything but locks.
+    let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
+    let Some((own, now, behaviour)) = host.queue().begins(ticket) else { return Ok(Vec::new()) };
+    let around = Around { host: Arc::downgrade(&host), ticket, now, behaviour };
+    if let Some(times) = own.pending().times {
+        times.begin(now)?;
+        smr_uds::wake_due().await;
+    }
+    let is_kept = behaviour >= Behaviour::V0_4_0;
+    let commits = host.atomic.as_ref().filter(|_| is_kept).map(|atomic| &atomic.commits);
+    let has_room = |stream: Option<&str>, bytes| {
+        is_kept && stream.map_or(!rules.is_state_full, |stream| host.has_room(stream, bytes))
+    };
+    let taken = host.timers.take_due(now, &rules, commits, &has_room).await;
+    let places = (0..).map(|index| Place { path: vec![index], ..own.place().clone() });
+    let due = Arc::new(Due { all: places.zip(taken.into_iter().map(Arc::new)).collect(), started: 0.into() });
+    if is_kept {
+        let (due, timers) = (Arc::clone(&due), Arc::clone(&host.timers));
+        smr_uds::on_fault(move |_| async move { due.return_to(&timers).await });
+    }
+    let allowed = if rules.is_state_full { Allowed::ReadingOrFreeing } else { Allowed::All };
+    for (place, keyed) in &due.all {
+        let pending = PendingCommand::child(place.clone(), keyed.timer.caller, keyed.timer.command.clone());
+        host.spawn(&around, PendingCommand { allowed, ..pending }, Starter::Timer(Arc::clone(keyed))).await;
+        due.started.fetch_add(1, Ordering::Relaxed);
+    }
+    Ok(Vec::new())
+}
+
+/// The timers of a slot.
+struct Due {
+    all: Vec<(Place, Arc<KeyedTimer>)>,
+    started: AtomicUsize,
+}
+
+impl Due {
+    /// Leaves those for a later slot that the scheduler had no room for.
+    async fn return_to(&self, timers: &Timers) {
+        for (place, keyed) in &self.all[self.started.load(Ordering::Relaxed)..] {
+            timers.hold(KeyedTimer::clone(keyed), place).await;
+        }
+    }
+}
+
+/// A further command. It counts in its block until its task is dropped, however that ends.
+struct Child<A: Application> {
+    host: Weak<Inner<A>>,
+    parent: Ticket,
+    activity: Arc<Activity>,
+    starter: Starter,
+    now: Timestamp,
+}
+
+impl<A: Application> Child<A> {
+    async fn hold(&self, state: TimerState) {
+        let Some(timers) = self.host.upgrade().map(|host| Arc::clone(&host.timers)) else { return };
+        let PendingCommand { caller, place, command, .. } = self.activity.pending();
+        let mut keyed = match &self.starter {
+            Starter::Timer(keyed) => KeyedTimer::clone(keyed),
+            Starter::Command(_) => {
+                KeyedTimer::at(place, Timer::scheduled("", self.now, *caller, command.clone()))
+            }
+        };
+        keyed.timer.state = state;
+        timers.hold(keyed, place).await;
+    }
+}
+
+impl<A: Application> Drop for Child<A> {
+    fn drop(&mut self) {
+        if let Some(host) = self.host.upgrade() {
+            host.queue().spawned_ended(self.parent);
+            host.pump();
+        }
+    }
+}
+
+/// The state of a command that has ended with `reply`. `None` if it has run: a refusal of its handler is a
+/// decision of the application.
+fn obstacle(application: &impl Application, activity: &Activity, reply: &[u8]) -> Option<TimerState> {
+    let raised = || declared::fault_in(reply).filter(|_| activity.writes().has_raised());
+    let is_unknown = || {
+        activity.writes().is_undecodable()
+            || application.check_command(&activity.pending().command, Origin::Program).is_err()
+    };
+    stopped(activity)
+        .or_else(|| activity.obstacle().cloned())
+        .or_else(|| raised().map(|fault| TimerState::parked(&declared::cause_of(&fault))))
+        .or_else(|| (is_error(reply) && is_unknown()).then(|| TimerState::parked(&NOT_TAKEN)))
+}
+
+fn stopped(activity: &Activity) -> Option<TimerState> {
+    activity.fault().map(|fault| TimerState::parked(&declared::cause_of(&fault.to_string())))
+}

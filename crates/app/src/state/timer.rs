@@ -1,0 +1,87 @@
+//! A timer, and the states in which it can be.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_wire::{ClientId, Timestamp};
+
+/// A longer first word is no verb.
+const VERB_BYTES_MAX: usize = 256;
+
+/// A command that starts at an agreed time.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Timer {
+    /// Empty for a timer of [`Context::after`](crate::Context::after), and for a spawned command.
+    pub name: String,
+    /// The agreed time from which the command starts.
+    pub due: Timestamp,
+    /// The client of the command that has set the timer.
+    pub caller: ClientId,
+    /// The bytes that the application parses.
+    pub command: Vec<u8>,
+    /// Whether anything but its time keeps it from starting.
+    pub state: TimerState,
+}
+
+impl Timer {
+    pub(crate) fn scheduled(name: &str, due: Timestamp, caller: ClientId, command: Vec<u8>) -> Timer {
+        Timer { name: name.to_owned(), due, caller, command, state: TimerState::Scheduled }
+    }
+
+    /// The first word of the command. Empty if that is not text.
+    #[must_use]
+    pub fn verb(&self) -> &str {
+        verb_of(&self.command)
+    }
+}
+
+/// The state of a [`Timer`]. Checkpoints contain its encoding.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum TimerState {
+    /// It starts at its time.
+    Scheduled,
+    /// It has had no effect, and starts again when there is room.
+    Waiting {
+        /// The full stream. `None` if the state exceeds its limit.
+        stream: Option<String>,
+        /// The room that its events need there.
+        bytes: u64,
+    },
+    /// It starts only when the administrator retries it.
+    Parked {
+        /// Equal on all replicas, so it has no text of the application.
+        reason: String,
+    },
+}
+
+impl TimerState {
+    pub(crate) const STATE_FULL: TimerState = TimerState::Waiting { stream: None, bytes: 0 };
+
+    pub(crate) fn parked(reason: &impl ToString) -> TimerState {
+        TimerState::Parked { reason: reason.to_string() }
+    }
+
+    /// Whether it is [`TimerState::Parked`].
+    #[must_use]
+    pub fn is_parked(&self) -> bool {
+        matches!(self, TimerState::Parked { .. })
+    }
+
+    /// Why the timer waits or is parked.
+    #[must_use]
+    pub fn reason(&self) -> Option<String> {
+        Some(match self {
+            TimerState::Scheduled => return None,
+            TimerState::Waiting { stream: Some(stream), .. } => format!("the stream `{stream}` is full"),
+            TimerState::Waiting { stream: None, .. } => "the state exceeds `state_bytes_max`".to_owned(),
+            TimerState::Parked { reason } => reason.clone(),
+        })
+    }
+}
+
+pub(super) fn verb_of(command: &[u8]) -> &str {
+    let command = command.trim_ascii_start();
+    let word = command[..command.len().min(VERB_BYTES_MAX + 1)].split(u8::is_ascii_whitespace).next();
+    let word = word.and_then(|word| str::from_utf8(word).ok());
+    word.filter(|word| word.len() <= VERB_BYTES_MAX && !word.contains(char::is_control)).unwrap_or_default()
+}

@@ -1,0 +1,123 @@
+//! What the administrator can do to timers.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use serde::{Deserialize, Serialize};
+
+use crate::state::{Timer, TimerState};
+
+/// An action on all timers of a selection. The log contains its encoding.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+pub struct TimerChange {
+    /// What happens to the timers.
+    pub action: TimerAction,
+    /// The timers.
+    pub selection: TimerSelection,
+}
+
+impl TimerChange {
+    /// Whether `timer` is selected, and not yet in the state that the action gives it.
+    #[must_use]
+    pub fn affects(&self, timer: &Timer) -> bool {
+        self.selection.includes(timer)
+            && match self.action {
+                TimerAction::Retry => timer.state != TimerState::Scheduled,
+                TimerAction::Cancel => true,
+                TimerAction::Park => !timer.state.is_parked(),
+            }
+    }
+}
+
+/// What happens to a timer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TimerAction {
+    /// It is scheduled again, and keeps its time.
+    Retry,
+    /// It is removed.
+    Cancel,
+    /// It is parked.
+    Park,
+}
+
+impl TimerAction {
+    /// The state that a timer gets, unless it is removed.
+    pub(super) fn result(self) -> Option<TimerState> {
+        match self {
+            TimerAction::Retry => Some(TimerState::Scheduled),
+            TimerAction::Cancel => None,
+            TimerAction::Park => Some(TimerState::parked(&"the administrator parked it")),
+        }
+    }
+}
+
+/// The timers that meet all of these conditions. The default selects every timer.
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
+pub struct TimerSelection {
+    /// Its name is this one.
+    pub name: Option<String>,
+    /// Its name begins with this.
+    pub prefix: String,
+    /// Its [verb](Timer::verb) is one of these, if there are any.
+    pub verbs: Vec<String>,
+    /// Its state is one of these, if there are any.
+    pub states: Vec<TimerStateKind>,
+}
+
+impl TimerSelection {
+    /// Whether `timer` meets the conditions.
+    #[must_use]
+    pub fn includes(&self, timer: &Timer) -> bool {
+        self.name.as_ref().is_none_or(|name| *name == timer.name)
+            && timer.name.starts_with(&self.prefix)
+            && (self.verbs.is_empty() || self.verbs.iter().any(|verb| verb == timer.verb()))
+            && (self.states.is_empty() || self.states.contains(&TimerStateKind::of(&timer.state)))
+    }
+}
+
+/// A [`TimerState`] without its details. Those that need attention sort first.
+#[derive(
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Debug,
+    BorshSerialize,
+    BorshDeserialize,
+    Serialize,
+    Deserialize,
+)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TimerStateKind {
+    /// [`TimerState::Parked`].
+    Parked,
+    /// [`TimerState::Waiting`].
+    Waiting,
+    /// [`TimerState::Scheduled`].
+    Scheduled,
+}
+
+impl TimerStateKind {
+    /// The kind of `state`.
+    #[must_use]
+    pub fn of(state: &TimerState) -> TimerStateKind {
+        match state {
+            TimerState::Scheduled => TimerStateKind::Scheduled,
+            TimerState::Waiting { .. } => TimerStateKind::Waiting,
+            TimerState::Parked { .. } => TimerStateKind::Parked,
+        }
+    }
+
+    /// Its name in JSON.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            TimerStateKind::Parked => "parked",
+            TimerStateKind::Waiting => "waiting",
+            TimerStateKind::Scheduled => "scheduled",
+        }
+    }
+}

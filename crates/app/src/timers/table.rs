@@ -1,0 +1,167 @@
+//! All timers of a host, as a pure value. It decides which of them start in a slot.
+//!
+//! Replicas size the budget of a slot by the time that the previous timers took. That says nothing about
+//! another verb. So each verb has an *allowance*, which begins small and doubles with each slot that uses it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use smr_wire::{ClientId, Timestamp};
+
+use super::DUE_MAX;
+use super::change::TimerChange;
+use super::summary::Hint;
+use crate::place::Place;
+use crate::state::{KeyedTimer, QueueHead, Timer, TimerPages, TimerState};
+
+/// The allowance of a verb that has not run lately.
+const ALLOWANCE_MIN: u32 = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// Shared with snapshots. The first write after a snapshot copies the list, but not the commands.
+    pub(super) listed: Arc<Listed>,
+    pub(super) listed_bytes: usize,
+    pub(super) pages: TimerPages,
+}
+
+/// The timers of the list with their clients, by time and position.
+pub(crate) type Listed = BTreeMap<(Timestamp, Place), (ClientId, Arc<[u8]>)>;
+
+/// Whether a stream, or else the state, has room for so many bytes.
+pub(crate) type HasRoom<'a> = &'a (dyn Fn(Option<&str>, u64) -> bool + Sync);
+
+impl Table {
+    /// Removes the timers that start at `now`, the earliest first.
+    pub(super) fn take_due(
+        &mut self,
+        now: Timestamp,
+        budget: Option<u16>,
+        has_room: HasRoom<'_>,
+    ) -> Vec<KeyedTimer> {
+        let allowances = self.pages.held.allowances();
+        let (mut taken, mut verbs) = (Vec::new(), BTreeMap::<String, u32>::new());
+        // Without it, room for one event would start all the timers that wait.
+        let mut claimed = BTreeMap::<String, u64>::new();
+        loop {
+            let before = |stream: Option<&str>| stream.and_then(|it| claimed.get(it)).copied().unwrap_or(0);
+            let next =
+                self.next(now, &|stream, bytes| has_room(stream, bytes.saturating_add(before(stream))));
+            let Some((next, source)) = next else {
+                self.pages.held.set_allowances(&BTreeMap::new());
+                return taken;
+            };
+            let allowance = allowances.get(next.timer.verb()).copied().unwrap_or(ALLOWANCE_MIN);
+            let used = verbs.entry(next.timer.verb().to_owned()).or_default();
+            let is_spent = budget.is_some_and(|budget| taken.len() >= budget.into() || *used >= allowance);
+            if is_spent || taken.len() == DUE_MAX {
+                break;
+            }
+            *used += 1;
+            if let TimerState::Waiting { stream: Some(stream), bytes } = &next.timer.state {
+                *claimed.entry(stream.clone()).or_default() += bytes;
+            }
+            self.remove(&next, &source);
+            taken.push(next);
+        }
+        if budget.is_some() {
+            self.pages.held.set_allowances(&next_allowances(allowances, verbs));
+        }
+        taken
+    }
+
+    pub(super) fn change(&mut self, change: &TimerChange) {
+        let (listed, pages) = (Arc::clone(&self.listed), self.pages.clone());
+        let paged = pages.iter().chain(pages.held.queues().flatten()).map(|keyed| (keyed, Source::Pages));
+        for (mut keyed, source) in of_list(&listed).chain(paged).filter(|(it, _)| change.affects(&it.timer)) {
+            self.remove(&keyed, &source);
+            if let Some(state) = change.action.result() {
+                keyed.timer.state = state;
+                self.pages.put_back(&keyed);
+            }
+        }
+    }
+
+    pub(super) fn hint(&self) -> Hint {
+        let count = self.listed.len() as u64 + self.pages.count();
+        Hint { count, due: self.first_due(), heads: self.pages.held.heads().collect() }
+    }
+
+    /// The earliest timer that can start at `now`.
+    fn next(&self, now: Timestamp, has_room: HasRoom<'_>) -> Option<(KeyedTimer, Source)> {
+        let due = self.first_due().filter(|due| *due <= now);
+        let heads =
+            self.pages.held.heads().filter(|it| it.due <= due.unwrap_or(now) && is_ready(it, has_room));
+        let paged = match heads.min_by_key(|head| head.due) {
+            Some(head) => self.pages.held.queue(&head.queue).next(),
+            None if due.is_none() => None,
+            None if due == self.first_listed() => return of_list(&self.listed).next(),
+            None => self.pages.iter().next(),
+        };
+        paged.map(|keyed| (keyed, Source::Pages))
+    }
+
+    fn remove(&mut self, keyed: &KeyedTimer, source: &Source) {
+        match source {
+            Source::Pages => self.pages.remove(keyed),
+            Source::List(key) => {
+                Arc::make_mut(&mut self.listed).remove(key);
+                self.listed_bytes -= keyed.timer.command.len();
+            }
+        }
+    }
+
+    fn first_listed(&self) -> Option<Timestamp> {
+        self.listed.first_key_value().map(|((due, _), _)| *due)
+    }
+
+    fn first_due(&self) -> Option<Timestamp> {
+        self.first_listed().into_iter().chain(self.pages.first_due()).min()
+    }
+}
+
+enum Source {
+    List((Timestamp, Place)),
+    Pages,
+}
+
+/// Whether only its time keeps the first timer of a queue from starting.
+pub(super) fn is_ready(head: &QueueHead, has_room: HasRoom<'_>) -> bool {
+    match &head.state {
+        TimerState::Scheduled => true,
+        TimerState::Waiting { stream, bytes } => has_room(stream.as_deref(), *bytes),
+        TimerState::Parked { .. } => false,
+    }
+}
+
+/// All timers, sorted by time.
+pub(crate) fn by_time<'a>(listed: &'a Listed, pages: &'a TimerPages) -> impl Iterator<Item = Timer> {
+    let mut queues: Vec<Box<dyn Iterator<Item = KeyedTimer> + Send + Sync + 'a>> =
+        vec![Box::new(of_list(listed).map(|(keyed, _)| keyed)), Box::new(pages.iter())];
+    pages.held.queues().for_each(|queue| queues.push(Box::new(queue)));
+    let mut queues: Vec<_> = queues.into_iter().map(Iterator::peekable).collect();
+    std::iter::from_fn(move || {
+        let heads = queues.iter_mut().filter_map(|queue| Some((queue.peek()?.timer.due, queue)));
+        Some(heads.min_by_key(|(due, _)| *due)?.1.next()?.timer)
+    })
+}
+
+fn of_list(listed: &Listed) -> impl Iterator<Item = (KeyedTimer, Source)> {
+    listed.iter().map(|(key @ (due, place), (caller, command))| {
+        (
+            KeyedTimer::at(place, Timer::scheduled("", *due, *caller, command.to_vec())),
+            Source::List(key.clone()),
+        )
+    })
+}
+
+/// An allowance that a slot has not `used` halves.
+fn next_allowances(mut all: BTreeMap<String, u32>, used: BTreeMap<String, u32>) -> BTreeMap<String, u32> {
+    all.values_mut().for_each(|allowance| *allowance /= 2);
+    for (verb, used) in used {
+        let allowance = all.entry(verb).or_default();
+        *allowance = (2 * used).max(*allowance);
+    }
+    all.retain(|_, allowance| *allowance > ALLOWANCE_MIN);
+    all
+}
