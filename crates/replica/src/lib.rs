@@ -78,7 +78,7 @@ pub use parameters::{config, round_trips, scheduling, settings, tuning, version}
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::{
     configuration, erasure, idempotency, parked, programs, resharing, rights, sessions, settling, snapshot,
-    state_size, system,
+    state_size, system, timers,
 };
 
 pub use config::Config;
@@ -96,6 +96,7 @@ pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
 pub use orders::scheduler::NewScheduling;
 pub use orders::settings::NewSettings;
+pub use orders::timers::TimerOrder;
 pub use orders::upgrade::Upgrade;
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};

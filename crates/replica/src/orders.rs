@@ -15,6 +15,7 @@ pub mod reversal;
 pub mod rights;
 pub mod scheduler;
 pub mod settings;
+pub mod timers;
 pub mod upgrade;
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -96,6 +97,7 @@ orders! {
     Schedule(scheduler::NewScheduling) = 14,
     Rights(rights::NewRights) = 15,
     Reversal(reversal::Reversal) = 64,
+    Timers(timers::TimerOrder) = 65,
 }
 
 impl Order {

@@ -34,6 +34,7 @@ mod share_timeout;
 mod state_repair;
 mod state_size;
 mod stored_snapshots;
+mod timer_budget;
 mod transfer;
 mod tuning;
 
@@ -75,6 +76,7 @@ use self::share_timeout::Awaiting;
 use self::state_repair::{Healed, Healing};
 pub use self::stored_snapshots::{CannotResume, Found};
 use self::stored_snapshots::{Keeping, Restoring};
+use self::timer_budget::Pace;
 use crate::checkpoints::checkpoint::Checkpoints;
 use crate::checkpoints::transfer::Transfer;
 use crate::genesis::Genesis;
@@ -191,6 +193,7 @@ pub struct Replica {
     rollback_detection: RollbackDetection,
     replaying: Replaying,
     idling: Idling,
+    pace: Pace,
     round_trips: RoundTrips,
 }
 
@@ -328,6 +331,7 @@ impl Replica {
             rollback_detection: RollbackDetection::default(),
             replaying: Replaying::default(),
             idling: Idling::default(),
+            pace: Pace::default(),
             agreed: genesis.config.clone(),
             round_trips: RoundTrips::default(),
             settings: None,
@@ -407,10 +411,7 @@ impl Replica {
                 self.replaying.note_starving();
                 self.offer_system(&SystemCommand::Fill { end: self.system.slot });
             }
-            // Reports need the slots that are left while execution waits, or when the configuration ends.
-            Event::TimersDue
-                if self.takes_no_commands() || self.cases.are_urgent() || self.reserves_next() => {}
-            Event::TimersDue => self.offer_system(&SystemCommand::Timers { end: self.system.slot }),
+            Event::TimersDue => self.on_timers_due(),
             Event::Checkpointed { slot, state } => self.on_checkpointed(slot, state),
             Event::Snapshot { slot, turn, state } => self.on_chunked(slot, turn, state),
             Event::Kept(slot) => self.on_kept(slot),
@@ -659,6 +660,7 @@ impl Replica {
                 self.arm(Timer::Repeat, self.config.repeat_ms);
                 self.repeat();
                 self.tick_endpoints(clock);
+                self.tick_timers();
             }
             Timer::Ceremony => {
                 if self.makes_shares() {

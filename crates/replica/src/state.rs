@@ -13,3 +13,4 @@ pub mod settling;
 pub mod snapshot;
 pub mod state_size;
 pub mod system;
+pub mod timers;

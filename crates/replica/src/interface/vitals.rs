@@ -38,6 +38,8 @@ pub struct Vitals {
     /// How far the agreed time is ahead of the replica's clock.
     pub time_ahead_ms: u64,
     pub skew_max_ms: u64,
+    /// The number and the digest of the last [order for timers](crate::TimerOrder).
+    pub timer_order: (u32, smr_crypto::Digest),
     /// For how long the current write to the log has lasted.
     pub log_write_ms: u64,
     /// The same for the files of checkpoints.

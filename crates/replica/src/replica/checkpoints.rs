@@ -17,6 +17,7 @@ impl Replica {
     pub fn vitals(&self, clock: Timestamp) -> Vitals {
         Vitals {
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
+            timer_order: (self.system.timers.order, self.system.timers.order_digest),
             are_votes_split: self.checkpoints.are_votes_split(&self.local.group),
             state_bytes: self.system.size.bytes(),
             agreed_time: self.system.time,

@@ -14,6 +14,7 @@ use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Times
 use super::idempotency::Lookup;
 use super::program_end::has_commands;
 use super::pushes::take_pushes;
+use super::timer_budget::Ended;
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
 use crate::orders::Order;
@@ -53,6 +54,7 @@ impl Replica {
         fill |= self.system.configurations.current().scheduling.fills_each_slot();
         let begins_release = self.system.programs.last().is_some_and(|released| released.from == slot);
         let mut reverses = None;
+        let (mut budget, mut changes) = (0_u16, Vec::new());
         let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
         for (index, entry) in batch.entries().iter().enumerate() {
             let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
@@ -73,6 +75,10 @@ impl Replica {
                     let applied = self.system.apply(*author, payload, &self.genesis, &rules);
                     match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
                         Some(Applied::Timers) => timers = !is_reserved,
+                        Some(Applied::TimerBudget(more)) => {
+                            (timers, budget) = (!is_reserved, budget.saturating_add(more));
+                        }
+                        Some(Applied::TimerChange(change)) => changes.push(change),
                         Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => {
                             is_ordered = true;
@@ -100,6 +106,12 @@ impl Replica {
         let mut rules = SlotRules::of(self.system.version.behaviour());
         (rules.over_limit, rules.begins_release, rules.reverses) = (over_limit, begins_release, reverses);
         rules.is_replay = self.replaying.witness.commands(slot, &seed).is_some();
+        if self.system.version >= Version::V0_4_0 {
+            timers |= !changes.is_empty();
+            (rules.timers.budget, rules.timers.changes) = (Some(budget), changes);
+            rules.timers.is_state_full = self.system.size.exceeds(&self.config);
+            self.pace.admitted(slot, &rules.timers, self.clock);
+        }
         let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
@@ -228,6 +240,8 @@ impl Replica {
             Applied::CeremonyProgressed
             | Applied::Fill
             | Applied::Timers
+            | Applied::TimerBudget(_)
+            | Applied::TimerChange(_)
             | Applied::Rights
             | Applied::Settled(_)
             | Applied::Checkpoint => {}
@@ -276,6 +290,12 @@ impl Replica {
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
         let pushes = take_pushes(&mut late);
+        let commands = outcomes.iter().flatten().count() + late.len();
+        self.pace.executed(
+            slot,
+            Ended { commands, further: results.len().saturating_sub(commands) },
+            self.clock,
+        );
         let mut members = self.end_members(slot, version, members, outcomes, late);
         let copies = self.end_keys(time, lookups, &mut members);
         self.system.sessions.end_slot(slot);

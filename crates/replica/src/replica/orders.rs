@@ -81,6 +81,7 @@ impl Replica {
                 (self.have_all_announced(order) || *periods >= PERIODS_FOR_KEYS)
                     && self.system.may_become(order, &self.genesis).is_ok()
             }
+            Order::Timers(_) if self.other_program().is_some() || self.reserves_next() => false,
             _ => self.system.version >= order.kind().since(),
         }
     }

@@ -88,7 +88,11 @@ pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
         EntryBody::System(entry) => match smr_wire::decode(&entry.payload, SYSTEM_COMMAND_BYTES_MAX).ok() {
             Some(SystemCommand::Timers { .. } | SystemCommand::Report(_)) => true,
             Some(SystemCommand::Overdue(_)) => version >= Version::V0_3_0,
-            _ => false,
+            Some(SystemCommand::TimerCredit { .. }) => version >= Version::V0_4_0,
+            Some(_) => false,
+            None => {
+                version >= Version::V0_4_0 && matches!(Order::read(&entry.payload), Some(Order::Timers(_)))
+            }
         },
     })
 }

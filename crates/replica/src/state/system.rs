@@ -3,6 +3,7 @@
 pub(crate) mod stored;
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::host::timers::TimerChange;
 use smr_consensus::batch::SYSTEM_ENTRY_BYTES_MAX;
 use smr_consensus::trusted_core::{AttestedDealing, Scope};
 use smr_consensus::verified::Rules;
@@ -28,6 +29,7 @@ use crate::state::sessions::{LogPosition, Sessions};
 use crate::state::settling::waits::Overdue;
 use crate::state::settling::{Report, Settled, Settling};
 use crate::state::state_size::StateSize;
+use crate::state::timers::TimerControl;
 
 /// Equal on all correct replicas that have admitted the same slots. `stored` has the encoding.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,6 +63,7 @@ pub struct SystemState {
     pub erasure: Erasure,
     /// Commands of clients that were admitted for execution, since the rules of release 0.3.0.
     pub commands: u64,
+    pub timers: TimerControl,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -76,7 +79,7 @@ pub enum SystemCommand {
     /// withholding others. `end` is the last slot that the author has admitted. It makes each marker
     /// different.
     Fill { end: Slot } = 1,
-    /// Commands begin whose agreed time has come; see [`smr_app::SlotWork::timers`].
+    /// Commands begin whose agreed time has come; see [`smr_app::SlotWork::timers`]. Up to release 0.3.0.
     Timers { end: Slot } = 2,
     /// The author has a new incarnation.
     Rejoin(ReadmissionCertificate) = 3,
@@ -95,6 +98,8 @@ pub enum SystemCommand {
     Overdue(Overdue) = 17,
     /// The size of the checkpoint after slot `last` is outdated at the author; see [`crate::state_size`].
     Resized { last: Slot } = 18,
+    /// Timers are due at the author; see [`crate::timers`]. `end` is as in a fill marker.
+    TimerCredit { end: Slot, total: u64 } = 19,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -127,6 +132,7 @@ impl SystemState {
             rights: Rights::default(),
             erasure: Erasure::default(),
             commands: 0,
+            timers: TimerControl::default(),
         }
     }
 
@@ -169,7 +175,13 @@ impl SystemState {
     ) -> Option<Applied> {
         let command = match smr_wire::decode(payload, SYSTEM_COMMAND_BYTES_MAX).ok()? {
             SystemCommand::Fill { .. } => return Some(Applied::Fill),
-            SystemCommand::Timers { .. } => return Some(Applied::Timers),
+            SystemCommand::Timers { .. } => {
+                return (self.version < Version::V0_4_0).then_some(Applied::Timers);
+            }
+            SystemCommand::TimerCredit { .. } if self.version < Version::V0_4_0 => return None,
+            SystemCommand::TimerCredit { total, .. } => {
+                return self.timers.credit(author, total, rules.group).map(Applied::TimerBudget);
+            }
             SystemCommand::Rejoin(readmission) => {
                 let replaced = self.configurations.readmit(author, &readmission, self.place(), genesis);
                 return replaced.then_some(Applied::Configures);
@@ -314,6 +326,10 @@ pub enum Applied {
     Fill,
     /// Timed commands begin with this slot.
     Timers,
+    /// So many more of them may begin with this slot.
+    TimerBudget(u16),
+    /// The administrator changes timers in this slot.
+    TimerChange(TimerChange),
     /// The log has decided on the next configuration.
     Configures,
     /// Clients have other rights.

@@ -57,7 +57,7 @@ kinds! { FromContact: Welcome Addresses;
     "Reply " Self::Reply(reply) => reply: Reply
 }
 kinds! { SystemCommand:
-    Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized;
+    Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit;
 }
 
 /// No match on it is exhaustive outside its crate. So its kinds are the tags beyond which its decoder reads.

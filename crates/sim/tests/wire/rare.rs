@@ -1,6 +1,7 @@
 //! Valid values of the kinds that a short run lacks. Where possible they take slots and certificates from a
 //! recorded message, so that they mean something to its receiver.
 
+use smr_app::host::timers::{TimerAction, TimerChange};
 use smr_app::{Place, Write};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Batch, Message as Ordering, lanes, pbft};
@@ -14,7 +15,7 @@ use smr_replica::system::SystemCommand;
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Configuration, Genesis, Message, NewAdministrator, NewRights,
     NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration, Reversal, Right, Rights,
-    Scheduling, Statement, Upgrade, Version, ZoneGrant, ZoneReadmission,
+    Scheduling, Statement, TimerOrder, Upgrade, Version, ZoneGrant, ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::{
@@ -117,6 +118,7 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
     vec![
         SystemCommand::Fill { end: slot },
         SystemCommand::Timers { end: slot },
+        SystemCommand::TimerCredit { end: slot, total: 8 },
         SystemCommand::Resized { last: slot },
         SystemCommand::Renew { issued: at },
         SystemCommand::Rejoin(readmission),
@@ -143,6 +145,13 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
         NewAdministrator::sign(key, key, service, number).into(),
         CheckpointOrder::sign(key, service, Slot(8)).into(),
         Reversal::sign(key, service, Slot(8), "cents".into()).into(),
+        TimerOrder::sign(
+            key,
+            service,
+            1,
+            TimerChange { action: TimerAction::Park, selection: Default::default() },
+        )
+        .into(),
         reconfiguration(genesis).into(),
     ]
 }

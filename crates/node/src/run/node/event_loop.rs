@@ -173,7 +173,9 @@ impl EventLoop {
         for event in self.execution.overtime() {
             self.step(event);
         }
-        if needs.timers {
+        if self.replica.runs_timers() {
+            self.execution.note_timers_run();
+        } else if needs.timers {
             self.step(Event::TimersDue);
         }
         if needs.fill {

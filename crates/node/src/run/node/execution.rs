@@ -207,6 +207,10 @@ impl Execution {
         self.care.look(now, clock(), looker(), self.in_host, &*self.hosted.host)
     }
 
+    pub(super) fn note_timers_run(&mut self) {
+        self.care.note_timers_run();
+    }
+
     /// Time of the next check for such needs.
     pub(super) fn next_look(&self) -> Option<Instant> {
         self.care.next()

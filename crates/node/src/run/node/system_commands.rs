@@ -2,7 +2,8 @@
 //! `Timers` when a timed command is due. The host is checked only while it could need one.
 //!
 //! One command serves all replicas, and each costs a slot. So the primary orders it first. The other replicas
-//! see the same need at about the same time, and order it only if the primary does not.
+//! see the same need at about the same time, and order it only if the primary does not. If machines
+//! may lie, timers need the [credit](smr_replica::timers) of others too.
 
 use std::time::Duration;
 
@@ -51,6 +52,11 @@ impl Care {
     /// distant timer would come too late for operations given since.
     pub(super) fn is_time(&self, now: Instant, given: u32) -> bool {
         self.next.is_none_or(|next| now >= next || (given > 0 && next > now + FILL_AFTER))
+    }
+
+    /// Timers are running. The next ones are a new need, which does not wait for [`ASK_AGAIN_AFTER`].
+    pub(super) fn note_timers_run(&mut self) {
+        self.timers = Need::default();
     }
 
     /// Checks the host, which has `given` unreported operations.

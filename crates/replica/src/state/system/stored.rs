@@ -31,6 +31,9 @@ impl BorshSerialize for SystemState {
         if *version >= Version::V0_3_0 {
             (&settling.waits, self.commands).serialize(writer)?;
         }
+        if *version >= Version::V0_4_0 {
+            self.timers.serialize(writer)?;
+        }
         Ok(())
     }
 }
@@ -55,6 +58,7 @@ impl SystemState {
         if version >= Version::V0_3_0 {
             (settling.waits, commands) = read(bytes)?;
         }
+        let timers = if version >= Version::V0_4_0 { read(bytes)? } else { Default::default() };
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
         }
@@ -79,6 +83,7 @@ impl SystemState {
             rights,
             erasure,
             commands,
+            timers,
         })
     }
 }

@@ -1,0 +1,80 @@
+//! How many timers may start, from release 0.4.0 on. Replicas grant credit, as receivers do in flow control.
+//!
+//! ```text
+//!   timers are due, and the previous ones have executed
+//!     --> TimerCredit { total }, from a replica into the log: the budgets so far, and the next one
+//!   the (f+1)-th largest total rises --> the difference is the budget of the slot
+//! ```
+//!
+//! So faulty replicas can neither raise a budget above that of all correct ones, nor keep it below, nor start
+//! timers before a correct replica has executed the previous ones. If machines do not lie, the largest total
+//! counts.
+
+use std::collections::BTreeMap;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::host::timers::DUE_MAX;
+use smr_consensus::Group;
+use smr_crypto::Digest;
+use smr_wire::ReplicaId;
+use smr_wire::client::FaultModel;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub struct TimerControl {
+    /// The sum of all budgets.
+    granted: u64,
+    /// The totals above it.
+    credits: BTreeMap<ReplicaId, u64>,
+    /// The number of the last [order](crate::orders::timers) that took effect, or 0.
+    pub order: u32,
+    /// The signed digest of that order.
+    pub order_digest: Digest,
+}
+
+impl TimerControl {
+    /// The total with which `replica` grants `budget`. `None` if the log has that credit already.
+    pub(crate) fn total_for(&self, replica: ReplicaId, budget: u16) -> Option<u64> {
+        Some(self.granted + u64::from(budget)).filter(|total| self.credits.get(&replica) < Some(total))
+    }
+
+    /// Counts an ordered credit. Returns the budget that it frees, if any.
+    pub(crate) fn credit(&mut self, author: ReplicaId, total: u64, group: &Group) -> Option<u16> {
+        let (before, own) = (self.granted, self.credits.entry(author).or_default());
+        *own = total.min(before + DUE_MAX as u64).max(*own);
+        self.credits.retain(|replica, _| group.contains(*replica));
+        let mut totals: Vec<u64> = self.credits.values().copied().collect();
+        totals.sort_unstable();
+        let liars = if group.model == FaultModel::Crash { 0 } else { group.faults.into() };
+        self.granted = totals.into_iter().nth_back(liars).unwrap_or(0).max(before);
+        self.credits.retain(|_, total| *total > self.granted);
+        u16::try_from(self.granted - before).ok().filter(|budget| *budget > 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_consensus::ProtocolName;
+
+    use super::*;
+    use crate::common::genesis;
+
+    fn budgets<const N: usize>(protocol: ProtocolName, credits: [(u16, u64); N]) -> [u16; N] {
+        let (group, mut control) = (genesis(protocol, 1).group(), TimerControl::default());
+        credits.map(|(author, total)| control.credit(ReplicaId(author), total, &group).unwrap_or(0))
+    }
+
+    #[test]
+    fn a_faulty_replica_neither_raises_nor_lowers_the_budget_of_timers() {
+        let most = (3, u64::MAX);
+        assert_eq!(
+            budgets(ProtocolName::Pbft, [most, most, (0, 2), most, (1, 2), (0, 4)]),
+            [0, 0, 2, 0, 0, 2]
+        );
+        assert_eq!(budgets(ProtocolName::Pbft, [(3, 1), (0, 200), (1, 200), (3, 0)]), [0, 1, 199, 0]);
+    }
+
+    #[test]
+    fn under_crashes_one_credit_counts_and_its_repeats_do_not() {
+        assert_eq!(budgets(ProtocolName::Paxos, [(0, 8), (0, 8), (1, 8), (1, 9999)]), [8, 0, 0, 256]);
+    }
+}
