@@ -23,6 +23,7 @@ mod ports;
 mod rehearsal;
 pub(crate) mod source;
 pub(crate) mod start;
+pub(crate) mod timers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

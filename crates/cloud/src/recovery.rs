@@ -6,6 +6,7 @@ mod placement;
 pub mod rescue;
 pub mod restore;
 pub mod scheduled;
+pub mod timers;
 
 use smr_app::application::RestoreError;
 use smr_app::builtin::etcd;

@@ -56,6 +56,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The last lines in the logs of the replicas"
         "GET /v1/services/{service}/data" Own replicas::get_data
             "The containers and timers of a service, or the entries of a container"
+        "POST /v1/services/{service}/timers" Own replicas::timers
+            "Lists, retries, cancels or parks timers; a repeat acts again, whatever its idempotency key is"
         "POST /v1/services/{service}/call" Deploy replicas::call
             "Sends a command as the client of trial calls, and returns the answer with its proof"
         "POST /v1/services/{service}/rollback" Deploy operations::roll_back

@@ -136,7 +136,9 @@ pub use smr_app::declared::{Declared, Origin};
 #[cfg(feature = "service")]
 pub use smr_app::state::{Cell, Counter, Migration, State, Stream, StreamOptions, Table};
 #[cfg(feature = "service")]
-pub use smr_app::{Application, Context, RestoreError, Rng, Timer, TimerError, TimerView, Unavailable, text};
+pub use smr_app::{
+    Application, Context, RestoreError, Rng, Timer, TimerError, TimerState, TimerView, Unavailable, text,
+};
 #[cfg(feature = "service")]
 pub use smr_uds::{Barrier, Condvar, Mutex, RwLock, Semaphore, advance, spawn, yield_now};
 

@@ -89,6 +89,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::Behaviour;
+use smr_app::host::HostState;
 use smr_app::state::Chunk;
 use smr_app::{
     AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork,
@@ -253,6 +254,14 @@ impl<A: Application> Service<A> {
     /// Commands that waited on a condition and have ended since the last call, with their replies.
     pub fn woken(&mut self) -> Vec<(String, Reply)> {
         std::mem::take(&mut self.woken)
+    }
+
+    /// The timers and spawned commands that have ended with a fault, by time. Their
+    /// [states](smr_app::TimerState::reason) have the reasons.
+    #[must_use]
+    pub fn parked(&self) -> Vec<smr_app::Timer> {
+        let state = self.checkpoint.as_ref().and_then(|chunks| HostState::read(chunks).ok());
+        state.map(|(state, _)| state.parked_timers().collect()).unwrap_or_default()
     }
 
     /// Executes a slot on both replicas and compares them. Returns the replies to its commands.

@@ -65,6 +65,7 @@ mod size;
 mod status;
 mod subject;
 mod supervise;
+mod timers;
 mod tokens;
 mod transfer_words;
 mod trial;
@@ -127,6 +128,12 @@ verbs! {
         /// or from a backup. The service takes a checkpoint and sends all of it, so this takes as long as a
         /// backup. It needs the administrator's key.
         Inspect: inspect;
+        /// List, retry, cancel or park timers.
+        ///
+        /// A timer that meets a full stream or state waits for room. One that ends with a fault is parked
+        /// until it is retried or cancelled, and so is a spawned command. An action applies to the timers
+        /// that meet all the given conditions. It needs the administrator's key.
+        Timers: timers;
         /// Stop a service.
         ///
         /// Its state and keys stay on disk, unless --erase is given.

@@ -9,13 +9,14 @@ mod fuzzing;
 mod release;
 mod scratch;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use smr_app::Behaviour;
+use smr_app::host::HostState;
 use smr_app::host::with_time;
 use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Write};
+use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Timer, Write};
 use smr_crypto::Digest;
 use smr_serial::{Checker, Findings, Schedule, Started};
 use smr_wire::{Slot, Timestamp};
@@ -50,6 +51,8 @@ pub struct Trial {
     log: Vec<(SlotWork, SlotRules)>,
     /// Number of commands that wait on a condition.
     waiting: usize,
+    /// The parked timers that were reported, by time.
+    parked: Vec<Timer>,
     /// Whether a difference was reported. The states may differ from then on.
     has_diverged: bool,
     /// Whether the next commands run as if the state exceeded its limit.
@@ -77,6 +80,8 @@ pub struct Tried {
     pub writes: Vec<(String, Write)>,
     /// Their exceptions and panics.
     pub failures: Vec<Failure>,
+    /// The timers and spawned commands that were parked. While commands wait, they are reported later.
+    pub parked: Vec<Timer>,
     /// The time of the last slot on the quicker replica.
     pub took_ms: u128,
 }
@@ -90,6 +95,7 @@ impl Tried {
         self.findings.undecided.extend(later.findings.undecided);
         self.writes.extend(later.writes);
         self.failures.extend(later.failures);
+        self.parked.extend(later.parked);
         Tried { outcomes: later.outcomes, took_ms: later.took_ms, ..self }
     }
 }
@@ -113,6 +119,7 @@ impl Trial {
             checkpoint,
             log: Vec::new(),
             waiting: 0,
+            parked: Vec::new(),
             has_diverged: false,
             is_full: false,
             begins_release: false,
@@ -170,7 +177,25 @@ impl Trial {
         let writes =
             first.results.into_iter().flat_map(|it| std::iter::repeat(it.word).zip(it.writes)).collect();
         let (failures, took_ms) = (first.failures, first.took_ms.min(second.took_ms));
-        Ok(Tried { outcomes: first.outcomes, woken, differences, findings, writes, failures, took_ms })
+        let parked = if self.program.fuzzing.is_none() { self.newly_parked() } else { Vec::new() };
+        Ok(Tried {
+            outcomes: first.outcomes,
+            woken,
+            differences,
+            findings,
+            writes,
+            failures,
+            parked,
+            took_ms,
+        })
+    }
+
+    fn newly_parked(&mut self) -> Vec<Timer> {
+        let Ok((state, _)) = HostState::read(&self.checkpoint.1) else { return Vec::new() };
+        let mut known = VecDeque::from(std::mem::replace(&mut self.parked, state.parked_timers().collect()));
+        let is_new =
+            |timer: &&Timer| known.iter().position(|it| it == *timer).map(|at| known.remove(at)).is_none();
+        self.parked.iter().filter(is_new).cloned().collect()
     }
 
     /// Lets agreed time pass, with the delayed commands and the ends of waits in it.

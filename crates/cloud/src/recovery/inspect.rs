@@ -8,6 +8,8 @@ mod shown;
 
 use smr_app::host::HostState;
 use smr_app::state::Section;
+use smr_replica::message::Offer;
+use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 
 use self::inspection::Reader;
@@ -35,13 +37,7 @@ pub async fn inspect(
     query: &Query,
     mut on_section: impl FnMut(u32, u32),
 ) -> Result<Inspection, InspectError> {
-    let id = record.service.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?;
-    let voters = record.voters().filter(|_| record.change.is_none()).ok_or(BackupError::Changing)?;
-    let signer = service.signer(record)?;
-    check_current(service, record, provider).await?;
-    let mut sources = Sources::open(service, record, record.blueprint.faults.into()).await?;
-    let genesis = sources.genesis(id).await?;
-    let offer = sources.agree(&signer, &genesis, &voters).await?;
+    let (mut sources, genesis, offer) = certified(service, record, provider).await?;
     let mut arriving = Arriving::new(&genesis, record, query);
     sources
         .copy(&offer, |section, number| {
@@ -51,6 +47,42 @@ pub async fn inspect(
         })
         .await?;
     arriving.finish()
+}
+
+/// The beginning of such a state. The transfer ends soon after it, however large the tables are.
+pub(super) async fn host_state(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+) -> Result<(SystemState, HostState), InspectError> {
+    let (mut sources, genesis, offer) = certified(service, record, provider).await?;
+    let read = |first: &[Section]| {
+        let (system, chunks) = Snapshot::of_sections(first.to_vec()).read(&genesis).map_err(unreadable)?;
+        Ok((system, HostState::read(&chunks).map_err(unreadable)?.0))
+    };
+    let mut first = Vec::new();
+    let found = sources
+        .find_map(&offer, |section, number| {
+            first.push(section.clone());
+            number.is_power_of_two().then(|| read(&first).ok())?
+        })
+        .await?;
+    found.map_or_else(|| read(&first), Ok)
+}
+
+async fn certified(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+) -> Result<(Sources, Genesis, Offer), InspectError> {
+    let id = record.service.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?;
+    let voters = record.voters().filter(|_| record.change.is_none()).ok_or(BackupError::Changing)?;
+    let signer = service.signer(record)?;
+    check_current(service, record, provider).await?;
+    let mut sources = Sources::open(service, record, record.blueprint.faults.into()).await?;
+    let genesis = sources.genesis(id).await?;
+    let offer = sources.agree(&signer, &genesis, &voters).await?;
+    Ok((sources, genesis, offer))
 }
 
 /// Answers `query` from the state in a backup.

@@ -27,6 +27,9 @@ pub(crate) fn run(verb: Verb, url: &str, output: Output) -> Result<ExitCode, Tro
         Verb::Apply(apply) => at.apply(&apply),
         Verb::Status(status) => at.status(&status),
         Verb::Logs(logs) => at.logs(&logs),
+        Verb::Timers(timers) => timers.run_with(output, |service, request| {
+            offer.ask(&Method::POST, &path(service, "/timers")?, &Payload::of(request))
+        }),
         Verb::Releases(releases) => at.releases(&releases),
         Verb::Descriptor(descriptor) => at.descriptor(&descriptor),
         Verb::Rollback(rollback) => at.roll_back(&rollback),

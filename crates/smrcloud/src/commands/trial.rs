@@ -144,7 +144,11 @@ fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
 /// Reports to people on standard error, so that the lines which scripts expect stay the same.
 fn note_findings(report: &Report, prefix: &str, output: Output) {
     let messages = report.anomalies.iter().map(|anomaly| &anomaly.message);
-    for text in messages.chain(&report.undecided) {
+    let parked = Vec::from_iter(report.parked.iter().map(|timer| {
+        let (command, reason) = (smr_transport::untrusted::one_line(&timer.command), timer.reason.as_deref());
+        format!("parked: `{command}`: {}", reason.unwrap_or_default())
+    }));
+    for text in messages.chain(&report.undecided).chain(&parked) {
         output.note(&format!("{prefix}{}", wrap(text, WIDTH).join("\n")));
     }
 }

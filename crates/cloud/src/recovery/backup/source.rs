@@ -167,6 +167,17 @@ impl Sources {
         offer: &Offer,
         mut write: impl FnMut(&Section, u32) -> Result<(), E>,
     ) -> Result<(), BackupError> {
+        let failure =
+            self.find_map(offer, |section, number| write(section, number).err().map(Into::into)).await?;
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// As [`Sources::copy`], until `read` has a result.
+    pub(crate) async fn find_map<T>(
+        &mut self,
+        offer: &Offer,
+        mut read: impl FnMut(&Section, u32) -> Option<T>,
+    ) -> Result<Option<T>, BackupError> {
         let mut written = 0;
         for block in 0..merkle::in_blocks(offer.count, BLOCK_HEIGHT) {
             let leaves = self.ask(async |client| leaves(client, offer, block).await).await?;
@@ -176,11 +187,13 @@ impl Sources {
                 rest = &rest[sections.len()..];
                 for section in sections {
                     written += 1;
-                    write(&section, written).map_err(Into::into)?;
+                    if let Some(found) = read(&section, written) {
+                        return Ok(Some(found));
+                    }
                 }
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Asks the sources in turn. One that fails, or sends something wrong, is dropped.

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 use smr_app::host::HostState;
+use smr_app::host::timers::TimerStateKind;
 use smr_app::state::{Chunk, PageReader, stream_entry};
 use smr_plan::{Blueprint, ServiceName};
 use smr_wire::{ClientId, Slot, Timestamp};
@@ -112,6 +113,9 @@ pub struct Entry {
 pub struct PendingTimer {
     pub name: Option<String>,
     pub due_ms: u64,
+    pub state: TimerStateKind,
+    /// Why it waits or is parked.
+    pub reason: Option<String>,
     pub caller: ClientId,
     pub command: Shown,
 }
@@ -233,11 +237,13 @@ fn bytes_of(chunk: &Chunk) -> u64 {
 
 fn timers(host: &HostState, query: &Query) -> Listing<PendingTimer> {
     let mut first = First::new(query);
-    let selected = host.timers().filter(|timer| query.selection.includes(timer.name.as_bytes()));
+    let selected = host.all_timers().filter(|timer| query.selection.includes(timer.name.as_bytes()));
     selected.enumerate().for_each(|(index, timer)| first.add(index, || timer));
     first.listing(|_, timer| PendingTimer {
         name: Some(timer.name).filter(|name| !name.is_empty()),
         due_ms: timer.due.0,
+        state: TimerStateKind::of(&timer.state),
+        reason: timer.state.reason(),
         caller: timer.caller,
         command: Shown::of_command(&timer.command),
     })

@@ -32,7 +32,9 @@ pub(super) fn render(inspection: &Inspection, query: &Query) -> String {
     parts.extend(timers.iter().map(|timers| {
         listing("timers", timers, ["timer", "due", "command"], |timer| {
             let name = timer.name.as_deref().map_or_else(|| "(no name)".to_owned(), text);
-            [name, from_now(timer.due_ms), shown(&timer.command, chars_max)]
+            let due =
+                if timer.reason.is_some() { timer.state.name().to_owned() } else { from_now(timer.due_ms) };
+            [name, due, shown(&timer.command, chars_max)]
         })
     }));
     parts.extend(waiting.iter().map(|waiting| {

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use smr_app::declared::decode;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
+use smr_cloud::timers::ListedTimer;
 use smr_crypto::PublicKey;
 use smr_serial::{Anomaly, Findings};
 use smr_trial::{Program, Trial, TrialError, Tried};
@@ -31,6 +32,7 @@ pub(super) struct Report {
     #[serde(flatten)]
     reply: Reply,
     woken: Vec<Reply>,
+    pub(super) parked: Vec<ListedTimer>,
     pub(super) differences: Vec<String>,
     pub(super) anomalies: Vec<Anomaly>,
     pub(super) undecided: Vec<String>,
@@ -122,7 +124,8 @@ impl Report {
         }
         let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
         let (reply, Findings { anomalies, undecided }) = (beside.pop().unwrap_or_default(), tried.findings);
-        Report { reply, beside, woken, differences: tried.differences, anomalies, undecided }
+        let parked = tried.parked.into_iter().map(ListedTimer::from).collect();
+        Report { reply, beside, woken, parked, differences: tried.differences, anomalies, undecided }
     }
 
     /// What people read, and what scripts expect.

@@ -16,6 +16,7 @@ fn least_role(line: &str) -> &'static str {
         _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
             "own"
         }
+        _ if has(&["/timers"]) => "own",
         _ if has(&["/logs", "/submission", "POST", "PUT"]) => "deploy",
         _ => "view",
     }
@@ -68,7 +69,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 36);
+    assert_eq!(lines.len(), 37);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -122,6 +123,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
     // The same name is another service for another customer, and neither lets in the other's key.
     scene.kv("bob", "secret", "faults = 0");
     scene.run("ann", "call secret put a 1");
+    assert_eq!(scene.json("ann", "timers secret retry --parked")["total"], 0);
     assert_eq!(scene.json("bob", "call secret get a")["found"], false);
     assert!(scene.refused("ann", "call secret get a --key ../bob/client.key --timeout 2s").contains("error"));
     conditions_and_repeats(&scene, &ann).await;

@@ -1,0 +1,172 @@
+//! Lists, retries, cancels and parks the timers of a service. The comments on the types are also those of an
+//! offer's OpenAPI document.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use smr_app::Timer;
+use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
+
+use super::inspect::{InspectError, host_state};
+use crate::provider::Provider;
+pub use crate::reconciler::timers::TimerOrderError;
+use crate::reconciler::timers::order;
+use crate::state::record::Record;
+use crate::state::service::ServiceDir;
+
+pub const LIMIT: usize = 20;
+
+/// The commands of a program without verbs may all begin differently.
+const GROUPS_MAX: usize = 100;
+
+const COMMAND_CHARS_MAX: usize = 2000;
+
+/// Reports the timers that `request` affects in a certified state, and then orders its action.
+///
+/// # Errors
+/// [`TimersError`].
+pub async fn run(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    request: &TimerRequest,
+) -> Result<TimerReport, TimersError> {
+    let (selection, change) = (request.selection(), request.change()?);
+    let (system, host) = host_state(service, record, provider).await?;
+    let counts =
+        |timer: &Timer| change.as_ref().map_or_else(|| selection.includes(timer), |it| it.affects(timer));
+    let report = TimerReport::of(host.all_timers().filter(counts), request.limit.unwrap_or(LIMIT));
+    if let Some(change) = change.filter(|_| report.total > 0) {
+        order(service, record, change).await?;
+    }
+    Ok(TimerReport { slot: system.slot.0, time_ms: system.time.0, ..report })
+}
+
+/// An action on the timers that meet all the given conditions.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct TimerRequest {
+    /// Without one, the timers are only listed.
+    #[schemars(with = "Option<String>", extend("enum" = ["retry", "cancel", "park", null]))]
+    pub action: Option<TimerAction>,
+    pub name: Option<String>,
+    /// The beginning of the name.
+    pub prefix: String,
+    /// The first word of the command is one of these.
+    pub verbs: Vec<String>,
+    /// With `waiting`, timers in either state.
+    pub parked: bool,
+    /// They wait for room in a stream or in the state.
+    pub waiting: bool,
+    /// An action without any condition needs this.
+    pub all: bool,
+    /// Most timers to list: 20 by default, and at most 1,000 at an offer.
+    pub limit: Option<usize>,
+}
+
+impl TimerRequest {
+    /// The change that it asks for.
+    ///
+    /// # Errors
+    /// It would change all timers, and does not say so.
+    pub fn change(&self) -> Result<Option<TimerChange>, TimersError> {
+        let selection = self.selection();
+        if self.action.is_some() && !self.all && selection == TimerSelection::default() {
+            return Err(TimersError::NoSelection);
+        }
+        Ok(self.action.map(|action| TimerChange { action, selection }))
+    }
+
+    fn selection(&self) -> TimerSelection {
+        let TimerRequest { name, prefix, verbs, parked, waiting, .. } = self.clone();
+        let states = [parked.then_some(TimerStateKind::Parked), waiting.then_some(TimerStateKind::Waiting)];
+        TimerSelection { name, prefix, verbs, states: states.into_iter().flatten().collect() }
+    }
+}
+
+/// The timers that a request affects, in a certified state just before its action.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TimerReport {
+    /// The last one in the state.
+    pub slot: u64,
+    /// The agreed time of that slot.
+    pub time_ms: u64,
+    pub total: u64,
+    /// The first 100, by state, verb and reason.
+    pub groups: Vec<TimerGroup>,
+    /// The parked ones, the waiting ones and the scheduled ones, each by time.
+    pub timers: Vec<ListedTimer>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TimerGroup {
+    /// `parked`, `waiting` or `scheduled`.
+    #[schemars(with = "String")]
+    pub state: TimerStateKind,
+    pub verb: String,
+    /// Why they wait or are parked.
+    pub reason: Option<String>,
+    pub count: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListedTimer {
+    pub name: Option<String>,
+    /// `parked`, `waiting` or `scheduled`.
+    #[schemars(with = "String")]
+    pub state: TimerStateKind,
+    /// Why it waits or is parked.
+    pub reason: Option<String>,
+    pub due_ms: u64,
+    /// Its first 2,000 characters. Bytes that are no text are in hex, after `0x`.
+    pub command: String,
+}
+
+impl TimerReport {
+    fn of(by_time: impl Iterator<Item = Timer>, limit: usize) -> TimerReport {
+        let (mut total, mut groups, mut first) = (0, BTreeMap::new(), BTreeMap::new());
+        for timer in by_time {
+            let state = TimerStateKind::of(&timer.state);
+            total += 1;
+            *groups.entry((state, timer.verb().to_owned(), timer.state.reason())).or_default() += 1;
+            first.insert((state, total), timer);
+            if first.len() > limit {
+                first.pop_last();
+            }
+        }
+        let groups = groups.into_iter().take(GROUPS_MAX);
+        TimerReport {
+            total,
+            groups: groups
+                .map(|((state, verb, reason), count)| TimerGroup { state, verb, reason, count })
+                .collect(),
+            timers: first.into_values().map(ListedTimer::from).collect(),
+            ..TimerReport::default()
+        }
+    }
+}
+
+impl From<Timer> for ListedTimer {
+    fn from(Timer { name, due, command, state, .. }: Timer) -> ListedTimer {
+        let command =
+            String::from_utf8(command).unwrap_or_else(|it| format!("0x{}", hex::encode(it.as_bytes())));
+        ListedTimer {
+            name: Some(name).filter(|name| !name.is_empty()),
+            state: TimerStateKind::of(&state),
+            reason: state.reason(),
+            due_ms: due.0,
+            command: command.chars().take(COMMAND_CHARS_MAX).collect(),
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum TimersError {
+    #[error("no condition selects the timers to change")]
+    NoSelection,
+    #[error(transparent)]
+    Inspect(#[from] InspectError),
+    #[error(transparent)]
+    Order(#[from] TimerOrderError),
+}
