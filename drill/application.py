@@ -34,6 +34,9 @@ journal = app.table("journal")
 patients = app.table("patients", [None, Patient, AllergicPatient][FIELDS])
 length = app.counter("length")
 entries = app.stream("entries", readable=True, until_acknowledged=True)
+notices = app.stream("notices", readable=True, until_acknowledged=True, bytes_max=1024)
+runs = app.table("runs")
+permits = app.table("permits")
 
 
 def double(ctx: Context, account: str, balance: Any) -> Any:
@@ -102,6 +105,41 @@ def move(ctx: Context, name: str, bed: str) -> None:
     patient: Any = patients.get(ctx, name)
     patient.bed = bed
     patients.put(ctx, name, patient)
+
+
+@app.command
+def plan_jobs(ctx: Context, verb: str, prefix: str, count: str) -> str:
+    for number in range(int(count)):
+        ctx.set_timer(f"{prefix}{number}", timedelta(), verb, prefix, str(number))
+    return count
+
+
+def count_run(ctx: Context, name: str) -> None:
+    runs.put(ctx, name, (runs.get(ctx, name) or 0) + 1)
+
+
+@app.command(private=True)
+def announce(ctx: Context, prefix: str, number: str) -> None:
+    count_run(ctx, prefix + number)
+    notices.append(ctx, prefix + number)
+
+
+@app.command(private=True)
+def attempt(ctx: Context, prefix: str, number: str) -> None:
+    count_run(ctx, prefix + number)
+    if not permits.get(ctx, prefix):
+        raise LookupError(prefix)
+
+
+@app.command
+def permit_jobs(ctx: Context, prefix: str) -> str:
+    permits.put(ctx, prefix, True)
+    return "true"
+
+
+@app.command(reads_only=True)
+def job_runs(ctx: Context, prefix: str) -> str:
+    return json.dumps(dict(runs.scan(ctx, prefix, prefix + "~")))
 
 
 app.run()

@@ -5,6 +5,7 @@ import json
 import logging
 import threading
 import time
+import uuid
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from functools import partial
@@ -94,6 +95,14 @@ class Clients:
             lost = [name for name in before.receipts if name not in self._model.history.writes]
         for name in lost[-len(self._gateways) :]:
             self._repeat(before.writes[name])
+
+    def call_once(self, *words: str) -> Any:
+        """Repeats a call under one idempotency key until it has a reply."""
+        return self._insist(f"`{words[0]}`", partial(self._call, self._gateways[0], words, str(uuid.uuid4())))
+
+    def drain(self, stream: str, handle: Callable[[Any], None], stop: threading.Event) -> None:
+        """Starts a worker, which passes the value of each event to `handle`."""
+        self.start(lambda: self._gateways[0].consume(stream, "drill", lambda it: handle(it.value), stop=stop))
 
     def audit(self) -> Audit:
         state = self._read("audit")

@@ -1,0 +1,1 @@
+"""Measures how long clients wait while many timers are due."""
