@@ -29,16 +29,48 @@ async fn extended_ten_thousand_bookings_reach_a_receiver_in_order() {
     deliver(10_000, 9).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for renewals of a lease; .ci/run runs it"]
+async fn a_skipped_booking_is_delivered_again() {
+    let deployed = Deployed::up_example(PAXOS.on_disk(), "bookings");
+    let run = |words: &[&str]| {
+        let output = deployed.command(words).output().expect("it starts");
+        assert!(output.status.success(), "{output:?}");
+    };
+    for seat in ["1", "2"] {
+        run(&["call", "kv", "book", seat, "ann"]);
+    }
+    let (url, received) = receiver();
+    let numbers =
+        || Vec::from_iter(received.lock().expect("no panic").iter().map(|(_, it)| it["number"].clone()));
+    let _worker = start_worker(&deployed, &["--to", &url, "--pauses", "1h"]);
+    until("the first attempt has failed", || {
+        deployed.status()["streams"][0]["deliveries"][0]["failures"] == 1
+    })
+    .await;
+    run(&["consumers", "kv", "booked", "--skip", "deliver"]);
+    until("the next event has passed", || deployed.status()["consumers"][0]["behind"] == 0).await;
+    assert!(!numbers().contains(&json!(1)));
+    run(&["consumers", "kv", "booked", "--redeliver", "deliver"]);
+    until("the copy is deleted", || deployed.status()["consumers"][0]["aside"] == 0).await;
+    assert_eq!(numbers().last(), Some(&json!(1)));
+}
+
+fn start_worker(deployed: &Deployed, flags: &[&str]) -> Process {
+    let secret = deployed.home.path().join("secret");
+    // Another worker may be reading it.
+    if !secret.exists() {
+        std::fs::write(&secret, format!("whsec_{}\r\n", BASE64_STANDARD.encode(SECRET))).expect("a file");
+    }
+    let mut command = deployed.command(&["deliver", "kv", "booked"]);
+    command.arg("--secret-file").arg(secret).args(flags);
+    Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts"))
+}
+
 async fn deliver(seats: u64, kills: u64) {
     let deployed = Deployed::up_example(PAXOS.on_disk(), "bookings");
     let (url, received) = receiver();
-    let secret = deployed.home.path().join("secret").display().to_string();
-    std::fs::write(&secret, format!("whsec_{}\r\n", BASE64_STANDARD.encode(SECRET))).expect("a file");
-    let worker = || {
-        let mut command =
-            deployed.command(&["deliver", "kv", "booked", "--to", &url, "--secret-file", &secret]);
-        Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts"))
-    };
+    let worker = || start_worker(&deployed, &["--to", &url]);
     let (mut workers, (mut process, gateway)) = ([worker(), worker()], start(&deployed));
     let (gateways, next) = (Arc::new(Mutex::new(vec![gateway])), Arc::new(AtomicU64::new(0)));
     let allowed = tokio::sync::watch::Sender::new(0);
