@@ -225,7 +225,7 @@ impl Gateway {
         Ok(Accepted::Began(attempt))
     }
 
-    /// Sends the repeat of a call that has ended to the service. It runs there if a restore has lost the call.
+    /// Sends the repeat of a call that has ended to the service. It runs if a restore has lost the call.
     async fn repeat(
         self: Arc<Self>,
         place: Place,

@@ -1,9 +1,9 @@
 //! The table of idempotency keys. It keeps a key while its call runs, and for a fixed time afterwards. A full
 //! table refuses new keys: dropping an old one would let its command run twice.
 //!
-//! From release 0.3.0 on, the service keeps the keys too. It then decides about each repeat of a call that has
-//! ended, since a restore may have lost that call. This table still joins repeats to calls in progress, and
-//! has the replies for which the service had no room.
+//! From release 0.3.0 on, the service keeps the keys too. It then decides about each repeat of a call that
+//! has ended, since a restore may have lost that call. This table still joins repeats to calls in progress,
+//! and has the replies for which the service had no room.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
