@@ -17,6 +17,7 @@ use smr_crypto::Digest;
 use smr_wire::{ClientId, Timestamp};
 
 use crate::behaviour::Behaviour;
+pub use crate::behaviour::JsonNumbers;
 use crate::state::{Chunk, Cut, Further, State, Timer, TimerChanges, Transaction};
 use crate::timers::{ListFull, Timers, Unnamed};
 use declared::{Declared, Origin};
@@ -205,17 +206,6 @@ pub(crate) trait Surroundings: Send + Sync {
 
 /// Whether a command has committed. Its task holds the lock until that is decided.
 pub(crate) type Committed = Arc<smr_uds::Mutex<bool>>;
-
-/// How the host of an application in another language stores the numbers of a JSON value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, borsh::BorshSerialize, borsh::BorshDeserialize)]
-#[non_exhaustive]
-pub enum JsonNumbers {
-    /// As integers or floats of 64 bits, up to release 0.2.0.
-    #[default]
-    Rounded,
-    /// With all their digits.
-    Exact,
-}
 
 /// The result of a request for a further command.
 pub(crate) type Asked<'a> = Pin<Box<dyn Future<Output = Result<(), Unavailable>> + Send + 'a>>;

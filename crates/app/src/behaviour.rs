@@ -2,7 +2,16 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use crate::application::JsonNumbers;
+/// How the host of an application in another language stores the numbers of a JSON value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum JsonNumbers {
+    /// As integers or floats of 64 bits, up to release 0.2.0.
+    #[default]
+    Rounded,
+    /// With all their digits.
+    Exact,
+}
 
 /// A version of the behaviour of hosts and built-in applications. Later versions are greater.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, BorshSerialize, BorshDeserialize)]
