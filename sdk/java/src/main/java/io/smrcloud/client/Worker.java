@@ -77,6 +77,10 @@ final class Worker {
 
   /** The failed attempts at one event, with the reason of the last one. */
   private record Failures(long count, String reason) {
+    boolean reach(int limit) {
+      return limit > 0 && count >= limit;
+    }
+
     static Failures parse(JsonNode answer) {
       return new Failures(
           answer.required("failures").asLong(), answer.required("reason").asString());
@@ -176,15 +180,15 @@ final class Worker {
       return Optional.of("the replicas had different values for it");
     }
     long pauseMs = FIRST_PAUSE_MS;
-    for (long attempt = 1; ; attempt++) {
+    var failures = new Failures(0, "");
+    for (boolean isAnnounced = mayRepeat; ; isAnnounced = true) {
       // An announced attempt counts even if it kills this process.
-      if (lease.countsAttempts() && (mayRepeat || attempt > 1)) {
-        Failures earlier = report(request(lease, event));
-        if (attempts > 0 && earlier.count() >= attempts) {
-          return Optional.of(earlier.reason());
-        }
-        attempt = earlier.count() + 1;
+      if (isAnnounced) {
+        failures = report(lease, request(lease, event)).orElse(failures);
         requireHeld();
+      }
+      if (failures.reach(attempts)) {
+        return Optional.of(failures.reason());
       }
       try {
         handler.handle(event);
@@ -195,21 +199,23 @@ final class Worker {
         throw interrupt;
       } catch (Exception failure) {
         requireHeld();
-        if (attempt == attempts) {
-          return Optional.of(failure.toString());
+        failures = new Failures(failures.count() + 1, failure.toString());
+        if (failures.reach(attempts)) {
+          return Optional.of(failures.reason());
         }
         LOG.log(WARNING, consumer + ": the handler failed at event " + event.number(), failure);
-        if (lease.countsAttempts()) {
-          report(request(lease, event).put("failure", shortened(failure.toString())));
-        }
+        report(lease, request(lease, event).put("failure", shortened(failures.reason())));
       }
       Thread.sleep(pauseMs);
       pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);
     }
   }
 
-  private Failures report(ObjectNode request) {
-    return post("attempt", request, LEASE_MS - RENEW_EVERY_MS, Failures::parse);
+  /** Returns the count of the service, if it keeps one. */
+  private Optional<Failures> report(Lease lease, ObjectNode request) {
+    return lease.countsAttempts()
+        ? Optional.of(post("attempt", request, LEASE_MS - RENEW_EVERY_MS, Failures::parse))
+        : Optional.empty();
   }
 
   /** Logs the reason, and shortens it. */
