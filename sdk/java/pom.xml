@@ -58,6 +58,13 @@
       <version>1.87</version>
       <optional>true</optional>
     </dependency>
+    <!-- Reads bytecode for the check of determinism. A running application does not need it. -->
+    <dependency>
+      <groupId>org.ow2.asm</groupId>
+      <artifactId>asm-analysis</artifactId>
+      <version>9.10.1</version>
+      <scope>provided</scope>
+    </dependency>
     <!-- Runs the tests. -->
     <dependency>
       <groupId>org.junit.jupiter</groupId>

@@ -17,16 +17,17 @@ final class Containers {
   }
 
   <V> Table<V> table(String name, Codec<V> json) {
-    return new Table<>(declare(name, Kind.TABLE, json), new NotNullCodec<>(json));
+    return new Table<>(
+        declare(name, Kind.TABLE, json), new CheckedCodec<>(name, new NotNullCodec<>(json)));
   }
 
   <V> Cell<V> cell(String name, Codec<V> json, V first) {
-    return new Cell<>(declare(name, Kind.CELL, json), json, first);
+    return new Cell<>(declare(name, Kind.CELL, json), new CheckedCodec<>(name, json), first);
   }
 
-  <V> EventStream<V> stream(String name, Codec<V> json) {
+  <V> EventStream<V> stream(String name, JsonCodec<V> json) {
     app.editable().setVersion(Application.TYPED_PROTOCOL_VERSION);
-    return new EventStream<>(app, declare(name, Kind.STREAM, json), json);
+    return new EventStream<>(app, declare(name, Kind.STREAM, json), json.forEvents());
   }
 
   /** Declares a container whose values are not JSON, and returns its index. */

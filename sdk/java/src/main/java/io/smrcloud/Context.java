@@ -5,11 +5,14 @@ import io.smrcloud.proto.ListTimers;
 import io.smrcloud.proto.Operation;
 import io.smrcloud.proto.SetTimer;
 import io.smrcloud.proto.Spawn;
+import java.time.Clock;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Random;
 import java.util.UUID;
 
 /**
@@ -39,6 +42,11 @@ public final class Context {
     return Instant.ofEpochMilli(run().start().getNowMs());
   }
 
+  /** A clock in UTC that stands at {@link #now}, as in {@code LocalDate.now(ctx.clock())}. */
+  public Clock clock() {
+    return Clock.fixed(now(), ZoneOffset.UTC);
+  }
+
   /** The agreed time at which the command entered the log. A wait does not change it. */
   public Instant decided() {
     return Instant.ofEpochMilli(run().start().getDecidedMs());
@@ -47,6 +55,11 @@ public final class Context {
   /** The public key of the client, 32 bytes. */
   public byte[] caller() {
     return run().start().getCaller().toByteArray();
+  }
+
+  /** A {@link java.util.random.RandomGenerator} that draws from {@link #randomBytes}. */
+  public Random random() {
+    return new AgreedRandom(this);
   }
 
   /** The next random bytes of the command. */

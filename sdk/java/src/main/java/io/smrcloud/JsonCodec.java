@@ -2,6 +2,7 @@ package io.smrcloud;
 
 import com.google.protobuf.ByteString;
 import io.smrcloud.internal.Json;
+import io.smrcloud.internal.Strictness;
 import java.lang.reflect.Type;
 import tools.jackson.core.JacksonException;
 import tools.jackson.core.type.TypeReference;
@@ -9,6 +10,7 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JavaType;
 import tools.jackson.databind.ObjectReader;
 import tools.jackson.databind.ObjectWriter;
+import tools.jackson.databind.cfg.DateTimeFeature;
 
 /** Values as JSON. Missing and unknown fields are accepted, so a new version can read old state. */
 final class JsonCodec<V> implements Codec<V> {
@@ -16,18 +18,35 @@ final class JsonCodec<V> implements Codec<V> {
   private final ObjectWriter writer;
 
   /** Jackson inspects the type here, and not during the first command. */
-  private JsonCodec(Type type) {
+  JsonCodec(Type type, Strictness strictness) {
     JavaType resolved = Json.MAPPER.constructType(type);
-    reader = Json.MAPPER.readerFor(resolved);
-    writer = Json.MAPPER.writerFor(resolved);
+    var reads = Json.MAPPER.readerFor(resolved).withAttribute(Strictness.class, strictness);
+    var writes = Json.MAPPER.writerFor(resolved);
+    // By default, Jackson gives each time back in UTC.
+    if (strictness.isStrict()) {
+      reads = reads.without(DateTimeFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
+      writes = writes.with(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
+    }
+    reader = reads;
+    writer = writes;
   }
 
-  static <V> Codec<V> of(Class<V> type) {
-    return new JsonCodec<>(type);
+  private JsonCodec(ObjectReader reader, ObjectWriter writer) {
+    this.reader = reader;
+    this.writer = writer;
   }
 
-  static <V> Codec<V> of(TypeReference<V> type) {
-    return new JsonCodec<>(type.getType());
+  static <V> JsonCodec<V> of(Class<V> type) {
+    return new JsonCodec<>(type, Strictness.OF_RELEASE);
+  }
+
+  static <V> JsonCodec<V> of(TypeReference<V> type) {
+    return new JsonCodec<>(type.getType(), Strictness.OF_RELEASE);
+  }
+
+  /** Clients in other languages read events, so their times have no name of a zone. */
+  Codec<V> forEvents() {
+    return new JsonCodec<>(reader, writer.without(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID));
   }
 
   @Override

@@ -107,7 +107,11 @@ public final class Migrations {
   private <O, N> Conversion<O, N> declareJson(
       String name, String container, Codec<O> from, Codec<N> to, Change<O, N> forward) {
     var convert = Convert.newBuilder().setContainer(container).setJson(true);
-    return declare(name, convert, new Direction<>(from, to, forward));
+    return declare(
+        name,
+        convert,
+        new Direction<>(
+            new CheckedCodec<>(container, from), new CheckedCodec<>(container, to), forward));
   }
 
   private <O, N> Conversion<O, N> declare(

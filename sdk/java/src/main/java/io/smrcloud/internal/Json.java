@@ -31,6 +31,7 @@ public final class Json {
   public static final JsonMapper MAPPER =
       JsonMapper.builder(FACTORY)
           .addModule(ExactParser.forBufferedValues())
+          .addModule(DigitTimes.module())
           .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
           .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
           .disable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)

@@ -37,6 +37,7 @@ public final class Service implements AutoCloseable {
   private final BufferedReader output;
   private final Thread log;
   private final List<Outcome> woken = new ArrayList<>();
+  private final List<Parked> parked = new ArrayList<>();
 
   private Service(Process process) {
     this.process = process;
@@ -131,6 +132,13 @@ public final class Service implements AutoCloseable {
     return ended;
   }
 
+  /** The timers and spawned commands that a fault has parked since the last call of this method. */
+  public List<Parked> parked() {
+    List<Parked> failed = List.copyOf(parked);
+    parked.clear();
+    return failed;
+  }
+
   @Override
   public void close() {
     try {
@@ -176,6 +184,9 @@ public final class Service implements AutoCloseable {
   private Outcome exchange(String line) {
     JsonNode report = JsonMapper.shared().readTree(ask(line));
     report.path("woken").forEach(ended -> woken.add(outcome(ended)));
+    report
+        .path("parked")
+        .forEach(timer -> parked.add(Json.MAPPER.treeToValue(timer, Parked.class)));
     var differences = report.path("differences").valueStream().map(JsonNode::asString).toList();
     if (!differences.isEmpty()) {
       throw new AssertionError(
