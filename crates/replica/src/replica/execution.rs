@@ -23,7 +23,7 @@ use crate::replies::{Block, Member, MemberState};
 use crate::state::rights::Right;
 use crate::state::sessions::Key;
 use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
-use crate::state::settling::Settled;
+use crate::state::settling::{Settled, fault_text};
 use crate::state::system::Applied;
 
 impl Replica {
@@ -438,6 +438,6 @@ fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
     match outcome {
         CommandOutcome::Answer(bytes) if version < Version::V0_3_0 => Outcome::Answer(bytes),
         CommandOutcome::Answer(bytes) => decode(bytes).map_or_else(Outcome::Fault, Outcome::Answer),
-        CommandOutcome::Fault(fault) => Outcome::Fault(fault.to_string()),
+        CommandOutcome::Fault(fault) => Outcome::Fault(fault_text(fault, version)),
     }
 }

@@ -309,7 +309,7 @@ impl Settling {
         }
         let due = self.waits.due(author, overdue, at.now, group);
         let decide = |run| {
-            let verdict = self.differ(&run, group);
+            let verdict = self.differ(&run, at.version, group);
             self.close(run, verdict)
         };
         due.into_iter().map(decide).collect()
@@ -446,7 +446,7 @@ impl Settling {
             self.waits.begin(run, at.now);
             return None;
         }
-        Some(self.differ(run, group))
+        Some(self.differ(run, at.version, group))
     }
 
     fn endless(&mut self, run: &CommandRun, word: String) -> Verdict {
@@ -467,7 +467,7 @@ impl Settling {
     }
 
     /// Decides on each part of a result alone.
-    fn differ(&mut self, run: &CommandRun, group: &Group) -> Verdict {
+    fn differ(&mut self, run: &CommandRun, version: Version, group: &Group) -> Verdict {
         let reports = &self.open[run].reports;
         let word = reports.values().next().map(|report| report.word.clone()).unwrap_or_default();
         let accounts: Vec<&Account> = reports
@@ -502,7 +502,7 @@ impl Settling {
             }
             corrections.extend(run.correction(entry, value));
         }
-        let differs = Outcome::Fault(CommandFault::RepliesDiffer.to_string());
+        let differs = Outcome::Fault(fault_text(CommandFault::RepliesDiffer, version));
         let outcome = match reply {
             None => Some(differs),
             Some(part) => self.bytes_of(run, part).and_then(|bytes| outcome(bytes)),
@@ -534,6 +534,17 @@ impl CommandRun {
         };
         let Entry { table, key } = entry.clone();
         Some(Correction { block: self.block, place: self.place.clone(), table, key, value })
+    }
+}
+
+/// The text that the client of a command gets for `fault`. It is part of the replicated result.
+pub(crate) fn fault_text(fault: CommandFault, version: Version) -> String {
+    match fault {
+        CommandFault::RepliesDiffer | CommandFault::ReadsDiffering if version >= Version::V0_4_0 => format!(
+            "{fault}. Take time and random values from ctx, or use uuid4 or randomUUID with deterministic = true; \
+             cryptographic sources always differ"
+        ),
+        _ => fault.to_string(),
     }
 }
 
@@ -681,10 +692,20 @@ mod tests {
             ended(1, "z", 3),
             ended(1, "w", 4),
         ]));
-        assert_eq!(outcome, Some(Outcome::Fault(CommandFault::RepliesDiffer.to_string())));
+        assert_eq!(outcome, Some(Outcome::Fault(fault_text(CommandFault::RepliesDiffer, Version::LATEST))));
         assert_eq!(entries, [(b"a".to_vec(), None), (b"b".to_vec(), Some(Some(vec![7])))]);
         let entry = Entry { table: "t".into(), key: b"a".to_vec() };
         assert_eq!(bench.kinds(), [&FaultKind::Reply, &FaultKind::State(vec![entry])]);
+    }
+
+    #[test]
+    fn the_fault_of_a_differing_reply_names_the_cure_from_release_0_4_0_on() {
+        for (version, end) in [(Version::V0_3_0, "has had its effect"), (Version::V0_4_0, "always differ")] {
+            let mut bench = Bench::new(ProtocolName::Paxos);
+            bench.at.version = version;
+            let (outcome, _) = corrected(bench.verdict(["x", "y", "z"].map(|reply| ended(1, reply, 1))));
+            assert!(matches!(&outcome, Some(Outcome::Fault(text)) if text.ends_with(end)), "{outcome:?}");
+        }
     }
 
     #[test]
