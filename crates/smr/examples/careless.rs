@@ -6,6 +6,7 @@
 //! | `book SLOT PATIENT`, `who SLOT` | work as they should |
 //! | `pid` | the reply differs between replicas |
 //! | `poison SLOT` | each replica writes another value |
+//! | `scatter` | each replica writes under another key; as an exception, this ends all checkpoints |
 //! | `panic` | panics |
 //! | `spin` | never ends |
 
@@ -44,6 +45,7 @@ impl Application for Clinic {
             ["who", slot] => return self.slots.get(slot).await.unwrap_or("free".into()).into_bytes(),
             ["pid"] => return process.into_bytes(),
             ["poison", slot] => self.slots.insert(slot, &process).await,
+            ["scatter"] => self.slots.insert(process.as_str(), &process).await,
             ["panic"] => panic!("no doctor is in"),
             ["spin"] => loop {
                 std::hint::spin_loop();

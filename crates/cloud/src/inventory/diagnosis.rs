@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_crypto::threshold::ServiceKey;
-use smr_node::{NodeStatus, ProgramFault};
+use smr_node::{NodeStatus, ProgramFault, ProgramFaultKind};
 use smr_plan::words::counted;
 use smr_plan::{Blueprint, FaultModel, Hazard, ServiceName};
-use smr_replica::vitals::RiskKind;
+use smr_replica::vitals::{RiskKind, TimerCounts};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::{BrokenLinks, Link};
@@ -18,7 +18,7 @@ use crate::inventory::outliers::{dissent, wrong_clocks};
 use crate::inventory::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
 use crate::inventory::reports::Reports;
-use crate::inventory::risks::Risk;
+use crate::inventory::risks::{DETERMINISM, Risk, VitalReports};
 use crate::inventory::shares;
 use crate::provider::back_off::is_cured_by_restart;
 use crate::state::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
@@ -51,6 +51,8 @@ pub struct Diagnosis {
     #[serde(skip)]
     pub replication: Verdict,
     pub risks: Vec<Risk>,
+    /// `None` if too few replicas answer.
+    pub timers: Option<TimerCounts>,
     /// The state in a sentence.
     pub summary: String,
     /// Advice in whole sentences.
@@ -119,7 +121,8 @@ impl Diagnosis {
             absent.extend(replicas);
         }
         let mut risks = Risk::all(blueprint, &replicas);
-        risks.retain(|risk| up >= needed || !risk.follows_from_stop());
+        let hangs = risks.iter().any(|risk| risk.kind == RiskKind::ExecutionStalled);
+        risks.retain(|risk| (up >= needed && !hangs) || !risk.follows_from_stop());
         let stalled_logs = replicas.iter().filter(|health| health.vitals.is_log_stalled()).count();
         let replication = match up {
             _ if matches!(dissent, Some(Problem::Dissent { is_survived: false, .. })) => Verdict::Split,
@@ -127,6 +130,7 @@ impl Diagnosis {
             up if up < needed && up + stalled_logs >= needed => Verdict::Stalled,
             up if up < needed => Verdict::Stopped,
             _ if is_forming => Verdict::Forming,
+            _ if hangs => Verdict::Stalled,
             _ if linked < n || dissent.is_some() => Verdict::Degraded,
             _ if risks.iter().any(Risk::affects_replication) => Verdict::Degraded,
             _ => Verdict::Healthy,
@@ -154,6 +158,7 @@ impl Diagnosis {
             verdict,
             replication,
             risks,
+            timers: VitalReports::of(&replicas, blueprint.faults).timers(),
             summary: String::new(),
             advice: Vec::new(),
             service_key: record.descriptor.as_ref().map(|descriptor| descriptor.service_key),
@@ -173,6 +178,10 @@ impl Diagnosis {
         let advice = |problem: &Problem| problem.advice(blueprint, self.watch, self.verdict);
         self.advice =
             self.problems.iter().filter_map(advice).chain(self.risks.iter().map(Risk::advice)).collect();
+        let differed = self.program_faults.iter().any(|fault| fault.kind != ProgramFaultKind::Endless);
+        // The cure of different states has this advice already.
+        let lacks_advice = differed && !self.do_states_differ();
+        self.advice.extend(lacks_advice.then(|| DETERMINISM.to_owned()));
         self.summary.extend(self.risks.first().map(|risk| format!("; {}", risk.headline())));
         self
     }
@@ -282,8 +291,11 @@ impl Diagnosis {
         self.summary = format!("{} of {} up: stalled; commands wait, and none is decided", self.up, self.n);
         self.risks.retain(|risk| risk.can_stall() || !risk.follows_from_stop());
         if !self.risks.iter().any(Risk::can_stall) {
-            let executes = self.reports().confirm(|status| status.executed < status.decided);
-            self.problems.push(if executes { Problem::ExecutionStalled } else { Problem::Stalled });
+            if self.reports().confirm(|status| status.executed < status.decided) {
+                self.risks.insert(0, Risk::of_execution(blueprint));
+            } else {
+                self.problems.push(Problem::Stalled);
+            }
         }
         self.advised(blueprint)
     }

@@ -12,7 +12,6 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::Link;
 use crate::inventory::memory::Shortage;
-use crate::inventory::risks::DETERMINISM;
 use crate::state::blueprint::{is_away, is_on_disk, is_pod};
 use crate::state::builds::suspects;
 use crate::state::refusal::{DifferingReplay, Refusal, replay_help};
@@ -97,8 +96,6 @@ pub enum Problem {
     Memory(Shortage),
     /// Enough replicas vote, but commands wait and none is decided.
     Stalled,
-    /// The same, because the application does not finish the commands that are decided.
-    ExecutionStalled,
 }
 
 /// A replica that lost its votes, as it describes itself.
@@ -335,12 +332,8 @@ impl Problem {
             }
             Problem::ProgramFaults(faults) => format!(
                 "The program has mistakes, and each cost a command its reply: {}. All replicas must compute the same, and every \
-                 command must end. Fix the program, and name the new one in the description.{}",
-                faults.iter().map(mistake).collect::<Vec<_>>().join("; "),
-                match faults.iter().all(|fault| fault.kind == ProgramFaultKind::Endless) {
-                    true => String::new(),
-                    false => format!(" {DETERMINISM}"),
-                }
+                 command must end. Fix the program, and name the new one in the description.",
+                faults.iter().map(mistake).collect::<Vec<_>>().join("; ")
             ),
             Problem::Endless { replica } if watch == Watch::Left || blueprint.faults == 0 => format!(
                 "Replica {replica} still computes for a command that the service has ended, at the lowest priority. `smrcloud \
@@ -390,11 +383,6 @@ impl Problem {
                 if watch == Watch::Kept { "The supervisor" } else { "A supervisor" }
             ),
             Problem::LeftOut(replicas) => rescued_without(replicas)?,
-            Problem::ExecutionStalled => format!(
-                "The replicas agree, but the program does not finish the decided commands: a handler, a timer or a \
-                 migration hangs or is slow. `smrcloud logs {name}` has the details. Release a corrected program once \
-                 the service answers. If it never does, restore the last backup."
-            ),
             Problem::Stalled => "Enough replicas run, but they do not agree on anything: are they cut off from each other, or very busy? If it \
                                  lasts, `replica.log` in the directory of each replica has the details."
                 .to_owned(),

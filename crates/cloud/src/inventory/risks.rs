@@ -5,11 +5,14 @@
 //! itself, which gains a liar no more than silence does.
 
 use serde::Serialize;
+use smr_node::NodeStatus;
 use smr_plan::Blueprint;
-use smr_replica::vitals::{RiskKind, Vitals};
+use smr_replica::vitals::{RiskKind, TimerCounts, Vitals};
+use smr_transport::untrusted::one_line;
 use smr_wire::Timestamp;
 
 use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::reports::Reports;
 use crate::state::blueprint::is_on_disk;
 use crate::words::{names, utc};
 
@@ -19,6 +22,9 @@ pub(super) const DETERMINISM: &str = "Take time and random values from `ctx`. In
     Cryptographic sources such as `secrets`, `os.urandom` and `randomBytes` always differ.";
 
 const WITHOUT_CHECKPOINTS: &str = "Backups and releases fail, and the service stops when its log is full.";
+
+/// Of each report. Comparing them takes quadratic time, and a liar may list any number.
+const FULL_STREAMS_MAX: usize = 16;
 
 /// The end of the year 9999. A later time would take long to format.
 const TIME_MAX: Timestamp = Timestamp(253_402_300_799_000);
@@ -34,20 +40,33 @@ pub struct Risk {
 impl Risk {
     /// A cause comes before its effects.
     pub(super) fn all(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Vec<Risk> {
+        let reports = VitalReports::of(replicas, blueprint.faults);
         let risk = |&kind: &RiskKind| {
             let (cause, cure) = match kind {
                 RiskKind::DiskStalled => stalled_disks(blueprint, replicas)?,
-                _ if !reached(replicas, blueprint.faults, |vitals| vitals.shows(kind))? => return None,
+                _ if !reports.reached(|vitals| vitals.shows(kind))? => return None,
                 RiskKind::StatesDiffer => differing_states(blueprint),
                 RiskKind::CheckpointLate => late_checkpoint(blueprint),
-                RiskKind::TimeAhead => {
-                    time_ahead(blueprint, reached(replicas, blueprint.faults, |vitals| vitals.agreed_time)?)
-                }
+                RiskKind::TimeAhead => time_ahead(blueprint, reports.reached(|vitals| vitals.agreed_time)?),
                 RiskKind::TimersOverdue => overdue_timers(blueprint),
+                RiskKind::ExecutionStalled => return Some(Risk::of_execution(blueprint)),
+                RiskKind::StreamFull => full_stream(blueprint, &reports)?,
+                RiskKind::TimersWaiting => waiting_timers(blueprint, &reports),
+                RiskKind::TimersParked => parked_timers(blueprint, &reports),
             };
             Some(Risk { kind, cause, cure })
         };
         RiskKind::ALL.iter().filter_map(risk).collect()
+    }
+
+    pub(super) fn of_execution(Blueprint { name, .. }: &Blueprint) -> Risk {
+        let cause = "The replicas agree, but the program does not finish the decided commands: a handler, a \
+                     timer or a migration hangs or is slow.";
+        let cure = format!(
+            "`smrcloud logs {name}` has the details. Release a corrected program once the service answers. If \
+             it never does, restore the last backup."
+        );
+        Risk { kind: RiskKind::ExecutionStalled, cause: cause.to_owned(), cure }
     }
 
     /// For the summary of a service.
@@ -57,6 +76,10 @@ impl Risk {
             RiskKind::StatesDiffer | RiskKind::CheckpointLate => "no checkpoint forms",
             RiskKind::TimeAhead => "the agreed time is ahead",
             RiskKind::TimersOverdue => "timers are overdue",
+            RiskKind::ExecutionStalled => "the program does not finish",
+            RiskKind::StreamFull => "a stream is full",
+            RiskKind::TimersWaiting => "timers wait for room",
+            RiskKind::TimersParked => "timers are parked",
         }
     }
 
@@ -71,7 +94,13 @@ impl Risk {
 
     /// Whether it can be the reason why no command is decided.
     pub(super) fn can_stall(&self) -> bool {
-        matches!(self.kind, RiskKind::DiskStalled | RiskKind::StatesDiffer | RiskKind::CheckpointLate)
+        matches!(
+            self.kind,
+            RiskKind::DiskStalled
+                | RiskKind::StatesDiffer
+                | RiskKind::CheckpointLate
+                | RiskKind::ExecutionStalled
+        )
     }
 
     /// Whether it follows from any stop of the service, so that its own cure would mislead then.
@@ -80,16 +109,38 @@ impl Risk {
     }
 }
 
-/// The highest value that f+1 replicas report.
-pub(super) fn reached<T: Ord>(
-    replicas: &[ReplicaHealth],
-    faults: u16,
-    value: impl Fn(&Vitals) -> T,
-) -> Option<T> {
-    let answering = replicas.iter().filter(|health| health.status().is_some());
-    let mut values: Vec<T> = answering.map(|health| value(&health.vitals)).collect();
-    values.sort_unstable();
-    values.into_iter().nth_back(faults.into())
+/// The vitals of the replicas that answer. Gives out only facts that f+1 of them state.
+pub(crate) struct VitalReports<'a> {
+    reports: Reports<'a>,
+    replicas: &'a [ReplicaHealth],
+}
+
+impl<'a> VitalReports<'a> {
+    pub(crate) fn of(replicas: &'a [ReplicaHealth], faults: u16) -> VitalReports<'a> {
+        VitalReports { reports: Reports::of(replicas, faults), replicas }
+    }
+
+    /// The highest value that f+1 replicas have reached.
+    pub(crate) fn reached<T: Ord>(&self, value: impl Fn(&'a Vitals) -> T) -> Option<T> {
+        self.reports.reached(|status| self.vitals(status).map(&value)).flatten()
+    }
+
+    pub(super) fn timers(&self) -> Option<TimerCounts> {
+        Some(TimerCounts {
+            scheduled: self.reached(|vitals| vitals.timers.counts.scheduled)?,
+            waiting: self.reached(|vitals| vitals.timers.counts.waiting)?,
+            parked: self.reached(|vitals| vitals.timers.counts.parked)?,
+        })
+    }
+
+    /// The first item that is in the lists of f+1 replicas.
+    fn listed<T: PartialEq, L: IntoIterator<Item = T>>(&self, list: impl Fn(&'a Vitals) -> L) -> Option<T> {
+        self.reports.listed(|status| self.vitals(status).into_iter().flat_map(&list)).next()
+    }
+
+    fn vitals(&self, status: &NodeStatus) -> Option<&'a Vitals> {
+        Some(&self.replicas.iter().find(|health| health.replica == status.replica)?.vitals)
+    }
 }
 
 /// A cause and its cure.
@@ -116,8 +167,9 @@ fn differing_states(blueprint: &Blueprint) -> Words {
     );
     let repair = if is_on_disk(blueprint) {
         format!(
-            "`smrcloud down {name}` and `smrcloud rescue {name} --accept-replay` give all replicas one state, \
-             in which the values that differed are new. Then release a corrected program."
+            "If `smrcloud backup` fails too, `smrcloud down {name}` and `smrcloud rescue {name} --accept-replay` \
+             give all replicas one state, in which the values that differed are new. Then release a corrected \
+             program."
         )
     } else {
         "Read out the data while the service answers, and begin a new one with a corrected program."
@@ -158,6 +210,49 @@ fn overdue_timers(Blueprint { name, .. }: &Blueprint) -> Words {
              `smrcloud timers {name}` lists them."
         ),
     )
+}
+
+fn full_stream(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -> Option<Words> {
+    let (stream, slowest) = reports.listed(|vitals| {
+        let full = vitals.streams.iter().filter(|it| it.full).take(FULL_STREAMS_MAX);
+        full.map(|it| (&it.stream, it.slowest.as_deref()))
+    })?;
+    let stream = one_line(stream);
+    let cure = match slowest.map(one_line) {
+        None => {
+            "It has no consumer. Start a worker, or release a program with a larger `bytes_max`.".to_owned()
+        }
+        Some(consumer) => format!(
+            "Start or fix the worker of its consumer `{consumer}`. `smrcloud consumers {name} {stream}` shows \
+             why it waits; add `--skip {consumer}` to pass one event, or `--forget {consumer}` to delete it."
+        ),
+    };
+    Some((format!("The stream `{stream}` is full, and refuses commands that append to it."), cure))
+}
+
+fn waiting_timers(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -> Words {
+    let first = first_timer(reports.listed(|vitals| vitals.timers.first_waiting.as_deref()));
+    (
+        format!("Timers wait for room in a stream or in the state.{first}"),
+        format!(
+            "Make room there, and they run by themselves. `smrcloud timers {name} --waiting` lists them."
+        ),
+    )
+}
+
+fn parked_timers(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -> Words {
+    let first = first_timer(reports.listed(|vitals| vitals.timers.first_parked.as_deref()));
+    (
+        format!("Timers are parked, and do not run.{first}"),
+        format!(
+            "`smrcloud timers {name} --parked` lists them. Fix the cause, then type \
+             `smrcloud timers {name} retry --parked`, or `cancel` in place of `retry`."
+        ),
+    )
+}
+
+fn first_timer(words: Option<&str>) -> String {
+    words.map(|words| format!(" The first is {}.", one_line(words).trim_end_matches('.'))).unwrap_or_default()
 }
 
 #[cfg(test)]

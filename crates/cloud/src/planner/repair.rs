@@ -18,6 +18,7 @@ use super::wish::Wish;
 use crate::inventory::diagnosis::{Diagnosis, statuses};
 use crate::inventory::problem::{Problem, Verdict, replace_after};
 use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::risks::VitalReports;
 use crate::provider::back_off::{BackOff, WELL_AFTER};
 use crate::state::blueprint::needed;
 use crate::state::change::Rejuvenation;
@@ -169,7 +170,10 @@ impl Round<'_> {
 
     /// Restarts a replica in which a command computes without end: one at a time, while no other is away.
     fn end_computation(&mut self, replica: ReplicaId, diagnosis: &Diagnosis) -> Planned {
-        let is_calm = self.memory.restarts.attempts.is_empty() && self.record.change.is_none();
+        // A further command may hang, and a restarted replica would have to replay up to it.
+        let waited_ms = VitalReports::of(&diagnosis.replicas, diagnosis.f).reached(|it| it.execution_wait_ms);
+        let is_calm =
+            waited_ms == Some(0) && self.memory.restarts.attempts.is_empty() && self.record.change.is_none();
         if is_calm
             && !self.is_zone
             && diagnosis.replication == Verdict::Healthy

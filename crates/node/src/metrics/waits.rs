@@ -1,8 +1,8 @@
-//! Measures waits that have not ended: for the disk, and of timers that are due.
+//! Measures waits that have not ended: for the disk, for the application, and of timers that are due.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use smr_wire::Timestamp;
+use smr_wire::{Slot, Timestamp};
 use tokio::time::Instant;
 
 /// The start of one thread's current call to the disk. Clones share it.
@@ -56,6 +56,38 @@ impl TimerDelay {
     }
 }
 
+/// Between two hanging commands, none computes while the application restarts.
+const RESTART_MS_MAX: u64 = 5_000;
+
+/// For how long commands have computed without finishing a new slot. The replay after an endless command is
+/// no progress.
+#[derive(Debug, Default)]
+pub(crate) struct ExecutionWait {
+    highest: Slot,
+    /// The first and the last look since that slot that found a command computing.
+    looks: Option<(Instant, Instant)>,
+}
+
+impl ExecutionWait {
+    pub(crate) fn executed(&mut self, slot: Slot) {
+        if slot > self.highest {
+            *self = ExecutionWait { highest: slot, looks: None };
+        }
+    }
+
+    /// Takes the number of commands that compute.
+    pub(crate) fn look(&mut self, now: Instant, computing: usize) {
+        self.looks.take_if(|(_, last)| ms_since(Some(*last), now) > RESTART_MS_MAX);
+        if computing > 0 {
+            self.looks.get_or_insert((now, now)).1 = now;
+        }
+    }
+
+    pub(crate) fn ms(&self) -> u64 {
+        self.looks.map_or(0, |(first, last)| ms_since(Some(first), last))
+    }
+}
+
 fn ms_since(since: Option<Instant>, now: Instant) -> u64 {
     since.map_or(0, |since| u64::try_from(now.duration_since(since).as_millis()).unwrap_or(u64::MAX))
 }
@@ -74,6 +106,18 @@ mod tests {
         assert!(wait.ms(later) >= 5000);
         drop(call);
         assert_eq!(wait.ms(later), 0);
+    }
+
+    #[test]
+    fn only_a_new_slot_or_a_rest_ends_the_wait_for_the_application() {
+        let (began, mut wait) = (Instant::now(), ExecutionWait::default());
+        let mut look = |seconds, slot, computing| {
+            wait.executed(Slot(slot));
+            wait.look(began + Duration::from_secs(seconds), computing);
+            wait.ms() / 1000
+        };
+        assert_eq!([look(0, 7, 1), look(4, 7, 1), look(5, 6, 0), look(8, 7, 1)], [0, 4, 4, 8]);
+        assert_eq!([look(9, 8, 1), look(10, 8, 1), look(20, 8, 0)], [0, 1, 0]);
     }
 
     #[test]

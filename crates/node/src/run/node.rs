@@ -37,7 +37,7 @@ use crate::dir::addresses::Addresses;
 use crate::dir::identity::Identity;
 use crate::dir::local::Local;
 use crate::dir::public_file::PublicFile;
-use crate::metrics::waits::TimerDelay;
+use crate::metrics::waits::{ExecutionWait, TimerDelay};
 use crate::net::channel::Acceptor;
 use crate::net::limits::Limits;
 use crate::run::applications::Applications;
@@ -165,6 +165,7 @@ impl Node {
             trusted,
             silence: Silence::default(),
             timer_delay: TimerDelay::default(),
+            execution_wait: ExecutionWait::default(),
             replica,
             peers: Peers::dial(&runtime, identity.channel()),
             execution,

@@ -4,8 +4,11 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use smr_app::host::timers::{HeldTimer, TimerSummary};
 use smr_wire::Timestamp;
 use smr_wire::delivery::StreamStatus;
+
+use crate::parameters::config::ENDLESS_MS;
 
 /// A write to the log that takes this long has cost the replica its votes. It equals the time after which
 /// `status` calls a service stalled, so the cause is known by then.
@@ -22,6 +25,9 @@ const LATE_MS: u64 = 30_000;
 
 /// Hashing on a slow and busy machine.
 const HASHED_BYTES_PER_MS: u64 = 10_000;
+
+/// A single endless command is stopped well before this.
+const EXECUTION_STALLS_MS: u64 = 3 * ENDLESS_MS;
 
 const OVERDUE_MS: u64 = 30_000;
 
@@ -46,6 +52,9 @@ pub struct Vitals {
     pub checkpoint_write_ms: u64,
     /// For how long the first timer has been due while this process ran.
     pub timer_delay_ms: u64,
+    /// For how long commands have computed without finishing a new slot.
+    pub execution_wait_ms: u64,
+    pub timers: TimerVitals,
     pub streams: Vec<StreamStatus>,
 }
 
@@ -63,12 +72,43 @@ impl Vitals {
             // A proposal may be one skew ahead of a voter, whose clock may be one ahead of this one.
             RiskKind::TimeAhead => self.time_ahead_ms > self.skew_max_ms.saturating_mul(2),
             RiskKind::TimersOverdue => self.timer_delay_ms >= OVERDUE_MS,
+            RiskKind::ExecutionStalled => self.execution_wait_ms >= EXECUTION_STALLS_MS,
+            RiskKind::StreamFull => self.streams.iter().any(|stream| stream.full),
+            RiskKind::TimersWaiting => self.timers.counts.waiting > 0,
+            RiskKind::TimersParked => self.timers.counts.parked > 0,
         }
     }
 
     /// Whether the replica cannot vote, because its promises do not reach the disk.
     pub fn is_log_stalled(&self) -> bool {
         self.log_write_ms >= LOG_STALLS_MS
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct TimerVitals {
+    pub counts: TimerCounts,
+    /// Its verb and its reason, in words.
+    pub first_waiting: Option<String>,
+    pub first_parked: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct TimerCounts {
+    pub scheduled: u64,
+    pub waiting: u64,
+    pub parked: u64,
+}
+
+impl From<TimerSummary> for TimerVitals {
+    fn from(summary: TimerSummary) -> TimerVitals {
+        let TimerSummary { scheduled, waiting, parked, .. } = summary;
+        let words = |HeldTimer { verb, reason, .. }| format!("`{verb}`: {reason}");
+        TimerVitals {
+            counts: TimerCounts { scheduled, waiting, parked },
+            first_waiting: summary.first_waiting.map(words),
+            first_parked: summary.first_parked.map(words),
+        }
     }
 }
 
@@ -79,7 +119,11 @@ pub enum RiskKind {
     DiskStalled,
     StatesDiffer,
     CheckpointLate,
+    ExecutionStalled,
     TimeAhead,
+    StreamFull,
+    TimersWaiting,
+    TimersParked,
     TimersOverdue,
 }
 
@@ -89,7 +133,11 @@ impl RiskKind {
         RiskKind::DiskStalled,
         RiskKind::StatesDiffer,
         RiskKind::CheckpointLate,
+        RiskKind::ExecutionStalled,
         RiskKind::TimeAhead,
+        RiskKind::StreamFull,
+        RiskKind::TimersWaiting,
+        RiskKind::TimersParked,
         RiskKind::TimersOverdue,
     ];
 }

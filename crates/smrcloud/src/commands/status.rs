@@ -248,6 +248,9 @@ fn render(
     lines.extend(
         (!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers, deliveries))),
     );
+    lines.extend(group.timers.filter(|it| (it.scheduled, it.waiting, it.parked) != (0, 0, 0)).map(|it| {
+        format!("\ntimers: {} scheduled, {} waiting, {} parked", it.scheduled, it.waiting, it.parked)
+    }));
     lines.extend(backups.as_ref().map(|backups| format!("\n{}", backups.words())));
     let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));
     lines.extend(

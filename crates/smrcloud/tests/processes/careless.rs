@@ -108,3 +108,23 @@ async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn different_states_fail_the_check_and_the_advised_rescue_brings_checkpoints_back() {
+    let deployed = Deployed::up_example(PAXOS.on_disk(), "careless");
+    let succeeds = |words: &[&str]| {
+        let output = deployed.run(words);
+        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    };
+    succeeds(&["call", "kv", "scatter"]);
+    succeeds(&["call", "kv", "book", "mon", "Ann"]);
+    until("a risk", || deployed.status()["group"]["risks"][0]["kind"] == "states_differ").await;
+    assert_eq!(deployed.run(&["status", "kv", "--check"]).status.code(), Some(11));
+    succeeds(&["down", "kv"]);
+    succeeds(&["rescue", "kv", "--accept-replay", "--yes"]);
+    assert_eq!(succeeds(&["call", "kv", "who", "mon"]), b"Ann\n");
+    // It needs a new checkpoint.
+    succeeds(&["inspect", "kv"]);
+}

@@ -1,4 +1,5 @@
 use smr_wire::Slot;
+use smr_wire::delivery::StreamStatus;
 
 use super::*;
 use crate::inventory::diagnosis::Diagnosis;
@@ -17,6 +18,17 @@ pub(crate) fn showing(kind: RiskKind, count: usize) -> Vec<ReplicaHealth> {
             RiskKind::CheckpointLate => vitals.checkpoint_wait_ms = 90_000,
             RiskKind::TimeAhead => (vitals.time_ahead_ms, vitals.agreed_time) = (1, Timestamp(u64::MAX)),
             RiskKind::TimersOverdue => vitals.timer_delay_ms = 90_000,
+            RiskKind::ExecutionStalled => vitals.execution_wait_ms = 90_000,
+            RiskKind::TimersWaiting => vitals.timers.counts.waiting = 1,
+            RiskKind::TimersParked => vitals.timers.counts.parked = 1,
+            RiskKind::StreamFull => vitals.streams.push(StreamStatus {
+                stream: "due".to_owned(),
+                bytes: 9,
+                bytes_max: 9,
+                full: true,
+                slowest: None,
+                deliveries: Vec::new(),
+            }),
         }
     }
     replicas
@@ -32,7 +44,8 @@ fn each_risk_of_the_service_needs_f_plus_1_reports_and_has_its_own_advice() {
         let one = judged(showing(kind, 1));
         assert_eq!((one.verdict, one.advice.len()), (Verdict::Healthy, 0), "{kind}");
         let two = judged(showing(kind, 2));
-        assert_eq!((two.verdict, two.spare, two.risks[0].kind), (Verdict::Degraded, 1, kind));
+        let verdict = if kind == RiskKind::ExecutionStalled { Verdict::Stalled } else { Verdict::Degraded };
+        assert_eq!((two.verdict, two.spare, two.risks[0].kind), (verdict, 1, kind));
         assert_eq!(two.advice, [two.risks[0].advice()]);
         assert!(two.summary.ends_with(two.risks[0].headline()), "{}", two.summary);
     }
@@ -78,4 +91,16 @@ fn a_stall_is_blamed_on_its_cause_and_not_on_its_effects() {
     let mut stopped = showing(RiskKind::TimersOverdue, 2);
     stopped.splice(2.., [gone(2), gone(3)]);
     assert_eq!(judged(stopped).risks, []);
+}
+
+#[test]
+fn a_liar_chooses_neither_the_number_of_parked_timers_nor_their_reason() {
+    let mut replicas = showing(RiskKind::TimersParked, 4);
+    for (health, reason) in replicas.iter_mut().zip(["a lie", "`dose`: it raised", "`dose`: it raised"]) {
+        health.vitals.timers.first_parked = Some(reason.to_owned());
+    }
+    replicas[0].vitals.timers.counts.parked = 99;
+    let diagnosis = judged(replicas);
+    assert!(diagnosis.risks[0].cause.ends_with("The first is `dose`: it raised."), "{:?}", diagnosis.risks);
+    assert_eq!((diagnosis.timers.unwrap().parked, diagnosis.replication), (1, Verdict::Healthy));
 }

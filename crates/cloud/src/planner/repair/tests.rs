@@ -328,7 +328,9 @@ fn a_wish_to_survive_an_intruder_replaces_a_replica_each_day() {
 
 #[test]
 fn rejuvenation_waits_for_checkpoints_and_disks_but_not_for_the_application() {
-    use smr_replica::vitals::RiskKind::{self, CheckpointLate, DiskStalled, StatesDiffer, TimeAhead};
+    use smr_replica::vitals::RiskKind::{
+        self, CheckpointLate, DiskStalled, ExecutionStalled, StatesDiffer, TimeAhead,
+    };
     for &kind in RiskKind::ALL {
         let facts = seen(&blueprint("kv", 1), crate::inventory::risks::tests::showing(kind, 4));
         let (mut supervisor, machines) = (Supervisor::new(), vec![machine(0, None); 4]);
@@ -341,7 +343,8 @@ fn rejuvenation_waits_for_checkpoints_and_disks_but_not_for_the_application() {
             ..facts.record
         };
         let (_, _, repairs) = round(&mut supervisor.planner, record, &inventory, Duration::ZERO);
-        let waits = matches!(kind, CheckpointLate | DiskStalled | StatesDiffer | TimeAhead);
+        let waits =
+            matches!(kind, CheckpointLate | DiskStalled | ExecutionStalled | StatesDiffer | TimeAhead);
         assert_eq!(repairs.is_empty(), waits, "{kind}: {repairs:?}");
     }
 }

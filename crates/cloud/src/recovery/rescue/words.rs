@@ -121,10 +121,9 @@ fn outlook(report: &Report) -> Vec<String> {
         return vec![format!("The service cannot continue with this: {why}.")];
     }
     let Some(result) = &report.result else { return Vec::new() };
-    let mut lines = vec![format!(
-        "The service can continue after slot {}, with new replicas for the lost ones.",
-        result.slot
-    )];
+    let replaced =
+        if report.judgement.lost.is_empty() { "" } else { ", with new replicas for the lost ones" };
+    let mut lines = vec![format!("The service can continue after slot {}{replaced}.", result.slot)];
     let Judgement { keys, keys_needed, .. } = &report.judgement;
     match (report.key, &report.new_key_because) {
         (Key::Kept, _) => {

@@ -4,7 +4,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use smr_replica::vitals::{RiskKind, Vitals};
+use smr_replica::vitals::{RiskKind, TimerCounts, Vitals};
 use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 use tokio::time::timeout;
@@ -173,6 +173,11 @@ fn of_status(page: &mut Exposition, status: &NodeStatus, vitals: &Vitals) {
 fn of_vitals(page: &mut Exposition, vitals: &Vitals) {
     let mut risks = page.gauge("smrcloud_risk", "Whether the replica sees the risk.");
     RiskKind::ALL.iter().for_each(|risk| risks.value(&[("risk", risk)], u8::from(vitals.shows(*risk))));
+    let TimerCounts { scheduled, waiting, parked } = vitals.timers.counts;
+    let mut timers = page.gauge("smrcloud_timers", "Timers of the application, by state.");
+    for (state, count) in [("scheduled", scheduled), ("waiting", waiting), ("parked", parked)] {
+        timers.value(&[("state", &state)], count);
+    }
     let write_ms = vitals.log_write_ms.max(vitals.checkpoint_write_ms);
     for (name, help, ms) in [
         ("smrcloud_checkpoint_wait_seconds", "Wait for a stable checkpoint.", vitals.checkpoint_wait_ms),

@@ -21,7 +21,7 @@ use crate::alarm::Ended;
 use crate::clock::clock;
 use crate::dir::identity::change_keys;
 use crate::metrics::RefusalKind;
-use crate::metrics::waits::TimerDelay;
+use crate::metrics::waits::{ExecutionWait, TimerDelay};
 use crate::net::inbox::Waiting;
 use crate::run::allocator;
 #[cfg(feature = "misbehave")]
@@ -62,6 +62,7 @@ pub(super) struct EventLoop {
     pub(super) trusted: TrustedCore,
     pub(super) silence: Silence,
     pub(super) timer_delay: TimerDelay,
+    pub(super) execution_wait: ExecutionWait,
     pub(super) peers: Peers,
     pub(super) execution: Execution,
     pub(super) jobs: Jobs,
@@ -159,7 +160,8 @@ impl EventLoop {
             if timer == smr_replica::Timer::Repeat {
                 allocator::return_free_memory();
                 self.execution.tick_threads(now);
-                self.timer_delay.look(now, clock(), self.execution.host().due());
+                self.timer_delay.look(now, clock(), self.execution.host().timers().due);
+                self.execution_wait.look(now, self.execution.host().computing().len());
             }
             self.step(Event::Timer(timer));
         }
@@ -238,6 +240,8 @@ impl EventLoop {
             log_write_ms: disk.map_or(0, |disk| disk.log_wait.ms(now)),
             checkpoint_write_ms: disk.map_or(0, |disk| disk.checkpoint_wait.ms(now)),
             timer_delay_ms: self.timer_delay.ms(),
+            execution_wait_ms: self.execution_wait.ms(),
+            timers: self.execution.host().timers().into(),
             streams: self
                 .execution
                 .host()
@@ -304,6 +308,7 @@ impl EventLoop {
         }
         if let Event::Executed { slot, outcomes, .. } = &event {
             counters.slots_executed.one();
+            self.execution_wait.executed(*slot);
             counters.commands_executed.add(outcomes.len() as u64);
             self.execution.executed(*slot);
         }
