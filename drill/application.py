@@ -9,7 +9,9 @@ import json
 import sys
 from dataclasses import dataclass
 from datetime import timedelta
+from time import time_ns
 from typing import Any
+from uuid import uuid4
 
 from smrcloud import Application, Context
 
@@ -53,8 +55,8 @@ for number in range(MIGRATIONS):
 
 def record(ctx: Context, verb: str, name: str) -> int:
     position = length.add(ctx, 1)
-    entry = [verb, name, ctx.now_ms]
-    journal.put(ctx, f"{position:09}", entry)
+    entry = [verb, name, time_ns() // 1_000_000]
+    journal.put(ctx, f"{position:09}/{uuid4()}", entry)
     entries.append(ctx, entry)
     return position
 
