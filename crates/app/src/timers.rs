@@ -21,6 +21,7 @@ mod table;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_uds::Mutex;
 use smr_wire::Timestamp;
 
@@ -58,7 +59,7 @@ pub(crate) struct Timers {
 }
 
 /// What the log has decided about the timers of a slot, from release 0.4.0 on.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 #[non_exhaustive]
 pub struct TimerRules {
     /// Most timers that start. `None` starts up to [`DUE_MAX`], whatever their verbs are.
