@@ -74,8 +74,7 @@ const TRAILER_BYTES: u64 = 24;
 struct Stored {
     #[serde(flatten)]
     manifest: Manifest,
-    #[serde(default)]
-    rules: Rules,
+    rules: Option<Rules>,
 }
 
 impl Stored {
@@ -93,6 +92,8 @@ impl Stored {
 pub struct Pack {
     pub manifest: Manifest,
     pub rules: Rules,
+    /// The `smrcloud` in a pack before release 0.4.0 cannot read a manifest with rules.
+    pub(crate) takes_rules: bool,
     file: File,
     packages: Range<u64>,
     files: Range<u64>,
@@ -114,7 +115,8 @@ impl Pack {
         file.seek(SeekFrom::Start(middle))?;
         let Stored { manifest, rules } = serde_json::from_reader(BufReader::new(&file).take(end - middle))?;
         let packages = before(files.start, manifest.packages().map_or(0, |tar| tar.bytes))?..files.start;
-        Ok(Some(Pack { manifest, rules, file, packages, files }))
+        let (takes_rules, rules) = (rules.is_some(), rules.unwrap_or_default());
+        Ok(Some(Pack { manifest, rules, takes_rules, file, packages, files }))
     }
 
     pub(crate) fn open(path: &Path) -> io::Result<Pack> {
@@ -135,7 +137,8 @@ impl Pack {
     pub(crate) fn write_under(&self, rules: Rules, to: &Path) -> io::Result<()> {
         let mut pack = draft::create(to)?;
         io::copy(&mut self.part(&(0..self.files.end))?, &mut pack)?;
-        Stored { manifest: self.manifest.clone(), rules }.finish(self.files.end - self.files.start, pack)
+        Stored { manifest: self.manifest.clone(), rules: Some(rules) }
+            .finish(self.files.end - self.files.start, pack)
     }
 
     /// Whether the file `other` is this pack with `rules`.

@@ -106,7 +106,8 @@ impl Draft {
                 None => self.write_packages(&mut pack)?,
             };
             let files = self.files.write(&mut pack)?;
-            Stored { manifest: self.manifest.with_packages(packages), rules }.finish(files.bytes, pack)
+            Stored { manifest: self.manifest.with_packages(packages), rules: Some(rules) }
+                .finish(files.bytes, pack)
         };
         Ok(write().map_err(|error| FileError::io(to, error))?)
     }

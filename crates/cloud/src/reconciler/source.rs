@@ -46,8 +46,7 @@ impl Source {
             }
         }
         if options.are_handed_over && blueprint.application.is_separate() {
-            let open = |file: &PathBuf| Pack::open(file).map_err(|error| FileError::io(file, error));
-            return options.packs.iter().map(|file| Ok(Source::HandedOver(Box::new(open(file)?)))).collect();
+            return options.packs.iter().map(|file| Source::handed_over(file)).collect();
         }
         if !options.packs.is_empty() {
             let is_repacked = options.rollback_to.is_some() && blueprint.application.is_separate();
@@ -82,6 +81,11 @@ impl Source {
             });
         }
         Ok(sources)
+    }
+
+    fn handed_over(file: &Path) -> Result<Source, PackError> {
+        let pack = Pack::open(file).map_err(|error| FileError::io(file, error))?;
+        Ok(if pack.takes_rules { Source::HandedOver(Box::new(pack)) } else { Source::File(file.to_owned()) })
     }
 
     /// `current` is the executable that runs this build now.
@@ -209,5 +213,15 @@ mod tests {
         };
         assert_eq!(packed("sh", "").await.unwrap(), packed("sh", "a").await.unwrap());
         assert!(packed("not-installed", "").await.is_none() && packed("not-installed", "a").await.is_some());
+    }
+
+    #[test]
+    fn a_pack_that_release_0_3_0_hands_over_gets_no_rules() {
+        let (dir, manifest) = (tempfile::tempdir().unwrap(), br#"{"image":{"id":"sha256:1"}}"#);
+        let pack = [&manifest[..], &[0; 8], &(manifest.len() as u64).to_le_bytes(), b"smrpack1"].concat();
+        let [handed, next] = ["handed", "next"].map(|name| dir.path().join(name));
+        std::fs::write(&handed, &pack).unwrap();
+        let file = Source::handed_over(&handed).unwrap().into_file(&[], &handed, Rules::ALL, next);
+        assert_eq!(std::fs::read(file.unwrap()).unwrap(), pack);
     }
 }
