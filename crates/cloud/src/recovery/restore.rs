@@ -35,6 +35,7 @@ use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
 use crate::state::record_store::RecordStore;
+use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
 pub use crate::recovery::backup::file::{Backup, BadBackup};
@@ -58,9 +59,8 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
     // A trial of a backup must not send its state to where the original stores its backups.
     blueprint.backups = None;
     // If the program is packed again, it must not get the rules of a new service.
-    if blueprint.application.is_separate() && backup.genesis.version() < smr_replica::Version::V0_4_0 {
-        let none = smr_plan::StatedRules { deterministic: Some(false), strict: Some(false) };
-        blueprint.rules = blueprint.rules.or(none);
+    if blueprint.application.is_separate() {
+        blueprint.rules = without_pack(blueprint.rules, backup.genesis.version());
     }
     blueprint
 }

@@ -2,8 +2,10 @@
 
 use smr_plan::StatedRules;
 use smr_remote::{Rules, Secret};
+use smr_replica::Version;
 
 use super::programs::Programs;
+use super::record_store::RecordStore;
 use super::service::ServiceDir;
 use crate::pack::Pack;
 
@@ -14,9 +16,20 @@ pub fn next_rules(service: &ServiceDir, stated: StatedRules) -> Rules {
     let runs = programs.runs().ok().flatten();
     let mut builds = runs.iter().flat_map(|runs| runs.program.all());
     let current = builds.find_map(|build| Pack::open(&programs.path(build.digest)).ok());
-    // If its pack is lost, an existing service must not be taken for a new one.
-    let current = current.map(|pack| pack.rules).or_else(|| runs.as_ref().map(|_| Rules::default()));
-    after(current, stated, Secret::random())
+    if current.is_none() && runs.is_some() {
+        let recorded =
+            service.record().ok().flatten().map(|record| record.blueprint.rules).unwrap_or_default();
+        let first = service.genesis().map(|genesis| genesis.version()).unwrap_or_default();
+        return after(None, without_pack(stated.or(recorded), first), Secret::random());
+    }
+    after(current.map(|pack| pack.rules), stated, Secret::random())
+}
+
+/// The rules of an existing service whose pack is lost. Those that it has never `stated` follow from its
+/// `first` version.
+pub(crate) fn without_pack(stated: StatedRules, first: Version) -> StatedRules {
+    let unstated = (first < Version::V0_4_0).then_some(false);
+    stated.or(StatedRules { deterministic: unstated, strict: unstated })
 }
 
 /// An existing service keeps what its description does not state, and its secret.
@@ -44,6 +57,10 @@ pub(crate) fn changes(current: Rules, next: Rules) -> impl Iterator<Item = Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::builds::{Builds, Runs};
+    use crate::state::record::Record;
+    use crate::state::service::Home;
+    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_new_service_gets_all_rules_and_keeps_its_secret() {
@@ -65,5 +82,21 @@ mod tests {
             Vec::from_iter(changes(kept, opted)),
             ["this release changes `deterministic` from false to true"]
         );
+    }
+
+    #[test]
+    fn a_service_keeps_its_rules_if_its_pack_is_lost() {
+        let (dir, mut blueprint) = (tempfile::tempdir().unwrap(), blueprint("kv", 1));
+        let service = Home::at(dir.path().join("home")).service(&blueprint.name);
+        blueprint.rules.deterministic = Some(true);
+        service.create().unwrap();
+        service.keep(&Record::new(blueprint)).unwrap();
+        let programs = Programs::of(&service);
+        let no_pack = programs.add("/dev/null".as_ref()).unwrap();
+        programs.select(&Runs::only(Builds::new(no_pack, Vec::new()))).unwrap();
+        let (unstated, secret) = (StatedRules::default(), Secret::random());
+        let rules = next_rules(&service, unstated);
+        assert_eq!((rules.is_deterministic, rules.is_strict), (true, false));
+        assert!(after(None, without_pack(unstated, Version::V0_4_0), secret).is_strict);
     }
 }
