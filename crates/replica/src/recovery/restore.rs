@@ -18,6 +18,7 @@ use smr_crypto::{Digest, IdentityKey};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use crate::genesis::Genesis;
+use crate::parameters::version::Version;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::{SystemState, history_after};
 
@@ -39,6 +40,14 @@ pub(crate) fn far_above(system: &SystemState, clock: Timestamp) -> Slot {
     least.plus(clock.0.wrapping_mul(SLOTS_PER_MS).wrapping_sub(least.0) % CYCLE_SLOTS)
 }
 
+/// Makes the orders for timers of all lost histories obsolete, so that no faulty replica can repeat one. An
+/// administrator signs less than one per second, on average.
+pub(crate) fn skip_timer_orders(system: &mut SystemState, clock: Timestamp) {
+    if system.version >= Version::V0_4_0 {
+        system.timers.order = system.timers.order.max(u32::try_from(clock.0 / 1000).unwrap_or(0));
+    }
+}
+
 /// The state of a backup after empty slots up to one that no history of the service has used. If the log has
 /// decided on the next configuration, that one has begun.
 #[must_use]
@@ -50,6 +59,7 @@ pub fn after_unused_slots(mut system: SystemState, genesis: &Genesis, clock: Tim
     let skipped = Digest::of("SMRCLOUD-RESTORE-V1", &[]);
     (system.slot, system.history) = (slot, history_after(&system.history, slot, &skipped));
     system.programs.note_checkpoint(slot);
+    skip_timer_orders(&mut system, clock);
     system
 }
 
@@ -72,13 +82,14 @@ pub fn certified<'a>(
 
 #[cfg(test)]
 mod tests {
+    use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
     use smr_consensus::ProtocolName;
     use smr_wire::{ConfigurationNumber, SessionId};
 
     use super::*;
-    use crate::common::{genesis, genesis_at, key};
-    use crate::parameters::version::Version;
+    use crate::common::{ADMINISTRATOR, genesis, genesis_at, key};
     use crate::state::configuration::tests::readmission;
+    use crate::{Order, TimerOrder};
 
     const MADE: Timestamp = Timestamp(1_800_000_000_000);
 
@@ -130,6 +141,21 @@ mod tests {
             // A snapshot gives the size of the state when it is read.
             let size = crate::state::state_size::StateSize::new(&system, 0);
             assert_eq!(snapshot.read(&genesis).expect("a state").0, SystemState { size, ..system });
+        }
+    }
+
+    #[test]
+    fn an_order_of_a_lost_history_cancels_no_restored_timer() {
+        let genesis = genesis_at(Version::LATEST, ProtocolName::Pbft, 1);
+        let change = TimerChange { action: TimerAction::Cancel, selection: TimerSelection::default() };
+        let mut system = SystemState::new(&genesis);
+        for clock in [MADE, MADE.plus_ms(DAY_MS)] {
+            let number = system.timers.order + 1;
+            let lost =
+                Order::from(TimerOrder::sign(&key(ADMINISTRATOR), genesis.service(), number, change.clone()));
+            assert!(lost.apply(&mut system, &genesis).is_some());
+            system = after_unused_slots(SystemState::new(&genesis), &genesis, clock);
+            assert!(lost.apply(&mut system, &genesis).is_none());
         }
     }
 }
