@@ -66,6 +66,7 @@ app.command("get ID", { output: z.record(z.string(), z.unknown()) }, async (ctx,
   ...(await orders.get(ctx, id)),
 }));
 app.command("extra", (ctx) => orders.put(ctx, "a", Object.assign(Order.parse({}), { extra: 1 })));
+app.command("extra-later", (ctx) => ctx.setTimer("later", 1, ["extra"]));
 app.command("number", () => 7);
 
 if (process.argv[2] === "stamped") {

@@ -81,6 +81,10 @@ test("dates and random ids pass arguments, events, timers, tables and a migratio
   assert.deepEqual(await service.command("get", { id: order.id }, { output }), order);
   assert.equal(await service.command("number"), 7);
   await assert.rejects(service.command("extra"), FaultError);
+  await service.command("extra-later");
+  await service.passTime(2000);
+  assert.equal(service.parked()[0]?.name, "later");
+  assert.deepEqual(service.parked(), []);
 });
 
 test("a test can decline each rule", async () => {
