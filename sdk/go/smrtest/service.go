@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -31,26 +30,6 @@ type Service struct {
 	output *json.Decoder
 	woken  []Outcome
 	parked []Parked
-}
-
-// Build compiles a main package, such as ".", and returns the path of the program for [Start].
-func Build(t testing.TB, pkg string) string {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "application")
-	if output, err := exec.Command("go", "build", "-o", program, pkg).CombinedOutput(); err != nil {
-		t.Fatalf("cannot build %s: %v\n%s", pkg, err, output)
-	}
-	return program
-}
-
-// Vet fails the test if handlers in the packages, such as "./...", reach code that differs between replicas.
-// It needs the line `tool github.com/smrcloud/smrcloud/sdk/go/smrvet` in go.mod.
-func Vet(t testing.TB, packages ...string) {
-	t.Helper()
-	vet := exec.Command("go", append([]string{"tool", "smrvet"}, packages...)...)
-	if output, err := vet.CombinedOutput(); err != nil {
-		t.Errorf("go tool smrvet: %v\n%s", err, output)
-	}
 }
 
 // Start runs the command line of an application until the test ends. Its output goes to the log of the test.

@@ -30,6 +30,15 @@ func TestAWaitSurvivesARestoreAndEndsWhenTimePasses(t *testing.T) {
 	}
 }
 
+func TestAFailedTimerIsReportedOnce(t *testing.T) {
+	service := smrtest.Start(t, stub)
+	service.Call("after", "1000", "fail", "k")
+	service.Pass(2 * time.Second)
+	if got := service.Parked(); len(got) != 1 || got[0].Command != "fail k" || service.Parked() != nil {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestCommandsComeFromTheChosenClient(t *testing.T) {
 	service := smrtest.Start(t, stub)
 	caller := strings.Fields(service.Call("context"))[2]

@@ -24,7 +24,9 @@ class ServiceTest {
       assertEquals("zyx", service.submitBytes("xyz".getBytes(UTF_8)).reply());
 
       assertTrue(service.submit("take", "k", "1000").waits());
+      service.call("after", "1000", "fail", "other");
       service.pass(Duration.ofSeconds(2));
+      assertEquals(List.of("fail other"), service.parked().stream().map(Parked::command).toList());
       assertEquals(List.of(new Outcome("late", null)), service.woken());
       assertEquals(List.of(), service.woken());
 
