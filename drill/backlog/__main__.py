@@ -29,8 +29,9 @@ class Result(NamedTuple):
     median_wait_s: float
     longest_wait_s: float
     view_changes: int
-    # The time of `smrcloud timers cancel` for the remaining timers.
+    # Of `smrcloud timers cancel` for the remaining timers. It is one long command, and has no bound.
     cancel_s: float
+    cancel_view_changes: int
 
 
 def main() -> int:
@@ -101,12 +102,12 @@ def _measure(command: Command, client: Client, verb: str, options: argparse.Name
             reply = client.call(call)
             waits_s.append(round(time.monotonic() - began_s, 3))
         ran = int(reply) - before
-    ended_s = time.time()
+    rate, view_after, ended_s = int(ran / (time.time() - due_s)), view(), time.time()
     command.run("timers", NAME, "cancel", "--verb", verb)
     client.call("visit")
-    rate, cancel_s = int(ran / (ended_s - due_s)), round(time.time() - ended_s, 1)
+    cancel = round(time.time() - ended_s, 1), view() - view_after
     median_s = statistics.median_high(waits_s)
-    return Result(rate, len(waits_s), median_s, max(waits_s), view() - view_before, cancel_s)
+    return Result(rate, len(waits_s), median_s, max(waits_s), view_after - view_before, *cancel)
 
 
 sys.exit(main())

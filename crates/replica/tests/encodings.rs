@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
 use smr_app::state::{Chunk, Section};
 use smr_app::{Place, Write};
 use smr_consensus::ProtocolName;
@@ -263,5 +264,11 @@ fn encodings_are_unchanged() {
     pins.add("state-10.keys", &Section::flat(&keyed.sections()), hash);
     let order = Reversal::sign(&administrator, genesis.service(), Slot(8), "cents".to_owned());
     pins.add("system.reversal", &Order::from(order), hash);
+    pins.add("system.timer-credit", &SystemCommand::TimerCredit { end: Slot(3), total: 8 }, hash);
+    let (name, states) = (Some("ab".into()), vec![TimerStateKind::Waiting]);
+    let selection = TimerSelection { name, prefix: "a".into(), verbs: vec!["ring".into()], states };
+    let change = TimerChange { action: TimerAction::Cancel, selection };
+    let order = smr_replica::TimerOrder::sign(&administrator, genesis.service(), 2, change);
+    pins.add("system.timer-order", &Order::from(order), hash);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }

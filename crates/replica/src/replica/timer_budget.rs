@@ -33,11 +33,10 @@ impl Replica {
         if !self.may_start_timers() {
             return;
         }
-        let end = self.system.slot;
+        let (end, budget) = (self.system.slot, self.pace.budget(self.clock));
         if self.system.version < Version::V0_4_0 {
             self.offer_system(&SystemCommand::Timers { end });
-        } else if let Some(total) = self.system.timers.total_for(self.local.me, self.pace.budget(self.clock))
-        {
+        } else if let Some(total) = self.system.timers.total_for(self.local.me, budget, &self.local.group) {
             self.offer_system(&SystemCommand::TimerCredit { end, total });
         }
     }

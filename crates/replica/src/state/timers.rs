@@ -32,9 +32,12 @@ pub struct TimerControl {
 }
 
 impl TimerControl {
-    /// The total with which `replica` grants `budget`. `None` if the log has that credit already.
-    pub(crate) fn total_for(&self, replica: ReplicaId, budget: u16) -> Option<u64> {
-        Some(self.granted + u64::from(budget)).filter(|total| self.credits.get(&replica) < Some(total))
+    /// The total with which `replica` grants `budget`. `None` if that credit only waits for those of others.
+    pub(crate) fn total_for(&self, replica: ReplicaId, budget: u16, group: &Group) -> Option<u64> {
+        // Credits that were too few for an earlier group count only with the next one.
+        let are_enough = self.credits.len() > liars(group);
+        Some(self.granted + u64::from(budget))
+            .filter(|total| are_enough || self.credits.get(&replica) < Some(total))
     }
 
     /// Counts an ordered credit. Returns the budget that it frees, if any.
@@ -44,11 +47,14 @@ impl TimerControl {
         self.credits.retain(|replica, _| group.contains(*replica));
         let mut totals: Vec<u64> = self.credits.values().copied().collect();
         totals.sort_unstable();
-        let liars = if group.model == FaultModel::Crash { 0 } else { group.faults.into() };
-        self.granted = totals.into_iter().nth_back(liars).unwrap_or(0).max(before);
+        self.granted = totals.into_iter().nth_back(liars(group)).unwrap_or(0).max(before);
         self.credits.retain(|_, total| *total > self.granted);
         u16::try_from(self.granted - before).ok().filter(|budget| *budget > 0)
     }
+}
+
+fn liars(group: &Group) -> usize {
+    if group.model == FaultModel::Crash { 0 } else { group.faults.into() }
 }
 
 #[cfg(test)]
@@ -71,6 +77,14 @@ mod tests {
             [0, 0, 2, 0, 0, 2]
         );
         assert_eq!(budgets(ProtocolName::Pbft, [(3, 1), (0, 200), (1, 200), (3, 0)]), [0, 1, 199, 0]);
+    }
+
+    #[test]
+    fn a_credit_is_repeated_only_if_it_suffices_in_a_new_group() {
+        let groups = [ProtocolName::Pbft, ProtocolName::Paxos].map(|protocol| genesis(protocol, 1).group());
+        let mut control = TimerControl::default();
+        assert_eq!(control.credit(ReplicaId(0), 8, &groups[0]), None);
+        assert_eq!(groups.map(|group| control.total_for(ReplicaId(0), 8, &group)), [None, Some(8)]);
     }
 
     #[test]
