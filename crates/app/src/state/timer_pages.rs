@@ -43,6 +43,10 @@ pub(crate) struct KeyedTimer {
 }
 
 impl KeyedTimer {
+    pub(crate) fn named(timer: Timer) -> KeyedTimer {
+        KeyedTimer { key: time_key(timer.due, NAMED, timer.name.as_bytes()), timer }
+    }
+
     /// A timer without a name. No other one has its `place`.
     pub(crate) fn at(place: &Place, timer: Timer) -> KeyedTimer {
         KeyedTimer { key: unnamed_key(timer.due, place), timer: Timer { name: String::new(), ..timer } }

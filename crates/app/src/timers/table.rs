@@ -9,7 +9,7 @@ use std::sync::Arc;
 use smr_wire::{ClientId, Timestamp};
 
 use super::DUE_MAX;
-use super::change::TimerChange;
+use super::change::{TimerChange, TimerSelection, TimerStateKind};
 use super::summary::Hint;
 use crate::place::Place;
 use crate::state::{KeyedTimer, QueueHead, Timer, TimerPages, TimerState};
@@ -72,7 +72,7 @@ impl Table {
 
     pub(super) fn change(&mut self, change: &TimerChange) {
         let (listed, pages) = (Arc::clone(&self.listed), self.pages.clone());
-        let paged = pages.iter().chain(pages.held.queues().flatten()).map(|keyed| (keyed, Source::Pages));
+        let paged = candidates(&pages, &change.selection).map(|keyed| (keyed, Source::Pages));
         for (mut keyed, source) in of_list(&listed).chain(paged).filter(|(it, _)| change.affects(&it.timer)) {
             self.remove(&keyed, &source);
             if let Some(state) = change.action.result() {
@@ -146,6 +146,21 @@ pub(crate) fn by_time<'a>(listed: &'a Listed, pages: &'a TimerPages) -> impl Ite
     })
 }
 
+/// The timers in `pages` that `selection` may include, by an index if one fits. Commands wait meanwhile.
+fn candidates<'a>(
+    pages: &'a TimerPages,
+    selection: &'a TimerSelection,
+) -> Box<dyn Iterator<Item = KeyedTimer> + 'a> {
+    let TimerSelection { name, prefix, states, .. } = selection;
+    let held = pages.held.queues().flatten();
+    match name {
+        Some(name) if !name.is_empty() => Box::new(pages.named(name).take(1).map(KeyedTimer::named)),
+        _ if !prefix.is_empty() => Box::new(pages.named(prefix).map(KeyedTimer::named)),
+        _ if !states.is_empty() && !states.contains(&TimerStateKind::Scheduled) => Box::new(held),
+        _ => Box::new(pages.iter().chain(held)),
+    }
+}
+
 fn of_list(listed: &Listed) -> impl Iterator<Item = (KeyedTimer, Source)> {
     listed.iter().map(|(key @ (due, place), (caller, command))| {
         (
@@ -164,4 +179,28 @@ fn next_allowances(mut all: BTreeMap<String, u32>, used: BTreeMap<String, u32>) 
     }
     all.retain(|_, allowance| *allowance > ALLOWANCE_MIN);
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::timers::TimerAction;
+
+    #[test]
+    fn a_change_by_name_prefix_or_state_reads_no_other_timer() {
+        let (mut table, caller) = (Table::default(), ClientId(smr_crypto::PublicKey([7; 32])));
+        for name in ["a", "ab", "b", "c"] {
+            table.pages.change(name, Some(&Timer::scheduled(name, Timestamp(1), caller, b"go".into())));
+        }
+        let all = TimerSelection::default;
+        for (action, selection) in [
+            (TimerAction::Park, TimerSelection { name: Some("a".into()), ..all() }),
+            (TimerAction::Cancel, TimerSelection { prefix: "b".into(), ..all() }),
+            (TimerAction::Cancel, TimerSelection { states: vec![TimerStateKind::Parked], ..all() }),
+        ] {
+            assert_eq!(candidates(&table.pages, &selection).count(), 1);
+            table.change(&TimerChange { action, selection });
+        }
+        assert!(by_time(&table.listed, &table.pages).map(|timer| timer.name).eq(["ab", "c"]));
+    }
 }
