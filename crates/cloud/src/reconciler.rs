@@ -20,7 +20,7 @@ pub(crate) mod described;
 pub(crate) mod finish;
 pub(crate) mod fuzzing;
 mod ports;
-mod rehearsal;
+pub(crate) mod rehearsal;
 pub(crate) mod source;
 pub(crate) mod start;
 pub(crate) mod timers;

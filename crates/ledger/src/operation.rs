@@ -39,6 +39,17 @@ pub enum Work {
     },
     Backup,
     Rescue(Rescue),
+    /// An `Apply` or a `Rollback` with choices. A ledger of an earlier release refuses it, whereas it would
+    /// ignore a further field.
+    Release(Box<Work>, ReleaseChoices),
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReleaseChoices {
+    pub accepts_unknown_collections: bool,
+    pub parks_timers: bool,
+    /// The program only tries a copy of the state.
+    pub is_dry_run: bool,
 }
 
 /// The choices of a rescue.
@@ -62,7 +73,8 @@ pub struct Rescue {
 pub struct Operation {
     pub id: u64,
     pub service: Name,
-    /// `apply`, `restore`, `move`, `rollback`, `replace`, `start`, `stop`, `remove`, `backup` or `rescue`.
+    /// `apply`, `restore`, `move`, `rollback`, `replace`, `start`, `stop`, `remove`, `backup`, `rescue` or
+    /// `rehearse`.
     pub kind: String,
     pub phase: Phase,
     pub began_ms: u64,
@@ -72,7 +84,7 @@ pub struct Operation {
     /// The number of lines before them.
     pub earlier_lines: u64,
     pub warnings: Vec<String>,
-    /// The report of a rescue.
+    /// The report of a rescue, or that of a dry run in JSON.
     pub report: Option<String>,
     /// The id of the backup that it has made.
     pub backup: Option<u64>,
@@ -99,9 +111,24 @@ pub struct Outcome {
 
 impl Work {
     #[must_use]
-    pub fn kind(&self) -> &'static str {
+    pub fn with(self, choices: ReleaseChoices) -> Work {
+        if choices == ReleaseChoices::default() { self } else { Work::Release(Box::new(self), choices) }
+    }
+
+    /// The work that changes the service in the same way. A dry run stays as it is.
+    #[must_use]
+    pub fn effect(&self) -> &Work {
         match self {
+            Work::Release(work, choices) if !choices.is_dry_run => work,
+            work => work,
+        }
+    }
+
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self.effect() {
             Work::Apply { .. } => "apply",
+            Work::Release(..) => "rehearse",
             Work::Restore(_) => "restore",
             Work::Move => "move",
             Work::Rollback(_) => "rollback",

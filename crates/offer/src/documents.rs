@@ -42,6 +42,15 @@ pub struct Submission {
     /// Reverses the migrations that the program lacks.
     #[serde(default)]
     pub reverse_migrations: bool,
+    /// Accepts a new migration that converts a collection with an unknown name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_unknown_collections: bool,
+    /// If the program does not take a timer, parks all timers with its verb.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub park_timers: bool,
+    /// Lets the program try a copy of the state, and changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// What a submission would build.
@@ -195,6 +204,15 @@ pub struct Uploaded {
 pub struct Rollback {
     /// The number of a release. The default is the previous one.
     pub to: Option<u32>,
+    /// Accepts a new migration that converts a collection with an unknown name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_unknown_collections: bool,
+    /// If the program does not take a timer, parks all timers with its verb.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub park_timers: bool,
+    /// Lets the program try a copy of the state, and changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

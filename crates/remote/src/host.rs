@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 
 use smr_app::host::release::Report;
-use smr_app::host::{BadHostConfig, Meter, MigrationProgress};
+use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
 use smr_app::state::{Chunk, State};
 use smr_app::{
     AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotRules, SlotWork, Strategy,
@@ -18,7 +18,7 @@ use crate::link::{Link, Recipe};
 use crate::migration;
 use crate::note::{self, Note, OnNote};
 use crate::process::{GRACE, Launch, Process, StartError};
-use crate::rehearsal::Reader;
+use crate::rehearsal::{Reader, time_of};
 use crate::relay::Relay;
 
 /// An application that has started once and declared itself. Each of its hosts has a process of its own.
@@ -209,8 +209,15 @@ impl AnyHost for RemoteHost {
         if !self.declared.reads_samples {
             return self.host.read_all(chunks, on_read);
         }
-        let reader = Reader { declared: &self.declared, link: &self.link, runtime: self.runtime, on_read };
-        reader.read_all(chunks, self.containers())
+        let (pending, _) = HostState::read(chunks).map_err(|error| error.to_string())?;
+        let reader = Reader {
+            declared: &self.declared,
+            link: &self.link,
+            runtime: self.runtime,
+            time: time_of(&pending),
+            on_read,
+        };
+        reader.read_all(&pending, self.containers())
     }
 
     fn scheduler(&self) -> &Scheduler {

@@ -64,10 +64,20 @@ impl Conversion {
         Arc::new(move |batch| Box::pin(self.clone().convert(batch)))
     }
 
-    async fn convert(self, Batch { number, entries, .. }: Batch) -> Converted {
+    async fn convert(self, Batch { number, time, entries }: Batch) -> Converted {
         let entries = decoded(entries)?;
         let name = &self.declared.migrations[self.index as usize].name;
-        let ctx = context(number, Digest::of_value("SMRCLOUD-MIGRATION-V1", &(name, self.reverses)));
+        let ctx = match self.declared.rules.is_deterministic {
+            // After a rollback, the migration meets other rows, which must not get the earlier ids.
+            true => {
+                context(number, time, Digest::of_value("SMRCLOUD-MIGRATION-V2", &(name, self.reverses, time)))
+            }
+            false => context(
+                number,
+                Timestamp(0),
+                Digest::of_value("SMRCLOUD-MIGRATION-V1", &(name, self.reverses)),
+            ),
+        };
         let failure = match self.run(&ctx, entries.clone()).await {
             Ok(converted) if converted.len() == entries.len() => {
                 return entries
@@ -162,16 +172,17 @@ pub(crate) async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step,
     }
 }
 
-/// A context without a client and a time.
-pub(crate) fn context(position: u32, history: Digest) -> Context {
+/// A context without a client.
+pub(crate) fn context(position: u32, time: Timestamp, history: Digest) -> Context {
     let place = Place { slot: NO_SLOT, position, path: Vec::new(), history };
-    Context::new(ClientId(PublicKey([0; 32])), Timestamp(0), place)
+    Context::new(ClientId(PublicKey([0; 32])), time, place)
 }
 
 pub(crate) fn start(ctx: &Context, handler: Handler) -> Start {
     let mut seed = vec![0; 32];
     ctx.rng().fill(&mut seed);
-    Start { handler: Some(handler), caller: ctx.caller().0.0.to_vec(), seed, ..Start::default() }
+    let (caller, now_ms) = (ctx.caller().0.0.to_vec(), ctx.now().0);
+    Start { handler: Some(handler), caller, now_ms, decided_ms: now_ms, seed, ..Start::default() }
 }
 
 /// A table stores the length before the bytes of a value. A counter does not.

@@ -5,11 +5,12 @@
 mod fields;
 
 use std::sync::{Arc, mpsc};
+use std::time::UNIX_EPOCH;
 
 use smr_app::Origin;
 use smr_app::host::HostState;
 use smr_app::host::release::{Report, UnknownField, not_taken};
-use smr_app::state::{Chunk, State, Unconverted, entry_name, is_event_key, stream_entry};
+use smr_app::state::{State, Unconverted, entry_name, is_event_key, stream_entry};
 use smr_commands::{Arguments, Call, Meaning};
 use smr_crypto::Digest;
 use smr_proto::v1::container::Kind;
@@ -17,6 +18,7 @@ use smr_proto::v1::start::Handler;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Container, Entry, Sample, Start};
+use smr_wire::Timestamp;
 use tokio::runtime::Handle;
 
 use crate::broken::Broken;
@@ -31,12 +33,14 @@ pub(crate) struct Reader<'a> {
     pub(crate) declared: &'a Declared,
     pub(crate) link: &'a Arc<Link>,
     pub(crate) runtime: &'a Handle,
+    /// Of the runs. A type may compare a date with the agreed clock.
+    pub(crate) time: Timestamp,
     pub(crate) on_read: &'a dyn Fn(u64),
 }
 
 impl Reader<'_> {
-    pub(crate) fn read_all(&self, chunks: &[Chunk], state: Option<&State>) -> Result<Report, String> {
-        let mut report = self.read_pending(chunks)?;
+    pub(crate) fn read_all(&self, pending: &HostState, state: Option<&State>) -> Result<Report, String> {
+        let mut report = self.read_pending(pending)?;
         let Some(state) = state else { return Ok(report) };
         for (index, container) in (0..).zip(&self.declared.containers) {
             match container.kind() {
@@ -50,8 +54,7 @@ impl Reader<'_> {
         Ok(report)
     }
 
-    fn read_pending(&self, chunks: &[Chunk]) -> Result<Report, String> {
-        let (state, _) = HostState::read(chunks).map_err(|error| error.to_string())?;
+    fn read_pending(&self, state: &HostState) -> Result<Report, String> {
         let waiting = state.waiting().map(|waiting| (Origin::Client, waiting.command.to_vec()));
         let mut pending =
             waiting.chain(state.timers().map(|timer| (Origin::Program, timer.command))).peekable();
@@ -195,7 +198,7 @@ impl Reader<'_> {
 
     fn run(&self, handler: Handler, complete: impl FnOnce(Start) -> Start) -> Running {
         let ((answer, answered), link) = (mpsc::channel(), Arc::clone(self.link));
-        let ctx = migration::context(0, Digest::default());
+        let ctx = migration::context(0, self.time, Digest::default());
         let (place, turn) = (ctx.place().clone(), Turn::Start(complete(migration::start(&ctx, handler))));
         self.runtime.spawn(async move {
             let step = migration::step(&mut link.open(place), turn).await;
@@ -203,6 +206,12 @@ impl Reader<'_> {
         });
         Running(answered)
     }
+}
+
+/// The agreed time of a state, or else that of this machine.
+pub(crate) fn time_of(state: &HostState) -> Timestamp {
+    let local_ms = || UNIX_EPOCH.elapsed().ok().and_then(|time| u64::try_from(time.as_millis()).ok());
+    state.time().unwrap_or_else(|| Timestamp(local_ms().unwrap_or_default()))
 }
 
 /// A run of one step.

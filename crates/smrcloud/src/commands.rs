@@ -48,6 +48,7 @@ mod pod;
 mod probe;
 mod promise_words;
 mod refresh;
+mod rehearsal;
 mod rejuvenate;
 mod releases;
 mod replace;

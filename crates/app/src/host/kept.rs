@@ -53,6 +53,12 @@ impl HostState {
         HostState { trace, waiting, listed, pages, time: Timestamp(0) }
     }
 
+    /// The agreed time of the last slot with a task. `None` in a state of an earlier release.
+    #[must_use]
+    pub fn time(&self) -> Option<Timestamp> {
+        Some(self.time).filter(|time| *time > Timestamp(0))
+    }
+
     pub(super) fn at(self, time: Timestamp) -> HostState {
         HostState { time, ..self }
     }

@@ -93,7 +93,7 @@ impl Rehearsal {
     /// Whether the state has an agreed time for its migrations. Those of earlier releases have none.
     #[must_use]
     pub fn has_time(&self) -> bool {
-        HostState::read(&self.copy.chunks).is_ok_and(|(state, _)| state.time > Timestamp(0))
+        HostState::read(&self.copy.chunks).is_ok_and(|(state, _)| state.time().is_some())
     }
 
     /// Restores the copy, and runs the migrations that it lacks.

@@ -1,6 +1,6 @@
 //! `up`: creates a service or resumes it, and undoes what it has started if that fails.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::path::PathBuf;
@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use serde::Serialize;
+use smr_app::host::release::Report;
 use smr_node::files::{self, Secrecy};
 use smr_node::log::LOG_FILE;
 use smr_node::trusted::tpm::Device;
@@ -68,6 +69,9 @@ pub struct Deployed {
     /// The containers with entries that the newly released program does not declare.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub undeclared: BTreeSet<String>,
+    /// What the newly released program has found in its rehearsal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Report>,
     /// Replicas that a partial restart left out. Commands that only they knew are lost.
     pub left_out: BTreeSet<ReplicaId>,
     /// Why the service still runs its previous program, if the description names another one.
@@ -103,6 +107,7 @@ impl Deployed {
             release: Programs::of(service).releases(&blueprint)?.kept.last().map(|last| last.number),
             program_warnings: Vec::new(),
             undeclared: BTreeSet::new(),
+            rehearsal: None,
             left_out: BTreeSet::new(),
             unchanged: None,
             not_configured: Vec::new(),
@@ -126,7 +131,15 @@ impl Deployed {
                 one_line(container)
             )
         });
-        self.program_warnings.iter().cloned().chain(undeclared).chain(disks).chain(endpoints).collect()
+        let rehearsed = self.rehearsal.iter().flat_map(releases::warnings);
+        self.program_warnings
+            .iter()
+            .cloned()
+            .chain(rehearsed)
+            .chain(undeclared)
+            .chain(disks)
+            .chain(endpoints)
+            .collect()
     }
 
     /// A sentence for each part of the description that is not in force.
@@ -151,7 +164,7 @@ pub async fn deploy(
     blueprint: &Blueprint,
     options: &DeployOptions,
     provider: &dyn Provider,
-    mut on_progress: impl FnMut(Progress),
+    on_progress: impl FnMut(Progress),
     interrupted: impl Future<Output = ()>,
 ) -> Result<Deployed, DeployError> {
     let (service, name) = (home.service(&blueprint.name), blueprint.name.clone());
@@ -171,13 +184,14 @@ pub async fn deploy(
         service.keep(&noted)?;
     }
     let before = releases::note(&service, provider, options.rollback_to).await;
-    let mut executor = Administrator::new(&service, options, provider);
-    let is_releasing = executor.is_releasing.clone();
-    let is_renewing = Cell::new(false);
-    let mut on_progress = |progress: Progress| {
+    let (is_renewing, on_progress) = (Cell::new(false), RefCell::new(on_progress));
+    let mut on_progress = &|progress: Progress| {
         is_renewing.set(is_renewing.get() || matches!(progress, Progress::RenewingAgent { .. }));
-        on_progress(progress);
+        on_progress.borrow_mut()(progress);
     };
+    let mut executor = Administrator::new(&service, options, provider);
+    executor.on_progress = on_progress;
+    let is_releasing = executor.is_releasing.clone();
     let deploying = async {
         let startup = match &known {
             Some(record) => {
@@ -211,7 +225,10 @@ pub async fn deploy(
         deployed = deploying => deployed,
         () = interrupted => Err(DeployError::Interrupted),
     };
-    let Administrator { began, started, program_warnings, mut undeclared, .. } = executor;
+    if let (Ok(Shortfalls { unchanged: None, .. }), Ok(Some(record))) = (&deployed, service.record()) {
+        executor.park_stranded(&record).await;
+    }
+    let Administrator { began, started, program_warnings, mut undeclared, report, .. } = executor;
     let error = match deployed {
         Ok(Shortfalls { left_out, unchanged, not_configured, pending }) => {
             // A full disk does not prevent a service from coming up.
@@ -225,10 +242,11 @@ pub async fn deploy(
             if unchanged.is_some() || options.rollback_to.is_some() {
                 undeclared.clear();
             }
-            let started = started.len();
+            let (started, rehearsal) = (started.len(), report.filter(|_| unchanged.is_none()));
             return Ok(Deployed {
                 program_warnings,
                 undeclared,
+                rehearsal,
                 left_out,
                 unchanged,
                 not_configured,

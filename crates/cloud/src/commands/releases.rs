@@ -2,6 +2,7 @@
 //! in an earlier copy, so [`apply`](super::apply::apply) performs it.
 
 use serde::Serialize;
+pub use smr_app::host::release::Report;
 use smr_crypto::Digest;
 use smr_plan::{Application, Blueprint};
 use smr_wire::Timestamp;
@@ -14,7 +15,11 @@ use crate::planner::news::Progress;
 use crate::provider::Provider;
 use crate::provider::rehearsal::Rehearsal;
 use crate::reconciler::administrator::Administrator;
+pub use crate::reconciler::rehearsal::warnings;
+use crate::reconciler::source::is_another;
+use crate::state::blueprint::is_on_disk;
 use crate::state::error::DeployError;
+pub use crate::state::options::Consent;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
 use crate::state::record::Record;
@@ -93,24 +98,42 @@ impl Rollback {
         let is_current = target.code.contents == current.code.contents;
         Ok(Rollback { from: current.number, to: target.number, is_current, blueprint, options })
     }
+}
 
-    /// Lets the earlier application try a copy of the state, as its release would. Returns whether there was
-    /// a current one. The service continues as it is.
-    ///
-    /// # Errors
-    /// Why the rollback would be refused.
-    pub async fn rehearse(&self, service: &ServiceDir, provider: &dyn Provider) -> Result<bool, DeployError> {
-        let _lock = locked(service).await?;
-        let (programs, name) = (Programs::of(service), service.name().clone());
-        let (record, runs) =
-            service.record()?.zip(programs.runs()?).ok_or(DeployError::NoProgram { name })?;
-        let mut executor = Administrator::new(service, &self.options, provider);
-        let builds = executor.copy_program(&self.blueprint).await?;
-        let tried =
-            executor.rehearse(&record, &builds, &runs.program, self.blueprint.builds().as_ref()).await;
-        programs.remove_others(&runs)?;
-        Ok(tried? != Rehearsal::NoState)
+/// The result of a rehearsal without a release.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct DryRun {
+    /// Whether another program has tried a current state.
+    pub tried: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Report>,
+}
+
+/// Lets the described application try a copy of the state, as its release would. The service continues as
+/// it is.
+///
+/// # Errors
+/// Why the release would be refused.
+pub async fn rehearse(
+    service: &ServiceDir,
+    asked: &Blueprint,
+    options: &DeployOptions,
+    provider: &dyn Provider,
+    on_progress: &dyn Fn(Progress),
+) -> Result<DryRun, DeployError> {
+    if !is_on_disk(asked) || !is_another(service, asked, options).await {
+        return Ok(DryRun::default());
     }
+    let _lock = locked(service).await?;
+    let (programs, name) = (Programs::of(service), service.name().clone());
+    let (record, runs) = service.record()?.zip(programs.runs()?).ok_or(DeployError::NoProgram { name })?;
+    let mut executor = Administrator::new(service, options, provider);
+    executor.on_progress = on_progress;
+    let builds = executor.copy_program(asked).await?;
+    on_progress(Progress::Rehearsing);
+    let tried = executor.rehearse(&record, &builds, &runs.program, &asked.builds()).await;
+    programs.remove_others(&runs)?;
+    Ok(DryRun { tried: tried? != Rehearsal::NoState, rehearsal: executor.report })
 }
 
 /// Stores the selected program as a release, and the target of a rollback that follows. A full disk does not

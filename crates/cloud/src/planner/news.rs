@@ -67,6 +67,12 @@ pub enum Progress {
     InPlace { program: PathBuf },
     /// The described program tries a copy of the state.
     Rehearsing,
+    /// How far the rehearsal has come, or what a migration has done in it.
+    Rehearsed { line: String },
+    /// The rehearsal has found a possible mistake.
+    Warning { text: String },
+    /// The new program does not take timers with this verb.
+    Parked { verb: String },
     /// The service accepts no more commands before another program takes over.
     Finishing,
     /// The current program reverses this migration and the later ones, for an earlier version.

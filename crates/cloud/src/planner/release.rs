@@ -109,13 +109,14 @@ impl Round<'_> {
                 self.name_program(up);
                 self.start_all(up)
             }
-            Phase::Compare if up.options.replaces_program => {
-                self.replace_program(builds, Progress::Replacing, up)
-            }
             Phase::Compare => {
                 self.report(Progress::Rehearsing);
                 self.push(rehearse);
                 up.enter(Phase::Rehearsed)
+            }
+            // An earlier version could not start with migrations that the current one has not reversed.
+            Phase::Rehearsed if up.options.replaces_program && reverses.is_none() => {
+                self.replace_program(builds, Progress::Replacing, up)
             }
             Phase::Rehearsed => {
                 // Builds that stay would execute commands before the log names the others, so the old program

@@ -4,7 +4,7 @@
 //!    works. The members that stay need links to each other. A release is the one exception: it stops all
 //!    replicas.
 //! 2. **A step is checked before its harmful half.** A single replica is stopped or erased only after the
-//!    program and the place for its next start were checked. Before a release, the new program rehearses and
+//!    program and the place for its next start were checked. Before a release, the new program rehearses, and
 //!    the old one finishes its commands, unless the user says `--replace-program`.
 //! 3. **Nothing is concluded from fewer than f+1 reports.** Facts about the service come from
 //!    [`Reports`](crate::inventory::reports::Reports). A single report counts only against its own replica,

@@ -63,6 +63,9 @@ impl Progress {
             program.display()
         ),
         Progress::Rehearsing => "trying the new program with a copy of the state".to_owned(),
+        Progress::Rehearsed { line } => line.clone(),
+        Progress::Warning { text } => format!("warning: {text}"),
+        Progress::Parked { verb } => format!("the timers of `{verb}` are parked; `smrcloud timers` retries or cancels them"),
         Progress::Finishing => "finishing under the old program before the new one starts".to_owned(),
         Progress::Reversing { migration } => format!("reversing migration `{migration}` and all later ones"),
         Progress::Changing => "continuing with the new program".to_owned(),

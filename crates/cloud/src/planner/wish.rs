@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use smr_app::host::release::Report;
 use smr_plan::{Blueprint, PlaceName, ServiceName};
 use smr_wire::ReplicaId;
 use smr_wire::client::FaultModel;
@@ -140,6 +141,9 @@ pub struct ChangePlan {
     /// What else the description changes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<&'static str>,
+    /// What a new program has found in a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Report>,
     /// The steps that the planner would take first. Only a dry run asks the replicas for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
@@ -200,6 +204,7 @@ pub fn change_plan(record: &Record, asked: &Blueprint) -> Result<ChangePlan, Dep
         old_endpoints: OldEndpoints::expected(record, &asked, &replaced),
         weaker,
         others,
+        rehearsal: None,
         steps: Vec::new(),
         waits: None,
         fails: None,

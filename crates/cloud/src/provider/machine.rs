@@ -59,6 +59,8 @@ pub enum Request {
         #[serde(default)]
         stage: Stage,
     },
+    /// How far that has come.
+    RehearsalProgress,
     /// Has two programs run the recent commands on copies of the state.
     Compare(Compare),
     /// The last lines of the log after this position.
@@ -95,6 +97,7 @@ pub enum Reply {
     Seen(Box<Seen>),
     Store(Store),
     Rehearsed(Rehearsal),
+    RehearsalProgress(Option<String>),
     Compared(Result<Comparison, NotCompared>),
     Keys(Vec<u8>),
     Deposited(Option<String>),

@@ -165,6 +165,8 @@ impl Provider for Places {
                         let program = self.send_program(away, &program).await?;
                         Request::Rehearse { program: program.to_string().into(), patience_ms, stage }
                     }
+                    // The rehearsal occupies the usual connection.
+                    Request::RehearsalProgress => return self.ask_beside(away, request).await,
                     Request::Compare(mut compare) => {
                         for program in &mut compare.programs {
                             *program = self.send_program(away, program).await?.to_string().into();
@@ -429,6 +431,15 @@ impl Places {
             }
             (Err(error), _) => Err(away.failed(error)),
         }
+    }
+
+    /// Asks over a connection of its own.
+    async fn ask_beside(&self, away: &Away, request: Request) -> Result<Reply, ProviderError> {
+        let administrator = self.keys.current(&away.service)?;
+        let asked = async {
+            Client::connect(&away.address(), away.agent, &administrator).await?.perform(request).await
+        };
+        asked.await.map_err(|error| away.failed(error))
     }
 }
 

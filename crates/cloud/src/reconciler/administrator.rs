@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use smr_app::host::release::Report;
 use smr_crypto::IdentityKey;
 use smr_node::operator::{self, Client, OperatorError};
 use smr_node::{ExitReport, administrator, clock, members};
@@ -19,6 +20,7 @@ use super::{Executor, abandoned};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, collect, exit_report, running};
 use crate::inventory::{Detail, Inventory};
 use crate::planner::Now;
+use crate::planner::news::Progress;
 use crate::planner::step::{Action, Outcome, Step};
 use crate::provider::machine::{Beginning, Position, Request};
 use crate::provider::{Handle, Provider, Remains, stop_all};
@@ -57,6 +59,10 @@ pub(crate) struct Administrator<'a> {
     pub(crate) program_warnings: Vec<String>,
     /// The containers with entries that the program of the last rehearsal does not declare.
     pub(crate) undeclared: BTreeSet<String>,
+    /// Of the last rehearsal.
+    pub(crate) report: Option<Report>,
+    /// Gets the progress within a step.
+    pub(crate) on_progress: &'a dyn Fn(Progress),
     /// The ports that new replicas of this machine got.
     pub(super) ports: BTreeMap<ReplicaId, u16>,
     /// Set once running replicas were stopped for a release. An interruption would leave them stopped.
@@ -153,15 +159,17 @@ impl Executor for Administrator<'_> {
                 return Ok(Outcome::Rehearsed { rehearsal, took: began.elapsed() });
             }
             Step::Finish => {
+                self.advance_time(record).await;
                 finish(service, record, provider, FINISH_TIMEOUT)
                     .await
                     .then_some(())
                     .ok_or(DeployError::Unfinished)?;
             }
             Step::Reverse { migration, extra } => {
+                self.advance_time(record).await;
                 reverse(service, record, provider, migration, FINISH_TIMEOUT + *extra)
                     .await
-                    .ok_or(DeployError::Unfinished)?;
+                    .ok_or_else(|| DeployError::Unreversed { migration: migration.clone() })?;
             }
             Step::StopAllBut(spared) => {
                 self.is_releasing.set(self.is_releasing.get() || !running(provider, record).await.is_empty());
@@ -198,6 +206,8 @@ impl<'a> Administrator<'a> {
             started,
             program_warnings: Vec::new(),
             undeclared: BTreeSet::new(),
+            report: None,
+            on_progress: &|_| {},
             ports: BTreeMap::new(),
             is_releasing,
         }

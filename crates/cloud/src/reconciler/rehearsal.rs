@@ -1,12 +1,17 @@
 //! The trial before a release: the new program tries a copy of a current state, on the machine of a replica.
 
+mod orders;
+mod verdict;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use smr_app::host::release::Report;
 use smr_node::NodeStatus;
 use smr_node::operator::{Client, NodePhase, OperatorError, Order};
 use smr_remote::limits::ANSWER_TIMEOUT as START_TIMEOUT;
+use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
 
@@ -14,8 +19,10 @@ use super::administrator::Administrator;
 use super::finish::checkpoint_order;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::inventory::reports::Reports;
-use crate::provider::ProviderError;
-use crate::provider::rehearsal::{Rehearsal, Stage};
+use crate::planner::news::Progress;
+use crate::provider::machine::{Reply, Request};
+use crate::provider::rehearsal::{Found, Rehearsal, Stage};
+use crate::provider::{Handle, ProviderError};
 use crate::state::blueprint::needed;
 use crate::state::builds::Builds;
 use crate::state::error::DeployError;
@@ -27,10 +34,22 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 
 const POLL: Duration = Duration::from_millis(10);
 
+/// Pause between two reports of progress.
+const PROGRESS_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long a machine may give no such report. An agent of release 0.3.0 gives none, and has this limit.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+/// The sentences of a report that may point to a mistake. Its names come from a program.
+#[must_use]
+pub fn warnings(report: &Report) -> Vec<String> {
+    report.warnings().iter().map(|warning| one_line(warning)).collect()
+}
+
 impl Administrator<'_> {
     /// Each new build tries the state of the first replica that has one on disk, a current one if possible. A
     /// build that has passed with an earlier state gives [`Rehearsal::NoState`]. Notes the containers that
-    /// a build does not declare.
+    /// a build does not declare, and the report.
     pub(crate) async fn rehearse(
         &mut self,
         record: &Record,
@@ -45,37 +64,40 @@ impl Administrator<'_> {
         // Whether each build migrates. One that stays has no new migration.
         let mut migrates: BTreeSet<bool> = keeps_a_build.then_some(false).into_iter().collect();
         self.undeclared.clear();
+        self.report = None;
         for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
             let program = Programs::of(self.service).file(build)?;
             rehearsal = Rehearsal::NoState;
             for (replica, covers) in &sources {
-                let mut tried = self.rehearse_at(record, (*replica, *covers), &program, current).await;
-                match &mut tried {
-                    Ok(Rehearsal::PassedWith(findings)) => {
-                        migrates.insert(findings.migrates);
-                        self.undeclared.append(&mut findings.undeclared);
-                    }
-                    Ok(Rehearsal::Passed | Rehearsal::Reverses { .. }) => _ = migrates.insert(false),
-                    _ => {}
+                let (tried, mut found) =
+                    match self.rehearse_at(record, (*replica, *covers), &program, current).await {
+                        // Another machine may be in reach.
+                        Err(DeployError::Provider(ProviderError::Agent { .. }))
+                        | Ok((Rehearsal::NoState, _)) => {
+                            continue;
+                        }
+                        tried => tried?,
+                    };
+                migrates.insert(found.findings.migrates);
+                self.undeclared.append(&mut found.findings.undeclared);
+                found.report.into_iter().for_each(|report| self.note_report(*report));
+                if tried != Rehearsal::Passed || *covers > Slot(0) {
+                    rehearsal = tried;
+                    break;
                 }
-                match tried {
-                    // Another machine may be in reach.
-                    Err(DeployError::Provider(ProviderError::Agent { .. })) | Ok(Rehearsal::NoState) => {
-                        continue;
-                    }
-                    Ok(Rehearsal::Passed | Rehearsal::PassedWith(_)) if *covers == Slot(0) => {}
-                    tried => rehearsal = tried?,
+                // A forced release has no way back, and another replica may have a later state.
+                if !self.options.replaces_program {
+                    break;
                 }
-                break;
             }
             if let Rehearsal::Reverses { migration } = &rehearsal
                 && keeps_a_build
             {
                 let why =
                     format!("it lacks migration `{migration}`, which another build has; replace all builds");
-                rehearsal = Rehearsal::Failed { why };
+                rehearsal = Rehearsal::failed(why);
             }
-            if let Rehearsal::Failed { why } = rehearsal {
+            if let Rehearsal::Failed { why, .. } = rehearsal {
                 let file = files.get(index).map(|file| format!("{file}: ")).unwrap_or_default();
                 return Err(DeployError::Rehearsal { why: file + &why });
             }
@@ -85,38 +107,99 @@ impl Administrator<'_> {
                        together";
             return Err(DeployError::Rehearsal { why: why.to_owned() });
         }
+        if let Some(report) = &self.report {
+            let lines = report.migrations.iter().map(|migration| one_line(&migration.to_string()));
+            lines.map(|line| Progress::Rehearsed { line }).for_each(self.on_progress);
+            warnings(report).into_iter().map(|text| Progress::Warning { text }).for_each(self.on_progress);
+        }
         Ok(rehearsal)
+    }
+
+    /// Builds have the same migrations, but each has its own types.
+    fn note_report(&mut self, mut report: Report) {
+        let Some(all) = &mut self.report else {
+            self.report = Some(report);
+            return;
+        };
+        report.unknown_fields.retain(|field| !all.unknown_fields.contains(field));
+        report.stranded_timers.retain(|new| all.stranded_timers.iter().all(|old| old.verb != new.verb));
+        all.unknown_fields.append(&mut report.unknown_fields);
+        all.stranded_timers.append(&mut report.stranded_timers);
     }
 
     /// Tries `program` with a state of `replica` that includes the slot `covers`. For an earlier version, the
     /// current program first reverses migrations on the copy.
     async fn rehearse_at(
-        &self,
+        &mut self,
         record: &Record,
         (replica, covers): (ReplicaId, Slot),
         program: &Path,
         current: &Builds,
-    ) -> Result<Rehearsal, DeployError> {
+    ) -> Result<(Rehearsal, Found), DeployError> {
         let start = if record.blueprint.application.is_separate() { START_TIMEOUT } else { Duration::ZERO };
         let (handle, time_limit) = (&record.replicas[replica.index()].handle, start + self.options.rehearsal);
-        let first = self.provider.rehearse(handle, program, Stage::Newest { covers }, time_limit).await?;
-        let Rehearsal::Reverses { migration } = &first else { return Ok(first) };
+        let first = self.stage(handle, program, Stage::Newest { covers }, time_limit).await?;
+        let Rehearsal::Reverses { migration } = &first.0 else { return Ok(first) };
         if !self.options.reverses_migrations {
             let why = format!(
                 "it lacks migration `{migration}`, which has changed the state; declare it again, or go back \
                  with `smrcloud rollback` or `--reverse-migrations`"
             );
-            return Ok(Rehearsal::Failed { why });
+            return Ok((Rehearsal::failed(why), Found::default()));
         }
         let reverser = Programs::of(self.service).file(current.of_replica(replica.index()))?;
         let reverse = Stage::Reverse { migration: migration.clone() };
-        for (program, stage) in [(&*reverser, reverse), (program, Stage::Reversed)] {
-            match self.provider.rehearse(handle, program, stage, time_limit).await? {
-                Rehearsal::Passed | Rehearsal::PassedWith(_) => {}
-                other => return Ok(other),
-            }
+        let reversed = match self.stage(handle, &reverser, reverse, time_limit).await? {
+            (Rehearsal::Passed, found) => found.report,
+            other => return Ok(other),
+        };
+        let mut report = match self.stage(handle, program, Stage::Reversed, time_limit).await? {
+            (Rehearsal::Passed, found) => found.report,
+            other => return Ok(other),
+        };
+        if let Some(reversed) = reversed {
+            report.get_or_insert_default().migrations = reversed.migrations;
         }
-        Ok(first)
+        Ok((first.0, Found { report, ..Found::default() }))
+    }
+
+    /// Runs one process. The result is never [`Rehearsal::PassedWith`].
+    async fn stage(
+        &mut self,
+        handle: &Handle,
+        program: &Path,
+        stage: Stage,
+        time_limit: Duration,
+    ) -> Result<(Rehearsal, Found), DeployError> {
+        let tried = tokio::select! {
+            tried = self.provider.rehearse(handle, program, stage, time_limit) => tried?,
+            silence = self.report_progress(handle, time_limit + SILENCE_TIMEOUT) => return Err(silence.into()),
+        };
+        let (verdict, overruled) = verdict::of(tried, self.options);
+        let warning = overruled.map(|why| format!("the program fails with a copy of the state: {why}"));
+        let warning = warning.filter(|warning| !self.program_warnings.contains(warning));
+        self.program_warnings.extend(warning);
+        Ok(match verdict {
+            Rehearsal::PassedWith(found) => (Rehearsal::Passed, found),
+            other => (other, Found::default()),
+        })
+    }
+
+    /// Returns once the machine has not answered for `time_limit`.
+    async fn report_progress(&self, handle: &Handle, time_limit: Duration) -> ProviderError {
+        let mut answered = Instant::now();
+        loop {
+            sleep(PROGRESS_PAUSE).await;
+            match self.provider.ask(handle, Request::RehearsalProgress).await {
+                Ok(Reply::RehearsalProgress(Some(line))) => {
+                    (self.on_progress)(Progress::Rehearsed { line: one_line(&line) })
+                }
+                Ok(_) => {}
+                Err(error) if answered.elapsed() > time_limit => return error,
+                Err(_) => continue,
+            }
+            answered = Instant::now();
+        }
     }
 
     /// Has the service take a checkpoint that covers all acknowledged commands. Returns the replicas at which

@@ -221,6 +221,12 @@ pub enum DeployError {
     /// Another program would execute commands again that were already answered.
     #[error("too few replicas have finished what they were asked under it. {REPLACE}")]
     Unfinished,
+    #[error(
+        "too few replicas have reversed migration `{migration}`, and the earlier program cannot start without that. \
+         Release a version that has this migration, with `--replace-program` if the current one cannot finish, or \
+         restore a backup"
+    )]
+    Unreversed { migration: String },
     /// The new program cannot continue with the state of the service.
     #[error("the new one fails with a copy of the state: {why}")]
     Rehearsal { why: String },

@@ -56,8 +56,18 @@ pub struct DeployOptions {
     pub replaces_program: bool,
     /// Whether the migrations that another program lacks are reversed for it. Otherwise it is refused.
     pub reverses_migrations: bool,
+    pub consent: Consent,
     /// Whether replicas continue although their replay differs from what they executed before.
     pub accepts_replay: bool,
+}
+
+/// The findings of a rehearsal that do not refuse the release.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Consent {
+    /// Whether a new migration may convert a collection with an unknown name.
+    pub accepts_unknown_collections: bool,
+    /// Whether the timers that the next program does not take are parked.
+    pub parks_timers: bool,
 }
 
 /// Whether a command may give up what it cannot reach.
@@ -106,6 +116,7 @@ impl DeployOptions {
             trusts_copies: false,
             replaces_program: false,
             reverses_migrations: false,
+            consent: Consent::default(),
             accepts_replay: false,
         }
     }

@@ -173,12 +173,12 @@ impl Write for Finish {
         let (Finish { service: id, operation: ended, mut outcome, is_gone }, now_ms) = (self, ledger.now_ms);
         let service = accrued(ledger, id)?;
         let Some(open) = service.open.take_if(|open| open.operation == ended) else { return Ok(()) };
-        if outcome.error.is_none() && matches!(open.work, Work::Rollback(_)) {
+        if outcome.error.is_none() && matches!(open.work.effect(), Work::Rollback(_)) {
             // A later change without an upload would release the withdrawn program again.
             service.spec.upload = None;
         }
         if outcome.error.is_none()
-            && let (Work::Apply { .. } | Work::Restore(_), Some(plan)) = (open.work, open.plan)
+            && let (Work::Apply { .. } | Work::Restore(_), Some(plan)) = (open.work.effect(), open.plan)
         {
             (service.spec, service.is_created) = (plan.spec, true);
         }

@@ -65,7 +65,8 @@ impl Action for Submit {
     type Reply = Operation;
 
     fn words(&self) -> String {
-        let upload = self.plan.as_ref().filter(|_| matches!(self.work, Work::Apply { .. }));
+        let upload =
+            self.plan.as_ref().filter(|_| matches!(self.work, Work::Apply { .. } | Work::Release(..)));
         let upload = upload.and_then(|plan| Some(format!(" with the upload {}", plan.spec.upload.as_ref()?)));
         format!("{} {}{}", self.work.kind(), self.service, upload.unwrap_or_default())
     }
@@ -118,7 +119,7 @@ impl Submit {
         }
         match known {
             Some(service) => self.check_state(service).map_err(|why| Reason::Conflict.because(why))?,
-            None if self.plan.is_none() => {
+            None if self.plan.is_none() || matches!(self.work.effect(), Work::Release(..)) => {
                 return Err(Reason::NotFound.because(format!("there is no service {name}")));
             }
             None if ledger.services.len() >= SERVICES_MAX => {
@@ -160,7 +161,7 @@ impl Submit {
                 work.kind()
             ));
         }
-        match (&self.work, service.state()) {
+        match (self.work.effect(), service.state()) {
             (Work::Restore(_), _) => {
                 Err(format!("there is a service {name} already; restore under another name"))
             }
@@ -171,7 +172,7 @@ impl Submit {
             (Work::Remove { .. }, _)
             | (Work::Apply { .. }, State::Creating | State::Running)
             | (Work::Rollback(_) | Work::Backup, State::Running)
-            | (Work::Stop { .. }, State::Running | State::Stopped)
+            | (Work::Stop { .. } | Work::Release(..), State::Running | State::Stopped)
             | (Work::Apply { .. } | Work::Start | Work::Rescue(_), State::Stopped) => Ok(()),
             (_, State::Creating) => Err(format!("the creation of {name} has failed; apply or remove it")),
             (_, State::Stopped) => Err(format!("{name} is stopped; start it first")),

@@ -1,7 +1,7 @@
 //! The routes that open an operation on a service, and those that show operations.
 
 use smr_ledger::commands::{FindBackup, FindOperation, ListOperations, ListPlaces};
-use smr_ledger::{Operation, Rescue, Work};
+use smr_ledger::{Operation, ReleaseChoices, Rescue, Work};
 
 use super::call::Call;
 use super::input::{Query, within};
@@ -12,8 +12,13 @@ use crate::planning;
 /// No service has more.
 const REPLICAS_MAX: u64 = 16;
 
-pub(super) async fn roll_back(call: Call, Json(Rollback { to }): Json<Rollback>) -> Result<Accepted, Error> {
-    submit(&call, Work::Rollback(to)).await
+pub(super) async fn roll_back(call: Call, Json(asked): Json<Rollback>) -> Result<Accepted, Error> {
+    let choices = ReleaseChoices {
+        accepts_unknown_collections: asked.accept_unknown_collections,
+        parks_timers: asked.park_timers,
+        is_dry_run: asked.dry_run,
+    };
+    submit(&call, Work::Rollback(asked.to).with(choices)).await
 }
 
 pub(super) async fn replace(

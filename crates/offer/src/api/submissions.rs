@@ -4,7 +4,7 @@ use smr_cloud::Record;
 use smr_cloud::apply::change_plan;
 use smr_crypto::{Digest, PublicKey};
 use smr_ledger::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
-use smr_ledger::{Name, Reason, Refusal, Service, Spec, Work};
+use smr_ledger::{Name, Reason, Refusal, ReleaseChoices, Service, Spec, Work};
 use smr_plan::description::{name_in, with_name};
 use smr_plan::{Application, Blueprint};
 
@@ -60,7 +60,8 @@ pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Res
             allows_less: submission.allow_less,
             reverses_migrations: submission.reverse_migrations,
         };
-        Ok((work, Some(call.server.sealed_plan(spec, &blueprint))))
+        let choices = ReleaseChoices { accepts_unknown_collections: submission.accept_unknown_collections, parks_timers: submission.park_timers, is_dry_run: submission.dry_run };
+Ok((work.with(choices), Some(call.server.sealed_plan(spec, &blueprint))))
     })
     .await
 }

@@ -13,12 +13,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smr_cloud::apply::{apply, fulfil};
 use smr_cloud::backup::{Step, backup};
-use smr_cloud::releases::Rollback;
+use smr_cloud::releases::{self, Consent, Report, Rollback};
 use smr_cloud::rescue::{self, Choices, Key, Log, examine};
 use smr_cloud::{DeployError, DeployOptions, Deployed, Losses, Progress, Record, Wish, remove};
 use smr_crypto::PublicKey;
 use smr_ledger::commands::{Advance, ListAccounts};
-use smr_ledger::{Open, Outcome, Rescue, Service, Work};
+use smr_ledger::{Open, Outcome, ReleaseChoices, Rescue, Service, Work};
 use smr_plan::{Application, Blueprint, Durability};
 use smr_wire::ReplicaId;
 use tracing::warn;
@@ -60,14 +60,29 @@ impl Controller {
             blueprint
         });
         let plan = || planned.clone().ok_or_else(|| Failure::of("the operation has no plan"));
-        match &open.work {
+        let (work, ReleaseChoices { accepts_unknown_collections, parks_timers, is_dry_run }) =
+            match &open.work {
+                Work::Release(work, choices) => (&**work, *choices),
+                work => (work, ReleaseChoices::default()),
+            };
+        let options =
+            DeployOptions { consent: Consent { accepts_unknown_collections, parks_timers }, ..options };
+        match work {
+            Work::Release(..) => Err(Failure::of("the operation has its choices twice")),
             &Work::Apply { allows_less, reverses_migrations } => {
                 let (blueprint, options) = (plan()?, DeployOptions { reverses_migrations, ..options });
                 self.prepare(service, open, &blueprint, &options.base).await?;
+                if is_dry_run {
+                    return self.rehearse(&blueprint, &options).await;
+                }
                 self.apply(&blueprint, &options, allows_less).await
             }
             Work::Restore(file) => self.restore(file, &plan()?, options).await,
             Work::Move => self.fulfil(Wish::Group(Box::new(plan()?)), &options).await,
+            Work::Rollback(to) if is_dry_run => {
+                let rollback = Rollback::to(&self.dir, &self.existing()?, *to, options)?;
+                self.rehearse(&rollback.blueprint, &rollback.options).await
+            }
             Work::Rollback(to) => self.roll_back(open, *to, options).await,
             Work::Replace(replicas) => self.replace(open, replicas.as_ref(), &options).await,
             Work::Start => {
@@ -101,6 +116,18 @@ impl Controller {
         let applying =
             apply(&self.server.home, blueprint, options, &self.provider, allows_less, on_progress, pending());
         Ok(outcome(&Box::pin(applying).await?))
+    }
+
+    async fn rehearse(&self, blueprint: &Blueprint, options: &DeployOptions) -> Result<Outcome, Failure> {
+        self.check_trust(blueprint).await?;
+        let on_progress = |progress: Progress| self.say(progress.words());
+        let run =
+            Box::pin(releases::rehearse(&self.dir, blueprint, options, &self.provider, &on_progress)).await?;
+        if !run.tried {
+            self.say("no current state was tried");
+        }
+        let warnings = run.rehearsal.iter().flat_map(releases::warnings).collect();
+        Ok(Outcome { warnings, report: run.rehearsal.as_ref().map(in_json), ..Outcome::default() })
     }
 
     /// The provider may have withdrawn its trust since the program was accepted.
@@ -279,6 +306,10 @@ fn recalled<T: DeserializeOwned>(open: &Open) -> Option<T> {
 fn outcome(deployed: &Deployed) -> Outcome {
     let error = Some(deployed.shortfalls().join("\n")).filter(|shortfalls| !shortfalls.is_empty());
     Outcome { error, warnings: deployed.warnings(), ..Outcome::default() }
+}
+
+fn in_json(report: &Report) -> String {
+    serde_json::to_string(report).expect("plain data")
 }
 
 /// Without the advice about files on the server.

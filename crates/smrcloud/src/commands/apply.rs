@@ -9,6 +9,7 @@ use smr_cloud::apply::{change_plan, dry_run, occupied_place, try_creation_lock};
 use smr_cloud::{DeployOptions, Lock, Preparation, RecordStore, ServiceDir, Stage, Wish, remove_unfinished};
 use smr_plan::{Blueprint, ServiceName};
 
+use super::rehearsal::{self, ConsentFlags};
 use super::{atomicity, change_words, down, plan, replace, up};
 use crate::input::directory_of;
 use crate::output::{Output, Trouble};
@@ -18,7 +19,7 @@ use crate::services;
 pub(crate) struct Apply {
     /// The description of a service, or its name to resume an interrupted change.
     pub(super) description: PathBuf,
-    /// Show the steps, and change nothing.
+    /// Show the steps, let a new program try a copy of the state, and change nothing.
     #[arg(long)]
     pub(super) dry_run: bool,
     /// Allow a change after which the service survives less, or a new service beside one of its name.
@@ -27,6 +28,8 @@ pub(crate) struct Apply {
     /// Go back to an earlier version: reverse the migrations that the described program lacks.
     #[arg(long)]
     pub(super) reverse_migrations: bool,
+    #[command(flatten)]
+    pub(super) consent: ConsentFlags,
     /// Give up a change of members that is under way, and keep those that the service has now.
     #[arg(long, conflicts_with_all = ["dry_run", "yes"])]
     pub(super) withdraw: bool,
@@ -66,6 +69,7 @@ impl Apply {
             keeps_program: known.is_some(),
             may_run: true,
             reverses_migrations: self.reverse_migrations,
+            consent: self.consent.into(),
             is_supervised: record.is_supervised,
             ..options
         };
@@ -73,8 +77,12 @@ impl Apply {
             let options = up::with_variables(&options, &blueprint, Some(&record))?;
             let places = services::places()?;
             let changes = services::runtime()?.block_on(dry_run(&service, &blueprint, &options, &places));
-            let changes = changes.map_err(Trouble::new)?;
+            let mut changes = changes.map_err(Trouble::new)?;
             let asked = blueprint.for_existing_service(&record.blueprint);
+            match rehearsal::dry_run(&service, &asked, &options, output)? {
+                Ok(rehearsed) => changes.rehearsal = rehearsed.rehearsal,
+                Err(error) => changes.fails = Some(format!("it keeps its program: {error}")),
+            }
             let warning = match known {
                 Some(_) => services::runtime()?.block_on(atomicity::running_warning(&asked.name)),
                 None if asked.relies_on_atomicity() => atomicity::described(&asked, &self.description)?

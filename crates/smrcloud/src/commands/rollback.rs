@@ -6,6 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use smr_cloud::{DeployError, DeployOptions, ServiceDir, releases};
 
+use super::rehearsal::{self, ConsentFlags};
 use super::up;
 use crate::output::{Output, Trouble, fitted};
 use crate::services;
@@ -21,9 +22,12 @@ pub(crate) struct Rollback {
     #[arg(long)]
     pub(super) dry_run: bool,
     /// Return at once, though the current program cannot finish. The earlier one executes the commands since
-    /// the last checkpoint again, and may answer them differently from what clients received.
+    /// the last checkpoint again, and may answer them differently from what clients received. It has no
+    /// effect if a migration has to be reversed.
     #[arg(long, conflicts_with = "dry_run")]
     pub(super) replace_program: bool,
+    #[command(flatten)]
+    pub(super) consent: ConsentFlags,
 }
 
 impl Rollback {
@@ -32,6 +36,7 @@ impl Rollback {
         let options = DeployOptions {
             is_supervised: record.is_supervised,
             replaces_program: self.replace_program,
+            consent: self.consent.into(),
             ..services::options(".")?
         };
         let name = service.name();
@@ -58,20 +63,19 @@ impl Rollback {
 struct DryRun {
     from: u32,
     to: u32,
-    /// Whether that release has tried a current state.
-    tried: bool,
+    #[serde(flatten)]
+    rehearsed: releases::DryRun,
 }
 
 fn dry_run(rollback: &releases::Rollback, service: &ServiceDir, output: Output) -> Result<ExitCode, Trouble> {
-    let (name, from, to, mut tried) = (service.name(), rollback.from, rollback.to, false);
+    let (name, from, to, mut rehearsed) =
+        (service.name(), rollback.from, rollback.to, releases::DryRun::default());
     if !rollback.is_current {
-        output.progress(&format!("trying release {to} with a copy of the state"))?;
-        tried = services::runtime()?
-            .block_on(rollback.rehearse(service, &services::places()?))
+        rehearsed = rehearsal::dry_run(service, &rollback.blueprint, &rollback.options, output)?
             .map_err(|error| Trouble::new(format!("{name} cannot return to release {to}: {error}")))?;
     }
-    output.result(&DryRun { from, to, tried }, |_| {
-        fitted(&match (rollback.is_current, tried) {
+    output.result(&DryRun { from, to, rehearsed }, |run| {
+        fitted(&match (rollback.is_current, run.rehearsed.tried) {
             (true, _) => format!("{name} has the application of release {to} already"),
             (false, true) => format!("{name} can return from release {from} to release {to}"),
             (false, false) => {

@@ -10,6 +10,7 @@ use smr_cloud::apply::apply;
 use smr_cloud::losses::at_restart;
 use smr_cloud::problem::rescued_without;
 use smr_cloud::provider::kubernetes::reporting_waits;
+use smr_cloud::releases::DryRun;
 use smr_cloud::{
     Departure, DeployOptions, Deployed, Lifetime, Losses, Progress, Record, RecordStore, Removed, ServiceDir,
     Supervision, health, remove,
@@ -19,6 +20,7 @@ use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::tpm::Device;
 use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 
+use super::rehearsal::{self, ConsentFlags};
 use super::self_test::SelfTest;
 use super::{atomicity, deployment_words, down, older_supervisor, plan, supervise};
 use crate::arguments::own_name;
@@ -53,6 +55,11 @@ pub(crate) struct Up {
     /// Go back to an earlier version: reverse the migrations that the described program lacks.
     #[arg(long)]
     pub(super) reverse_migrations: bool,
+    #[command(flatten)]
+    pub(super) consent: ConsentFlags,
+    /// Let the described program try a copy of the state, and change nothing.
+    #[arg(long, conflicts_with = "replace_program")]
+    pub(super) dry_run: bool,
     /// Continue though replicas execute the log otherwise than before their restart. Answers that clients
     /// already have may no longer hold.
     #[arg(long)]
@@ -95,11 +102,32 @@ impl Up {
             trusts_copies,
             replaces_program,
             reverses_migrations: self.reverse_migrations,
+            consent: self.consent.into(),
             accepts_replay: self.accept_replay,
             ..options
         };
+        if self.dry_run {
+            return dry_run(&blueprint, &options, output);
+        }
         services::runtime()?.block_on(run(&blueprint, &options, self.yes, output))
     }
+}
+
+fn dry_run(blueprint: &Blueprint, options: &DeployOptions, output: Output) -> Result<ExitCode, Trouble> {
+    let (name, service) = (&blueprint.name, services::home()?.service(&blueprint.name));
+    let rehearsed = match service.record().map_err(Trouble::new)?.is_some() {
+        true => rehearsal::dry_run(&service, blueprint, options, output)?
+            .map_err(|error| Trouble::new(format!("{name} would keep its program: {error}")))?,
+        false => DryRun::default(),
+    };
+    output.result(&rehearsed, |rehearsed| {
+        fitted(&match rehearsed {
+            DryRun { tried: true, .. } => format!("{name} can change to this program"),
+            DryRun { rehearsal: Some(_), .. } => format!("the program takes the last checkpoint of {name}"),
+            _ => format!("nothing was tried: {name} has this program already, or no state on disk"),
+        })
+    })?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// The service that an argument asks for: the one in a description, or an existing one as it is. Then the
@@ -176,7 +204,15 @@ pub(super) async fn run(
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
     older_supervisor::replace(&home, &home.service(&blueprint.name), &options.tpm, output)?;
     let mut log = Log::new(output);
-    let on_progress = |progress: Progress| log.news(&progress.words());
+    let mut warned = Vec::new();
+    let on_progress = |progress| match progress {
+        Progress::Warning { text } if warned.contains(&text) => {}
+        Progress::Warning { text } => {
+            output.warning(&text);
+            warned.push(text);
+        }
+        progress => log.news(&progress.words()),
+    };
     let stop = Stop::listen();
     let ends = async {
         stop.asked().await;
@@ -187,7 +223,11 @@ pub(super) async fn run(
     // The result reports a lost output.
     let deployed = reporting_waits(move |line| drop(output.progress(&fitted(line))), deployed).await;
     let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
-    deployed.warnings().iter().for_each(|warning| output.warning(warning));
+    deployed
+        .warnings()
+        .iter()
+        .filter(|warning| !warned.contains(warning))
+        .for_each(|warning| output.warning(warning));
     if let Some(before) = &before {
         follow_variables(before, &home.service(&blueprint.name), options, output)?;
     }

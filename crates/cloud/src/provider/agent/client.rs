@@ -24,7 +24,7 @@ use crate::provider::Handle;
 use crate::provider::comparison::COMPARISON_TIMEOUT;
 use crate::provider::machine::measuring::{MEASURE_TIMEOUT, ROUND_TRIP_TIMEOUT};
 use crate::provider::machine::{Reply, Request, Seen};
-use crate::provider::rehearsal::MIGRATIONS_TIMEOUT;
+use crate::provider::rehearsal::PROGRESSING_TIMEOUT;
 
 /// How long an agent may take to connect, and to answer most questions.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
@@ -196,7 +196,7 @@ impl Client {
     pub(crate) async fn perform(&mut self, request: Request) -> Result<Reply, AgentError> {
         let time_limit = match &request {
             Request::Rehearse { patience_ms, .. } => {
-                Duration::from_millis(*patience_ms) + MIGRATIONS_TIMEOUT + PART_TIMEOUT
+                Duration::from_millis(*patience_ms) + PROGRESSING_TIMEOUT + PART_TIMEOUT
             }
             Request::Compare(_) => COMPARISON_TIMEOUT + PART_TIMEOUT,
             Request::Measure(_) => MEASURE_TIMEOUT + TIMEOUT,

@@ -23,7 +23,7 @@ use super::{Beginning, Location, Reply, Request, Seen, Store, deposit, measuring
 use crate::confinement::processor_time;
 use crate::provider::process::Processes;
 use crate::provider::reachable;
-use crate::provider::rehearsal::rehearse_in;
+use crate::provider::rehearsal::{progress_in, rehearse_in};
 use crate::provider::{Handle, ProviderError};
 
 /// Shorter than the time for which the administrator waits for an agent.
@@ -50,6 +50,7 @@ pub(crate) async fn perform(
             let time_limit = Duration::from_millis(patience_ms);
             return Ok(Reply::Rehearsed(rehearse_in(dir, &program, &stage, time_limit).await));
         }
+        Request::RehearsalProgress => return Ok(Reply::RehearsalProgress(progress_in(dir))),
         Request::Compare(compare) => return Ok(Reply::Compared(compare.perform(dir).await)),
         Request::Keys(key) => return Ok(Reply::Keys(sealed_seeds(dir, key)?)),
         Request::Log { after: mut position, lines_max } => {

@@ -14,10 +14,23 @@ const REPLACED: &str = "has new replicas, and the same service key";
 
 impl At<'_> {
     pub(super) fn roll_back(&self, rollback: &rollback::Rollback) -> Result<ExitCode, Trouble> {
-        refuse_flags([("--dry-run", rollback.dry_run), ("--replace-program", rollback.replace_program)])?;
-        let (route, payload) =
-            (path(&rollback.service, "/rollback")?, Payload::of(&Rollback { to: rollback.to }));
-        self.done(&self.operate(&Method::POST, &route, &payload)?, "runs the earlier application")
+        refuse_flags([("--replace-program", rollback.replace_program)])?;
+        let asked = Rollback {
+            to: rollback.to,
+            accept_unknown_collections: rollback.consent.accept_unknown_collections,
+            park_timers: rollback.consent.park_timers,
+            dry_run: rollback.dry_run,
+        };
+        let operation =
+            self.operate(&Method::POST, &path(&rollback.service, "/rollback")?, &Payload::of(&asked))?;
+        self.done(
+            &operation,
+            if asked.dry_run {
+                "can return to the earlier application"
+            } else {
+                "runs the earlier application"
+            },
+        )
     }
 
     pub(super) fn replace(&self, replace: replace::Replace) -> Result<ExitCode, Trouble> {

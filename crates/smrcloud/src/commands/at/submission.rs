@@ -12,6 +12,7 @@ use smr_plan::Application;
 use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, name_in, with_name};
 use ureq::http::Method;
 
+use super::super::rehearsal::ConsentFlags;
 use super::super::size::{Size, bytes_in_words, cores_in_words};
 use super::super::{apply, plan, up};
 use super::{At, path, refuse_flags};
@@ -41,13 +42,18 @@ impl At<'_> {
             ("--accept-replay", up.accept_replay),
             ("--tpm", up.tpm.is_some()),
         ])?;
-        if let Some(name) = name_of_service(&up.description).filter(|_| !up.size.is_stated()) {
+        if let Some(name) = name_of_service(&up.description).filter(|_| !up.size.is_stated() && !up.dry_run) {
             return self.ready(self.operate(&Method::POST, &path(name, "/start")?, &Payload::Nothing)?);
         }
         let submission = self.submission(&up.description, &up.size)?;
         self.submit(
             &up.description,
-            Submission { allow_less: up.yes, reverse_migrations: up.reverse_migrations, ..submission },
+            Submission {
+                allow_less: up.yes,
+                reverse_migrations: up.reverse_migrations,
+                dry_run: up.dry_run,
+                ..with_consent(submission, up.consent)
+            },
         )
     }
 
@@ -58,7 +64,10 @@ impl At<'_> {
             return self.show_plan(&submission, false);
         }
         let (allow_less, reverse_migrations) = (apply.yes, apply.reverse_migrations);
-        self.submit(&apply.description, Submission { allow_less, reverse_migrations, ..submission })
+        self.submit(
+            &apply.description,
+            Submission { allow_less, reverse_migrations, ..with_consent(submission, apply.consent) },
+        )
     }
 
     /// That of a description without its upload, or the last one of the service with this name.
@@ -106,7 +115,12 @@ impl At<'_> {
         {
             submission.upload = self.upload(&application, input::directory_of(argument))?;
         }
-        self.ready(self.operate(&Method::PUT, &path(&plan.name, "")?, &Payload::of(&submission))?)
+        let operation = self.operate(&Method::PUT, &path(&plan.name, "")?, &Payload::of(&submission))?;
+        if submission.dry_run {
+            self.done(&operation, "can change to this program")
+        } else {
+            self.ready(operation)
+        }
     }
 
     fn upload(&self, application: &Application, base: &Path) -> Result<Option<Sha256>, Trouble> {
@@ -132,6 +146,11 @@ impl At<'_> {
         written.map_err(|lost| lost.but(format!("{name} is ready")))?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn with_consent(submission: Submission, flags: ConsentFlags) -> Submission {
+    let ConsentFlags { accept_unknown_collections, park_timers } = flags;
+    Submission { accept_unknown_collections, park_timers, ..submission }
 }
 
 fn name_of_service(argument: &Path) -> Option<&str> {

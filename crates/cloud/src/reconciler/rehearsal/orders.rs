@@ -1,0 +1,44 @@
+//! The orders that the report of a rehearsal calls for.
+
+use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
+use smr_app::state::{MigrationKind, MigrationReport};
+use smr_transport::untrusted::one_line;
+
+use crate::planner::news::Progress;
+use crate::reconciler::administrator::Administrator;
+use crate::reconciler::timers::order;
+use crate::state::record::Record;
+
+impl Administrator<'_> {
+    /// Conversions get the time of the last slot with a task, which is old in an idle service. An order for
+    /// no timer is such a task.
+    pub(crate) async fn advance_time(&self, record: &Record) {
+        let converts = |migration: &MigrationReport| migration.kind == MigrationKind::Convert;
+        if self.report.as_ref().is_some_and(|report| report.migrations.iter().any(converts)) {
+            let none =
+                TimerSelection { name: Some("a".into()), prefix: "b".into(), ..TimerSelection::default() };
+            // The earlier time is agreed too, and earlier format versions have none.
+            let _ = order(self.service, record, parking(none)).await;
+        }
+    }
+
+    /// Call it once the next program runs: a release that fails must park nothing, and the previous program
+    /// sets timers until its end. A host parks one that is due meanwhile by itself.
+    pub(crate) async fn park_stranded(&mut self, record: &Record) {
+        let stranded = self.report.iter().flat_map(|report| &report.stranded_timers);
+        for verb in stranded.filter(|_| self.options.consent.parks_timers).map(|stranded| &stranded.verb) {
+            let selection = TimerSelection { verbs: vec![verb.clone()], ..TimerSelection::default() };
+            let verb = one_line(verb);
+            match order(self.service, record, parking(selection)).await {
+                Ok(()) => (self.on_progress)(Progress::Parked { verb }),
+                Err(error) => self.program_warnings.push(format!(
+                    "the timers of `{verb}` are not parked yet: {error}. `smrcloud timers` can park them"
+                )),
+            }
+        }
+    }
+}
+
+fn parking(selection: TimerSelection) -> TimerChange {
+    TimerChange { action: TimerAction::Park, selection }
+}

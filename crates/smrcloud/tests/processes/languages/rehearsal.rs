@@ -1,0 +1,85 @@
+//! The rehearsal of releases and rollbacks, with a real SDK.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::symlink;
+
+use serde_json::{Value, json};
+
+use super::sdk::PYTHON;
+use super::service::{Service, text};
+use crate::processes::deployed::PAXOS;
+
+const FIRST: &str = r#"
+import os, time, uuid
+from datetime import timedelta
+from pydantic import BaseModel
+from smrcloud import Application
+class Row(BaseModel):
+    bed: int = 0
+    # FIELD
+app = Application("a", atomic=True)
+rows = app.table("rows", Row)
+@app.command("fill")
+def fill(ctx):
+    for n in range(600): rows.put(ctx, str(n), Row(bed=n))
+@app.command("stamps")
+def stamps(ctx): return " ".join(row.stamp for _, row in rows.scan(ctx))
+"#;
+
+/// What the second version adds. Its reverse leaves the new field in the rows.
+const SECOND: &str = r#"
+stamp = lambda ctx, key, row: {**row, "stamp": f"{round(time.time() * 1000)}/{uuid.uuid4()}"}
+app.convert("stamps", "rows", stamp, reverse=lambda ctx, key, row: row)
+@app.command("remind")
+def remind(ctx): ctx.after(timedelta(days=30), "remind")
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python; .ci/run runs it"]
+async fn a_release_and_a_forced_rollback_are_rehearsed_on_all_data() {
+    let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'app.py']");
+    service.redescribe("faults = 1", "faults = 0");
+    service.redescribe("paxos", "solo");
+    symlink(PYTHON.built("venv"), service.path(".venv")).expect("a link");
+    service.write("app.py", &format!("{FIRST}app.run()"));
+    service.up_again();
+    service.call("fill").await;
+    let second = format!("{}{SECOND}app.run()", FIRST.replace("# FIELD", "stamp: str"));
+    let refuses = |arguments: &[&str], part: &str| {
+        let output = service.run(arguments);
+        let said = Vec::from_iter(text(&output).split_whitespace()).join(" ");
+        assert!(!output.status.success() && said.contains(part), "{said}");
+    };
+    for (old, new, why) in [
+        ("uuid.uuid4()", "os.getpid()", "`stamps` gives different results"),
+        ("bed: int = 0", "bed: __import__('pydantic').conint(lt=599)", "cannot read key `599`"),
+    ] {
+        service.write("app.py", &second.replace(old, new));
+        refuses(&["up", &service.description(), "--dry-run"], why);
+    }
+
+    service.write("app.py", &second);
+    let began = smr_node::clock();
+    assert!(
+        service.succeeds(&format!("up {} --detach", service.description())).contains("changes 600 of 600")
+    );
+    let stamps = service.call("stamps").await;
+    let (times, ids): (BTreeSet<_>, BTreeSet<_>) =
+        stamps.split(' ').filter_map(|it| it.split_once('/')).unzip();
+    assert!(
+        ids.len() == 600 && times.iter().all(|time| time.parse::<u64>().unwrap() >= began.0),
+        "{times:?}"
+    );
+
+    service.call("remind").await;
+    refuses(&["rollback", "kv"], "--park-timers");
+    let output = service.run(&["rollback", "kv", "--park-timers", "--replace-program", "--json"]);
+    assert!(output.status.success(), "{}", text(&output));
+    let report = serde_json::from_slice::<Value>(&output.stdout).unwrap()["rehearsal"].take();
+    assert_eq!(
+        report["unknown_fields"],
+        json!([{"collection": "rows", "field": "stamp", "rows": 600, "kept": true}])
+    );
+    assert!(service.succeeds("timers kv").contains("parked "));
+    assert_eq!(service.call("fill").await, "ok");
+}
