@@ -74,6 +74,13 @@ impl Version {
     pub const V0_3_0: Version = Version(10);
 
     /// Release 0.4.0.
+    ///
+    /// - Due timers have a [budget](crate::timers). One that cannot run waits or is parked, and the
+    ///   administrator can [order](crate::TimerOrder) changes of timers.
+    /// - Streams count the attempts of consumers, and can deliver an event again.
+    /// - The state keeps the time of its last command, for migrations.
+    /// - A write of a value without an encoding is a fault.
+    /// - Only `state_bytes_max` limits the built-in applications `kv` and `bank`.
     pub const V0_4_0: Version = Version(11);
 
     /// The latest version that this program follows.
