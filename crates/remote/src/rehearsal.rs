@@ -45,7 +45,7 @@ impl Reader<'_> {
         for (index, container) in (0..).zip(&self.declared.containers) {
             match container.kind() {
                 Kind::Table | Kind::Cell => {
-                    report.unknown_fields.extend(self.read_rows(state, index, container)?)
+                    report.unknown_fields.extend(self.read_rows(state, index, container)?);
                 }
                 Kind::Stream => self.read_events(state, index, container)?,
                 Kind::Counter | Kind::Mutex => {}

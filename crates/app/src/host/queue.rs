@@ -653,6 +653,7 @@ pub(super) enum Act {
 pub(super) struct Ticket(pub(super) u64);
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly all operations are slots")]
 enum Operation {
     Execute(SlotWork, SlotRules),
     Checkpoint(Slot, Strategy),

@@ -37,7 +37,7 @@ impl Application for Jobs {
             _ => {
                 match words[..] {
                     ["emit", count] => {
-                        (0..count.parse().unwrap()).for_each(|_| self.events.as_ref().unwrap().append(&7))
+                        (0..count.parse().unwrap()).for_each(|_| self.events.as_ref().unwrap().append(&7));
                     }
                     ["put", key] => self.rows.insert(key, &1).await,
                     _ => {}

@@ -70,7 +70,7 @@ impl<'a> Verifier<'a> {
             Some(all) if all.len() == layers => return Ok(all),
             Some(all) => self.differs(&format!("it has {layers} layers, but {} `diff_ids`", all.len()))?,
             None => {
-                self.warnings.push("The image has no `diff_ids`, so damage may stay unnoticed.".to_owned())
+                self.warnings.push("The image has no `diff_ids`, so damage may stay unnoticed.".to_owned());
             }
         }
         Ok(&[])
