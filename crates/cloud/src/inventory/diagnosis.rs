@@ -176,12 +176,12 @@ impl Diagnosis {
     /// Writes the advice, and adds the first risk to the summary.
     fn advised(mut self, blueprint: &Blueprint) -> Diagnosis {
         let advice = |problem: &Problem| problem.advice(blueprint, self.watch, self.verdict);
-        self.advice =
-            self.problems.iter().filter_map(advice).chain(self.risks.iter().map(Risk::advice)).collect();
+        self.advice = self.problems.iter().filter_map(advice).collect();
         let differed = self.program_faults.iter().any(|fault| fault.kind != ProgramFaultKind::Endless);
         // The cure of different states has this advice already.
         let lacks_advice = differed && !self.do_states_differ();
         self.advice.extend(lacks_advice.then(|| DETERMINISM.to_owned()));
+        self.advice.extend(self.risks.iter().map(Risk::advice));
         self.summary.extend(self.risks.first().map(|risk| format!("; {}", risk.headline())));
         self
     }
