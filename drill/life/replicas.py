@@ -12,9 +12,9 @@ from .model.health import Health
 from .service import Service
 
 
-def pids(service: Service) -> list[int]:
-    """Those of the healthy service. The primary is first."""
-    replicas = checks.reports(service, Health.HEALTHY)["replicas"]
+def pids(service: Service, health: Health = Health.HEALTHY) -> list[int]:
+    """Those of the service, once it has this health. The primary is first."""
+    replicas = checks.reports(service, health)["replicas"]
     return [replica["pid"] for replica in sorted(replicas, key=lambda replica: not replica["primary"])]
 
 

@@ -18,7 +18,7 @@ def run(service: Service, random: Random) -> None:
     cancelled = random.choice(planned.names())
     service.command.run("timers", NAME, "cancel", "--name", cancelled)
     planned.cancelled.add(cancelled)
-    kill.run(service, random)
+    kill.run(service, random, Health.DEGRADED)
     service.clients.call_once("permit_jobs", planned.prefix)
     selection = random.choice([["--verb", "attempt"], ["--prefix", planned.prefix], ["--parked"]])
     service.command.run("timers", NAME, "retry", *selection)

@@ -14,7 +14,7 @@ def run(service: Service, random: Random) -> None:
     planned = jobs.plan(service, random, "announce")
     require(jobs.settle(service, planned, "the stream `notices` is full"), "no timer waits for room")
     checks.serves(service, Health.DEGRADED)
-    kill.run(service, random)
+    kill.run(service, random, Health.DEGRADED)
     service.clients.wait_until_served()
     missing, stop = set(planned.names()), threading.Event()
     service.clients.drain("notices", missing.discard, stop)
