@@ -119,7 +119,7 @@ test("a provider adds a customer, who deploys the clinic, releases it again and 
   await scene.check("overview");
 
   await scene.open("Change");
-  await choose(scene, CLINIC.replace('"taken"', 'str(__import__("time").time_ns())'));
+  await choose(scene, CLINIC.replace('"taken"', 'str(__import__("time").monotonic_ns())'));
   await scene.press("Review and apply");
   await page.getByRole("dialog").waitFor();
   await scene.press("Apply");

@@ -35,7 +35,7 @@ fn blueprint(application: &str) -> Blueprint {
         "name = \"kv\"\n[application]\n{application}\n[wish]\nfaults = 1\nagainst = \"byzantine\"\n\
          durability = \"memory\"\n"
     );
-    let description = Description::parse(&text, "test.toml", &["kv"]).unwrap();
+    let description = Description::parse(&text, "test.toml", &["kv", "bank"]).unwrap();
     let pbft = Profile {
         name: "pbft",
         model: FaultModel::Byzantine,

@@ -95,6 +95,7 @@ impl Verb {
 
 /// What a worker says of an attempt. A success is an acknowledgement.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
 pub enum Report {
     /// The attempt counts as failed if the lease expires before the worker reports again.
     Begins,

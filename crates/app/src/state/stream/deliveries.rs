@@ -191,6 +191,7 @@ impl Log<'_> {
                 let retry_at = (pause_ms > 0).then(|| now.plus_ms(pause_ms.min(PAUSE_MS_MAX)));
                 delivery = Delivery { failures, retry_at, ..Delivery::default() };
             }
+            _ => return Err(super::unknown_verb()),
         }
         self.store_delivery(name, number, &delivery);
         Ok(delivery.failures)

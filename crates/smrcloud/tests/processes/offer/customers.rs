@@ -45,7 +45,7 @@ async fn a_folder_is_planned_fuzzed_and_deployed_and_a_program_with_a_clock_is_r
     scene.project.edit(
         "clinic.py",
         "return \"taken\"",
-        "return \"taken\" + str(__import__('time').time_ns())",
+        "return \"taken\" + str(__import__('time').monotonic_ns())",
     );
     let said = scene.refused("ann", "up clinic.toml");
     assert!(said.contains("\n    book ") && said.contains("smrcloud try --script"), "{said}");
