@@ -79,6 +79,9 @@ fn write(copy: &Path, bugs: &[Bug]) -> Result<(), Trouble> {
             bytes.extend_from_slice(entries.as_bytes());
         }
         put(&copy.join(file), &last.join(file), &bytes)?;
+        // Cargo executes a script of the copy.
+        let kept = fs::metadata(&path).and_then(|it| fs::set_permissions(copy.join(file), it.permissions()));
+        kept.map_err(|error| Trouble::File { path, error })?;
     }
     absent(fs::remove_dir_all(&last), &last)
 }
