@@ -345,7 +345,7 @@ enum Trouble {
              the same release"
     )]
     Version(u16),
-    #[error("the service is not ready: it has no key yet")]
+    #[error("the service is not ready: it loads or migrates its state, or generates its key")]
     NotReady,
     #[error("{0}")]
     Hint(smr_wire::Hint),

@@ -77,6 +77,12 @@ pub struct Diagnosis {
 /// A state that was wrong this often is no coincidence.
 const HEALS_OFTEN: u64 = 3;
 
+/// A replica has no service key until it has restored its state, and run the new migrations.
+fn are_all_loading(replicas: &[ReplicaHealth]) -> bool {
+    replicas.iter().any(|health| health.part() == Part::Late)
+        && statuses(replicas).all(|status| status.epoch.0 == 0)
+}
+
 impl Diagnosis {
     /// `replicas` may contain some that are about to join, or have left. They do not count.
     pub fn of(record: &Record, watch: Watch, replicas: Vec<ReplicaHealth>) -> Diagnosis {
@@ -130,7 +136,7 @@ impl Diagnosis {
             up if up < needed && up + stalled_logs >= needed => Verdict::Stalled,
             up if up < needed => Verdict::Stopped,
             _ if is_forming => Verdict::Forming,
-            _ if hangs => Verdict::Stalled,
+            _ if hangs || are_all_loading(&replicas) => Verdict::Stalled,
             _ if linked < n || dissent.is_some() => Verdict::Degraded,
             _ if risks.iter().any(Risk::affects_replication) => Verdict::Degraded,
             _ => Verdict::Healthy,
@@ -231,6 +237,9 @@ impl Diagnosis {
         };
         match (self.verdict, state_lost) {
             (Verdict::Split, _) => format!("{head}, and they do not agree on what happened"),
+            (Verdict::Stalled, _) if are_all_loading(&self.replicas) => {
+                format!("{up} of {n} up: not serving yet; they load or migrate their state")
+            }
             (Verdict::Stalled, _) => format!("{head}: stalled"),
             (Verdict::Forming, _) => format!("{head}, making the service's key"),
             (Verdict::Unknown, _)

@@ -224,7 +224,8 @@ fn full_stream(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -
         }
         Some(consumer) => format!(
             "Start or fix the worker of its consumer `{consumer}`. `smrcloud consumers {name} {stream}` shows \
-             why it waits; add `--skip {consumer}` to pass one event, or `--forget {consumer}` to delete it."
+             why it waits. Add `--skip {consumer}` to set one event aside. If the consumer is not needed any \
+             more, `--forget {consumer}` deletes the consumer, which then misses all its events."
         ),
     };
     Some((format!("The stream `{stream}` is full, and refuses commands that append to it."), cure))
@@ -246,7 +247,7 @@ fn parked_timers(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>)
         format!("Timers are parked, and do not run.{first}"),
         format!(
             "`smrcloud timers {name} --parked` lists them. Fix the cause, then type \
-             `smrcloud timers {name} retry --parked`, or `cancel` in place of `retry`."
+             `smrcloud timers {name} retry --parked --verb VERB`, or `cancel` in place of `retry`."
         ),
     )
 }

@@ -123,7 +123,7 @@ fn render(service: &str, TimerReport { time_ms, total, groups, timers, .. }: &Ti
     if groups.iter().any(|group| group.state == TimerStateKind::Parked) {
         parts.push(fitted(&format!(
             "`smrcloud logs {service}` has the tracebacks. Once the cause is fixed:\n  \
-             smrcloud timers {service} retry --parked"
+             smrcloud timers {service} retry --parked --verb VERB"
         )));
     }
     parts.join("\n\n")

@@ -124,6 +124,7 @@ fn dry_run(blueprint: &Blueprint, options: &DeployOptions, output: Output) -> Re
         fitted(&match rehearsed {
             DryRun { tried: true, .. } => format!("{name} can change to this program"),
             DryRun { rehearsal: Some(_), .. } => format!("the program takes the last checkpoint of {name}"),
+            _ if !service.exists() => format!("nothing was tried: {name} does not exist yet"),
             _ => format!("nothing was tried: {name} has this program already, or no state on disk"),
         })
     })?;
@@ -262,8 +263,11 @@ pub(super) async fn run(
         // A detached `up` ends here, so this is the last chance to show advice.
         let (dir, record) = services::service(blueprint.name.as_str())?;
         let asked = health(&dir, &record, &provider, services::ASK_TIMEOUT).await;
-        let written =
-            asked.map_err(Trouble::new)?.advice.iter().try_for_each(|advice| output.progress(advice));
+        let written = asked
+            .map_err(Trouble::new)?
+            .advice
+            .iter()
+            .try_for_each(|advice| output.progress(&fitted(advice)));
         written.map_err(lost)?;
         return outcome(&deployed);
     }

@@ -370,6 +370,10 @@ fn a_service_without_a_key_is_forming() {
     record.descriptor = Some(descriptor);
     let back = Diagnosis::of(&record, Watch::Kept, new());
     assert_eq!(back.verdict, Verdict::Healthy, "those that come back have not read their disks to the end");
+    let migrates = |health| changed(health, |status| status.unreleased = true);
+    let released = Diagnosis::of(&record, Watch::Kept, back.replicas.into_iter().map(migrates).collect());
+    assert_eq!(released.verdict, Verdict::Stalled);
+    assert_eq!(released.summary, "4 of 4 up: not serving yet; they load or migrate their state");
 }
 
 #[test]
