@@ -206,7 +206,7 @@ async fn follow(printed: ChildStdout, progress: &watch::Sender<Advance>) -> (Str
                 progress.send_modify(|progress| progress.words = Some(one_line(&line[PROGRESS.len()..])));
             }
             line if line.starts_with(REPORT) => {
-                found.report = serde_json::from_str(&line[REPORT.len()..]).ok()
+                found.report = serde_json::from_str(&line[REPORT.len()..]).ok();
             }
             other => {
                 found.findings.read(other);

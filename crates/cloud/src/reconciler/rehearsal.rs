@@ -192,7 +192,7 @@ impl Administrator<'_> {
             sleep(PROGRESS_PAUSE).await;
             match self.provider.ask(handle, Request::RehearsalProgress).await {
                 Ok(Reply::RehearsalProgress(Some(line))) => {
-                    (self.on_progress)(Progress::Rehearsed { line: one_line(&line) })
+                    (self.on_progress)(Progress::Rehearsed { line: one_line(&line) });
                 }
                 Ok(_) => {}
                 Err(error) if answered.elapsed() > time_limit => return error,

@@ -115,7 +115,8 @@ impl Up {
 
 fn dry_run(blueprint: &Blueprint, options: &DeployOptions, output: Output) -> Result<ExitCode, Trouble> {
     let (name, service) = (&blueprint.name, services::home()?.service(&blueprint.name));
-    let rehearsed = match service.record().map_err(Trouble::new)?.is_some() {
+    let exists = service.record().map_err(Trouble::new)?.is_some();
+    let rehearsed = match exists {
         true => rehearsal::dry_run(&service, blueprint, options, output)?
             .map_err(|error| Trouble::new(format!("{name} would keep its program: {error}")))?,
         false => DryRun::default(),
@@ -124,7 +125,7 @@ fn dry_run(blueprint: &Blueprint, options: &DeployOptions, output: Output) -> Re
         fitted(&match rehearsed {
             DryRun { tried: true, .. } => format!("{name} can change to this program"),
             DryRun { rehearsal: Some(_), .. } => format!("the program takes the last checkpoint of {name}"),
-            _ if !service.exists() => format!("nothing was tried: {name} does not exist yet"),
+            _ if !exists => format!("nothing was tried: {name} does not exist yet"),
             _ => format!("nothing was tried: {name} has this program already, or no state on disk"),
         })
     })?;
