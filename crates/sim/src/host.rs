@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use smr_app::builtin::kv::{Kv, Limits};
 use smr_app::state::{Chunk, Section};
-use smr_app::{AnyHost, Computing, EventSink, HostEvent, Strategy, builtin};
+use smr_app::{AnyHost, Computing, EventSink, Host, HostEvent, Strategy, builtin};
 use smr_consensus::LocalReplica;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_crypto::PublicKey;
@@ -83,6 +84,11 @@ fn new_host(machine: usize, genesis: &Genesis, scheduling: &Scheduling, sink: Ev
     }
     if genesis.application == TRANSFERS {
         return Transfers::start(config, sink);
+    }
+    // With a limit of its own, a store takes a second lock for some writes. Those need a further round.
+    if genesis.application == "kv" {
+        let host = Host::new(Kv::new(Limits::default()), config, sink);
+        return Box::new(host.expect("the default settings are valid"));
     }
     let application = builtin::find(&genesis.application).expect("simulations run built-in applications");
     application.start(config, sink).expect("the default settings are valid")
