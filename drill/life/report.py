@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Literal
 
-HEADER = "seed  step  kind         took   pause"
+HEADER = "seed  step  kind             took   pause"
 
 
 @dataclass(frozen=True)
@@ -19,7 +19,7 @@ class StepResult:
 
     def text(self, seed: int) -> str:
         pause = "FAILED" if self.pause_s is None else f"{self.pause_s:.1f} s"
-        head = f"{seed:4}  {self.number:4}  {self.kind:9} {self.took_s:5.1f} s {pause:>7}  "
+        head = f"{seed:4}  {self.number:4}  {self.kind:13} {self.took_s:5.1f} s {pause:>7}  "
         notes = textwrap.fill(
             ", ".join(self.notes), 80, initial_indent=head, subsequent_indent=" " * len(head)
         )
@@ -61,10 +61,10 @@ def document(seeds: Sequence[SeedResult]) -> dict[str, object]:
 
 
 def summary(seeds: Sequence[SeedResult]) -> str:
-    rows = [f"{kind:12} {len(pauses):5} {max(pauses):12.1f} s" for kind, pauses in _pauses(seeds).items()]
+    rows = [f"{kind:13} {len(pauses):5} {max(pauses):12.1f} s" for kind, pauses in _pauses(seeds).items()]
     failed = [f"failed: {seed.repeat}" for seed in seeds if seed.verdict.result != "passed"]
     count = f"{len(seeds) - len(failed)} of {len(seeds)} seeds passed"
-    return "\n".join(["", "kind         steps  longest pause", *rows, "", count, *failed])
+    return "\n".join(["", "kind          steps  longest pause", *rows, "", count, *failed])
 
 
 def _pauses(seeds: Sequence[SeedResult]) -> dict[str, list[float]]:
