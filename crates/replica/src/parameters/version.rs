@@ -79,6 +79,7 @@ impl Version {
     ///   administrator can [order](crate::TimerOrder) changes of timers.
     /// - Streams count the attempts of consumers, and can deliver an event again.
     /// - The state keeps the time of its last command, for migrations.
+    /// - No replica is readmitted while a change to or from trusted cores is pending.
     /// - A write of a value without an encoding is a fault.
     /// - Only `state_bytes_max` limits the built-in applications `kv` and `bank`.
     pub const V0_4_0: Version = Version(11);

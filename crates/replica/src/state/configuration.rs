@@ -264,6 +264,11 @@ impl Configurations {
             return false;
         }
         let (barrier, mut next) = self.next.clone().unwrap_or_else(|| self.end_after(place, genesis));
+        // The key of a core must not replace that of a store, nor the reverse: the replica could not vote.
+        let has_cores = |it: &Configuration| it.protocol.profile().model == FaultModel::Hybrid;
+        if place.version >= Version::V0_4_0 && has_cores(&self.current) != has_cores(&next) {
+            return false;
+        }
         let identity = self.current.members.get(&author).map(|member| member.identity);
         // Another member may take its place.
         let stays = next.members.get_mut(&author).filter(|member| Some(member.identity) == identity);
@@ -428,6 +433,24 @@ pub(crate) mod tests {
         assert_eq!(incarnations(&configurations), [20, 50, 51].map(|seed| key(seed).public()));
         let group = configurations.current().group(genesis.service());
         assert_eq!((group.configuration, group.keys), (ConfigurationNumber(1), genesis.group().keys));
+    }
+
+    #[test]
+    fn a_new_core_is_not_named_by_a_next_configuration_that_counts_on_stores() {
+        let genesis = genesis(ProtocolName::Minbft, 1);
+        let admits = |(protocol, version)| {
+            let mut configurations = Configurations::new(&genesis);
+            configurations.next_mut(at(10, version), &genesis).protocol = protocol;
+            configurations.readmit(
+                ReplicaId(1),
+                &readmission(&genesis, 99, 1, 0, 50),
+                at(11, version),
+                &genesis,
+            )
+        };
+        assert!(!admits((ProtocolName::Paxos, Version::V0_4_0)));
+        assert!(admits((ProtocolName::Ebawa, Version::V0_4_0)));
+        assert!(admits((ProtocolName::Paxos, Version::V0_3_0)), "earlier logs replay as before");
     }
 
     #[test]
