@@ -29,9 +29,13 @@ class Result(NamedTuple):
     median_wait_s: float
     longest_wait_s: float
     view_changes: int
-    # Of `smrcloud timers cancel` for the remaining timers. It is one long command, and has no bound.
+    # Of `smrcloud timers cancel` for the remaining timers. Its time has no bound.
     cancel_s: float
     cancel_view_changes: int
+
+    def passes(self) -> bool:
+        keeps_view = self.view_changes == self.cancel_view_changes == 0
+        return keeps_view and self.timers_per_s > 0 and self.longest_wait_s <= _WAIT_S_MAX
 
 
 def main() -> int:
@@ -53,7 +57,7 @@ def _measure_all(root: Path, options: argparse.Namespace) -> None:
             results.append(_measure(command, client, verb, options))
             print(json.dumps({"against": against, "verb": verb} | results[-1]._asdict()), flush=True)
         command.run("down", NAME, "--erase")
-    if all(it.timers_per_s and it.longest_wait_s <= _WAIT_S_MAX and not it.view_changes for it in results):
+    if all(result.passes() for result in results):
         (root / "passed").touch()
 
 

@@ -10,7 +10,7 @@
 //! - [`threshold`]: shares of one BLS12-381 key, and the service signature that a client checks;
 //! - [`dkg`]: key generation without a trusted dealer, by commands in an agreed order.
 
-#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
+#![allow(missing_docs, reason = "a comment says only what a name does not")]
 
 pub mod boot;
 mod curve;

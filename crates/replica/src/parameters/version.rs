@@ -18,7 +18,6 @@ use std::fmt;
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_app::Behaviour;
-use smr_app::host::JsonNumbers;
 
 /// Part of the replicated state.
 #[derive(
@@ -90,11 +89,6 @@ impl Version {
     /// This version, if this program follows it.
     pub fn followed(self) -> Result<Version, Outdated> {
         self.release().map(|_| self).ok_or(Outdated(self))
-    }
-
-    /// How slots of this version store JSON numbers.
-    pub fn json_numbers(self) -> JsonNumbers {
-        self.behaviour().json_numbers()
     }
 
     /// How a host executes slots of this version.

@@ -73,6 +73,7 @@ def _wrap_all() -> None:
             (_random.Random, "setstate"): _seed,
         }
     )
+    # The type stubs lack this attribute.
     random.Random.gauss_next = property(_gauss_next, _set_gauss_next)  # type: ignore[attr-defined]
     ids: dict[str, Function] = {"uuid1": _uuid1, "uuid4": _uuid4, "uuid6": _uuid6, "uuid7": _uuid7}
     for name, make in ids.items():
