@@ -9,8 +9,10 @@ from contextvars import Context as Variables
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from decimal import Decimal
+from enum import Enum
 from functools import cached_property
 from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar
+from unittest.mock import patch
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -22,13 +24,15 @@ from pydantic import (
     BaseModel,
     BeforeValidator,
     Field,
+    PlainSerializer,
     RootModel,
     SecretStr,
     model_validator,
+    with_config,
 )
 from typing_extensions import TypedDict
 
-from smrcloud import Application, Context, LossyWrite, Refusal
+from smrcloud import Application, Context, LossyWrite, Refusal, _unknown_fields
 from smrcloud._codec import Codec, checked, json_codec
 from smrcloud._generated import application_pb2 as pb
 from smrcloud._rules import Rules
@@ -74,6 +78,31 @@ class Pair(NamedTuple):
 @dataclass
 class Account:
     balance: int = field(default=0, init=False, compare=False)
+    limit = 0
+
+    def __post_init__(self) -> None:
+        self.history: list[int] = []
+        self.on_change = lambda: None
+
+
+State = Enum("State", "OPEN PAID")
+
+
+class Unvalidated(BaseModel, use_enum_values=True):
+    state: State = State.OPEN
+    price: Decimal = Field("0.00")  # type: ignore[assignment]
+    tags: set[str] = Field([])  # type: ignore[arg-type]
+    former: int = Field(default=0, deprecated=True)
+
+
+class Triage(TypedDict):
+    level: Literal["red"] | None
+    row: Row
+
+
+@with_config(extra="allow")
+class Open(TypedDict):
+    row: Patient
 
 
 class Excluding(BaseModel, extra="allow"):
@@ -127,6 +156,10 @@ def rewritten(annotation: object, stored: str, change: Callable[[Any], object], 
         (Box[str | date], Box(it=date(2030, 1, 2)), "it"),
         (Box[OrderedDict[str, int]], Box(it=OrderedDict(b=1, a=2)), "it"),
         (Account, assigned(Account(), balance=5), "balance"),
+        (Account, assigned(Account(), limit=5), "limit"),
+        (Account, assigned(Account(), history=[5]), "history"),
+        (Box[Any], Box(it=State.PAID), "it"),
+        (Box[Any], Box(it=(1, 2)), "it"),
         (Patient, assigned(Patient(bed=1), bed="2"), "bed"),
         (Row, {"bed": 1, "bad": 2}, "bad"),
         (Patient, Patient(bed=1).model_copy(update={"bad": 2}), "bad"),
@@ -157,8 +190,12 @@ def test_a_lossy_write_is_refused_or_warned_of_once(
         (RootModel[list[Pair]], RootModel[list[Pair]]([Pair(Patient(bed=1))])),
         (tuple[AnyUrl, bytes], (AnyUrl("https://example.org"), b"a")),
         (None, {"pair": (1, 2.0)}),
+        (Sequence[Patient], (Patient(bed=1),)),
+        (Unvalidated, assigned(Unvalidated.model_validate({}), state=State.PAID)),
+        (Account, Account()),
     ],
 )
+@pytest.mark.filterwarnings("error")
 def test_an_exclusion_or_another_spelling_is_no_loss(annotation: object, value: object) -> None:
     assert codec(annotation).encode(value) == codec(annotation, Rules()).encode(value)
 
@@ -193,6 +230,8 @@ def test_unknown_fields_travel_with_a_value_and_its_copies(annotation: Any, chan
         (Box[Row | None], '{"it":%s,"more":null}'),
         (dict[int, Slotted], '{"10":%s,"9":{"bed":1}}'),
         (dict[date, Sequence[Patient]], '{"2030-01-02":[%s]}'),
+        (Triage | Row, '{"level":null,"more":1,"row":%s}'),
+        (Open, '{"more":1,"row":%s}'),
         (RootModel[deque[Pair]], "[[%s]]"),
         (tuple[Box[Literal["a"]] | Patient, int], "[%s,1]"),
     ],
@@ -207,6 +246,36 @@ def test_unknown_fields_follow_an_item_that_moves() -> None:
     assert rewritten(list[Patient], stored, lambda read: read[::-1]) == moved
     by_bed = AfterValidator(lambda read: sorted(read, key=lambda each: each.bed))
     assert rewritten(Annotated[list[Patient], by_bed], stored, list) == moved
+
+
+def test_unknown_fields_follow_a_key_that_is_spelt_in_another_way() -> None:
+    stored = '{"2030-01-02T00:00:00+00:00":{"bed":1,"new":3}}'
+    assert rewritten(dict[datetime, Patient], stored, dict) == stored.replace("+00:00", "Z")
+
+
+def test_changed_items_are_not_compared_in_all_pairs() -> None:
+    items = [{"it": "2030-01-02T00:00:00+00:00", "new": index} for index in range(100)]
+    stored = json.dumps(items, separators=(",", ":"))
+    with patch.object(_unknown_fields, "_agrees", wraps=_unknown_fields._agrees) as agrees:
+        assert rewritten(list[Box[datetime]], stored, list) == stored.replace("+00:00", "Z")
+    assert agrees.call_count < 1000
+
+
+def test_unknown_fields_follow_a_dictionary_into_another_type() -> None:
+    class Flat(Row):
+        level: str
+
+    def convert() -> bytes:
+        old = codec(Triage).decode(b'{"level":"red","more":1,"row":{"bed":1,"new":3}}')
+        return codec(Flat).encode({**old.pop("row"), **old})
+
+    assert json.loads(Variables().run(convert)) == {"level": "red", "bed": 1, "more": 1, "new": 3}
+
+
+def test_a_former_name_in_one_type_stays_in_another() -> None:
+    stored = '{"cot":7,"it":{"cot":1}}'
+    changed = rewritten(Box[Renamed], stored, lambda read: assigned(read, it=assigned(read.it, bed=2)))
+    assert changed == '{"cot":7,"it":{"bed":2}}'
 
 
 def test_a_former_name_does_not_undo_a_write() -> None:
@@ -254,7 +323,7 @@ def test_a_timer_gets_the_argument_that_it_was_given(host: Host, monkeypatch: py
 
     host.serve(app)
     step = host.step(start(1))
-    assert (len(step.operations), step.failure_type) == (1, "LossyWrite")
+    assert (len(step.operations), step.failure_type) == (1, "LossyWrite(owed)")
     assert "parameter `bills`, field `owed`" in step.failure
 
 
@@ -279,6 +348,11 @@ def test_digits_are_no_date(
         codec(annotation).decode(text.encode())
     assert kind.read_argument("at", given, Rules()) == kind.read(text)
     assert "digits" in capsys.readouterr().err
+
+
+def test_a_type_that_writes_digits_reads_them() -> None:
+    seconds = Annotated[datetime, PlainSerializer(lambda at: f"{at.timestamp():.0f}")]
+    assert rewritten(seconds, '"1900000000"', copy.copy) == '"1900000000"'
 
 
 def test_digits_beside_a_date_or_for_a_validator_are_read() -> None:

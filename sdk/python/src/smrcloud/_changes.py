@@ -11,11 +11,12 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
+from enum import Enum
 from typing import Any, NamedTuple
 
 from ._errors import LossyWrite
 from ._rules import Rules
-from ._shapes import MISSING, SEQUENCES, Record, Shape, origin, without_root
+from ._shapes import MISSING, SEQUENCES, Field, Record, Shape, origin, without_root
 
 _SCALARS = frozenset({str, int, float, bool, type(None)})
 _ANY = Shape.of({"type": "any"})
@@ -33,7 +34,9 @@ class Change(NamedTuple):
 def report(found: Iterable[Change], place: str, rules: Rules) -> None:
     for change in found:
         subject = change.subject(place)
-        rules.refuse_or_warn(subject, LossyWrite(f"{subject}: {change.reason}"))
+        rules.refuse_or_warn(
+            subject, LossyWrite(f"{subject}: {change.reason}", change.path.removeprefix("."))
+        )
 
 
 def changes(shape: Shape, given: Any, read: Any) -> list[Change]:
@@ -49,9 +52,12 @@ def changes(shape: Shape, given: Any, read: Any) -> list[Change]:
         return changes(shape, without_root(given), root)
     if isinstance(given, Mapping) and isinstance(read, Mapping):
         return _of_mapping(shape.member, given, read)
-    if isinstance(read, SEQUENCES) and _is_like(given, read) and len(given) == len(read):
+    if isinstance(read, SEQUENCES) and _is_like(shape, given, read) and len(given) == len(read):
         pairs = zip(given, read, strict=True)
         return _below("[]", [change for pair in pairs for change in changes(shape.item, *pair)])
+    # With `use_enum_values`, a type reads each member as its value.
+    if isinstance(given, Enum) and shape.declares("enum") and not shape.declares("str", "int", "any"):
+        given = given if isinstance(read, Enum) else given.value
     return [] if _is_equal(given, read) else [_other(given, read)]
 
 
@@ -91,7 +97,7 @@ def has_objects(value: object) -> bool:
 
 
 def _of_record(record: Record, given: Any, read: Any) -> list[Change]:
-    extra = getattr(read, "__pydantic_extra__", None) or {}
+    extra = read if isinstance(read, dict) else getattr(read, "__pydantic_extra__", None) or {}
     is_dict = isinstance(given, dict)
     if is_dict:
         others = {key: item for key, item in given.items() if key not in record.keys}
@@ -101,14 +107,22 @@ def _of_record(record: Record, given: Any, read: Any) -> list[Change]:
         return [_other(given, read)]
     found = []
     for name, field in record.fields.items():
-        item = field.in_json(given) if is_dict else getattr(given, name, MISSING)
+        item = field.in_json(given) if is_dict else field.of(given)
         if item is MISSING:
             continue
-        if (inner := changes(field.shape, item, field.of(read))) and not field.excludes(item):
+        inner = changes(field.shape, item, field.of(read))
+        if inner and not field.excludes(item) and not _is_unvalidated_default(field, item, field.of(read)):
             found += _below(f".{name}", inner)
     for key, item in others.items():
         found += _below(f".{key}", changes(_ANY, item, extra.get(key, MISSING)))
     return found
+
+
+def _is_unvalidated_default(field: Field, given: object, read: object) -> bool:
+    """pydantic converts the default in `price: Decimal = "0.00"` only when it reads the stored value."""
+    is_literal = type(given) in _SCALARS or (isinstance(given, list | tuple) and not has_objects(given))
+    is_converted = type(given) is not type(read) and not field.shape.declares("any")
+    return is_literal and is_converted and _is_equal(given, field.default)
 
 
 def _undeclared(record: Record, given: object, read: object) -> dict[str, object]:
@@ -116,8 +130,19 @@ def _undeclared(record: Record, given: object, read: object) -> dict[str, object
     attributes = getattr(given, "__dict__", {})
     if attributes.keys() <= record.fields.keys():
         return {}
-    known = {*record.fields, *dir(read)}
-    return {name: item for name, item in attributes.items() if name not in known and not name.startswith("_")}
+    public = [name for name in attributes if name not in record.fields and not name.startswith("_")]
+    return {name: attributes[name] for name in public if not _is_restored(read, name, attributes[name])}
+
+
+def _is_restored(read: object, name: str, given: object) -> bool:
+    """By the class or by `__post_init__`. Only data is compared, not an object such as a lock or a parent."""
+    if hasattr(getattr(type(read), name, None), "__get__"):
+        return True
+    restored = getattr(read, name, MISSING)
+    try:
+        return restored is not MISSING and (bool(unwritable(restored)) or _is_equal(given, restored))
+    except RecursionError:
+        return True
 
 
 def _of_mapping(member: Shape, given: Mapping[Any, Any], read: Mapping[Any, Any]) -> list[Change]:
@@ -128,7 +153,10 @@ def _of_mapping(member: Shape, given: Mapping[Any, Any], read: Mapping[Any, Any]
     return _below("[]", [change for key in given for change in changes(member, given[key], read[key])])
 
 
-def _is_like(given: object, read: object) -> bool:
+def _is_like(shape: Shape, given: object, read: object) -> bool:
+    """A `Sequence` may be given as a tuple, and is read as a list."""
+    if type(given) in SEQUENCES and shape.declares("list") != shape.declares("tuple"):
+        return True
     return isinstance(given, type(read)) or (type(given) is tuple and isinstance(read, tuple))
 
 

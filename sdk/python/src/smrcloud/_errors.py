@@ -18,6 +18,10 @@ class OutOfRange(OverflowError):
 class LossyWrite(ValueError):
     """A value was not written, since it would be read as another one. The text names the field."""
 
+    def __init__(self, message: str, field: str = "") -> None:
+        super().__init__(message)
+        self.field = field
+
 
 class InvalidProof(Exception):
     """A proof does not show that the service gave a reply."""

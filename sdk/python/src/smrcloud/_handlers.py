@@ -2,6 +2,7 @@
 
 import contextvars
 import json
+import re
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -12,7 +13,7 @@ from ._changes import has_objects
 from ._codec import BYTES, Codec
 from ._commands import Command
 from ._context import Context
-from ._errors import REFUSAL_PREFIX, Aborted, Refusal
+from ._errors import REFUSAL_PREFIX, Aborted, LossyWrite, Refusal
 from ._generated import application_pb2 as pb
 from ._migrations import Conversion
 from ._overlap import AnyRelay
@@ -57,7 +58,7 @@ class Handlers:
         except Aborted:
             outcome = pb.Step()
         except BaseException as error:
-            outcome = pb.Step(failure=_describe_exception(), failure_type=type(error).__name__)
+            outcome = pb.Step(failure=_describe_exception(), failure_type=_failure_type(error))
         run.end(outcome)
 
     def _call(self, ctx: Context, start: pb.Start) -> pb.Step:
@@ -128,6 +129,13 @@ def _reply(reply: object) -> pb.Step:
         f"a handler must return str, bytes or None, not {type(reply).__name__}, "
         "unless its result is annotated with that type"
     )
+
+
+def _failure_type(error: BaseException) -> str:
+    """The host passes it to the caller if it has at most 64 visible ASCII characters."""
+    if isinstance(error, LossyWrite) and error.field:
+        return f"LossyWrite({re.sub('[^!-~]', '?', error.field)[-52:]})"
+    return type(error).__name__
 
 
 def _describe_exception() -> str:

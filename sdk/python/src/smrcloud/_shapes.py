@@ -12,6 +12,7 @@ SEQUENCES = (list, tuple, deque)
 MISSING: Any = object()
 
 _RECORDS = ("model", "dataclass", "typed-dict")
+_NONE: Schema = {"type": "literal", "expected": [None]}
 
 
 class Shape:
@@ -52,10 +53,17 @@ class Shape:
             reached += {shape.item, shape.member}.difference(reached)
         return any(shape.records for shape in reached)
 
+    def declares(self, *kinds: str) -> bool:
+        return any(each["type"] in kinds for each in self._schemas)
+
     def record_of(self, value: object) -> "Record | None":
         for record in self.records:
             if type(value) is record.kind:
                 return record
+        # Only the members of a union have to be recognised by their keys and literals.
+        is_only = len(self.records) == 1 and isinstance(value, dict) and not self.declares("dict", "any")
+        if is_only and self.declares("typed-dict"):
+            return self.records[0]
         return next((record for record in self.records if record.describes(value)), None)
 
     def records_for(self, stored: object) -> list["Record"]:
@@ -110,12 +118,15 @@ class Field:
     # Its places in JSON, by aliases and by name.
     paths: list[list[Any]]
     is_required: bool
+    default: object
     excludes: Callable[[Any], bool]
 
     def of(self, value: object) -> Any:
-        return (
-            value.get(self.name, MISSING) if isinstance(value, dict) else getattr(value, self.name, MISSING)
-        )
+        if isinstance(value, dict):
+            return value.get(self.name, MISSING)
+        # `getattr` warns of a deprecated field.
+        attributes = getattr(value, "__dict__", {})
+        return attributes[self.name] if self.name in attributes else getattr(value, self.name, MISSING)
 
     def in_json(self, record: object) -> Any:
         for path in self.paths:
@@ -165,6 +176,8 @@ class _Shapes:
         match schema.get("type"):
             case "definition-ref":
                 return [self._definitions[schema["schema_ref"]]]
+            case "nullable":
+                return [schema["schema"], _NONE]
             case "union":
                 return list(schema["choices"])
             case "tagged-union":
@@ -188,5 +201,6 @@ def _field(name: str, schema: Schema, shapes: _Shapes) -> Field:
         shapes.of([schema["schema"]]),
         [*read, [schema.get("serialization_alias") or name], [name]],
         schema.get("required", schema["schema"]["type"] != "default"),
+        schema["schema"].get("default", MISSING),
         lambda value: is_excluded or bool(condition and value is not MISSING and condition(value)),
     )

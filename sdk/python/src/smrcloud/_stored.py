@@ -67,17 +67,18 @@ class StoredType:
     def _add(self, unknown: list[Addition], written: object, expected: object) -> None:
         """Leaves out a field that would undo the write, such as a former name that a validator reads."""
         if not self._try_adding(unknown, written, expected):
-            for key in dict.fromkeys(each.key for each in unknown):
-                self._try_adding([each for each in unknown if each.key == key], written, expected)
+            for field in dict.fromkeys((each.record, each.key) for each in unknown):
+                alike = [each for each in unknown if (each.record, each.key) == field]
+                self._try_adding(alike, written, expected)
 
     def _try_adding(self, unknown: list[Addition], written: object, expected: object) -> bool:
-        for target, key, value in unknown:
-            target[key] = value
+        for each in unknown:
+            each.target[each.key] = each.value
         with suppress(Exception):
             if not changes(self._type.shape, expected, self._read_aside(write_exactly(written))):
                 return True
-        for target, key, _ in unknown:
-            del target[key]
+        for each in unknown:
+            del each.target[each.key]
         return False
 
     def _read_aside(self, text: str) -> Any:

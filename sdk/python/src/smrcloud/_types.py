@@ -9,6 +9,7 @@ import json
 import re
 import sys
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from decimal import Decimal
 from typing import Any
 
@@ -17,6 +18,7 @@ from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode, JsonSchemaValue
 from pydantic_core import core_schema
 
+from ._agreed import branch
 from ._codec import float_holds, write_exactly
 from ._digit_dates import QUOTED_NUMBER, REASON, digit_dates
 from ._errors import Refusal
@@ -73,9 +75,14 @@ class JsonType:
 
     def digit_dates(self, value: object, text: str) -> Iterable[str]:
         """The paths of the dates in `value` for which `text` has only digits."""
-        if self._has_date and QUOTED_NUMBER.search(text):
-            return digit_dates(self.shape, value, json.loads(text))
-        return ()
+        if not (self._has_date and QUOTED_NUMBER.search(text)):
+            return ()
+        if paths := list(digit_dates(self.shape, value, json.loads(text))):
+            # A type that writes seconds as text must be able to read its own rows and timers.
+            with suppress(Exception), branch(b"check"):
+                own = set(digit_dates(self.shape, value, self.stored_form(value)))
+                return [path for path in paths if path not in own]
+        return paths
 
     def write_result(self, value: object) -> str:
         return write_exactly(_plain(self.adapter, self.adapter.validate_python(value)))

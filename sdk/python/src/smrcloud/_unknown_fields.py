@@ -6,7 +6,8 @@ They are kept beside the record until its run ends, so no reply, event or compar
 import copy
 import dataclasses
 import threading
-from collections.abc import Iterator, Mapping
+from collections import ChainMap, defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from decimal import Decimal
 from functools import cache
@@ -24,6 +25,7 @@ Object: TypeAlias = dict[str, Any]
 class Addition(NamedTuple):
     """An unknown field, and the object of JSON to which it belongs."""
 
+    record: Record
     target: Object
     key: str
     value: object
@@ -32,7 +34,6 @@ class Addition(NamedTuple):
 class _Kept(NamedTuple):
     # The reference keeps another object from getting its id.
     owner: object
-    kind: type
     fields: Object
 
 
@@ -74,7 +75,7 @@ def remember(shape: Shape, value: object, *, written: object, stored: object) ->
                 part.clear()
                 part.update(marked)
                 owners += marked
-            _kept().update({id(owner): _Kept(owner, record.kind, fields) for owner in owners})
+            _kept().update({id(owner): _Kept(owner, fields) for owner in owners})
 
 
 def additions(shape: Shape, value: object, written: object) -> list[Addition]:
@@ -85,9 +86,9 @@ def additions(shape: Shape, value: object, written: object) -> list[Addition]:
     found = []
     for record, part, target, _ in _records(shape, value, written, written):
         owners = [part, *part] if isinstance(part, dict) else [part]
-        known = next((kept[id(owner)] for owner in owners if id(owner) in kept), None)
-        if known and known.kind is record.kind:
-            found += [Addition(target, key, item) for key, item in known.fields.items() if key not in target]
+        # `{**row, **address}` has the keys of two records. The first one wins, as its keys do.
+        fields = ChainMap(*(kept[id(owner)].fields for owner in owners if id(owner) in kept))
+        found += [Addition(record, target, key, item) for key, item in fields.items() if key not in target]
     return found
 
 
@@ -106,7 +107,12 @@ def _records(
         for field in record.nested:
             yield from _records(field.shape, field.of(value), field.in_json(written), field.in_json(stored))
     elif isinstance(written, dict) and isinstance(value, Mapping):
-        for key, member in zip(map(key_text, value), value.values(), strict=True):
+        keys = list(map(key_text, value))
+        # The type may spell a key in another way than it is stored.
+        if respelt := [key for key in keys if key not in stored]:
+            rest = [member for key, member in stored.items() if key not in written]
+            stored = stored | dict(zip(respelt, _aligned(rest, list(map(written.get, respelt))), strict=True))
+        for key, member in zip(keys, value.values(), strict=True):
             yield from _records(shape.member, member, written.get(key), stored.get(key))
 
 
@@ -115,13 +121,36 @@ def _aligned(stored: list[Any], written: list[Any]) -> list[Any]:
     if stored is written or (len(stored) == len(written) and all(map(_agrees, stored, written))):
         return stored
     free = dict(enumerate(stored))
+    candidates = _index_of(stored)
     found = []
     for item in written:
-        index = next((index for index, candidate in free.items() if _agrees(candidate, item)), -1)
+        index = next(
+            (index for index in candidates(item) if index in free and _agrees(free[index], item)), -1
+        )
         found.append(free.pop(index, MISSING))
     # The items that a validator has changed keep their order.
     rest = iter(free.values() if len(stored) == len(written) else ())
     return [next(rest, None) if item is MISSING else item for item in found]
+
+
+def _index_of(stored: list[Any]) -> Callable[[Any], Sequence[int]]:
+    """Finds the items that may agree with a written one. Comparing all pairs would take seconds for a row."""
+    objects = [item if isinstance(item, dict) else {} for item in stored]
+    common = {key for first in objects[:1] for key in first if all(key in item for item in objects)}
+    positions = defaultdict(list)
+    for index, item in enumerate(objects):
+        for key in common:
+            if not isinstance(item[key], dict | list):
+                positions[key, item[key]].append(index)
+
+    def candidates(item: Any) -> Sequence[int]:
+        fields = item.items() if isinstance(item, dict) else ()
+        lists = [
+            positions[key, value] for key, value in fields if key in common and isinstance(value, str | int)
+        ]
+        return min(lists, key=len) if lists else range(len(stored))
+
+    return candidates
 
 
 def _agrees(stored: Any, written: Any) -> bool:
