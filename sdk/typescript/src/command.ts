@@ -3,6 +3,7 @@
 import type { Components } from "./components.js";
 import { checkText } from "./encoding.js";
 import { Refusal } from "./errors.js";
+import { plainCopy } from "./fields.js";
 import type * as wire from "./generated/smrcloud/v1/application.js";
 import { type AnyHandler, bindArguments, type CommandJob, endWith } from "./handler.js";
 import { jsonSchemaOf } from "./json-schema.js";
@@ -16,7 +17,6 @@ import {
   type JsonSchema,
   mismatchOf,
 } from "./schema.js";
-import { withoutUnknown } from "./unknown-fields.js";
 
 export interface CommandOptions {
   /** Clients that may only read may give this command. It fails if it writes or starts another one. */
@@ -96,7 +96,8 @@ function checkResult(output: DescribedSchema, value: unknown): unknown {
     return check(output, value, fail);
   } catch (error) {
     if (!RULES.keepsFields) throw error;
-    return check(output, withoutUnknown(value), fail);
+    // `z.record` looks at the symbols that hold unknown fields.
+    return check(output, plainCopy(value), fail);
   }
 }
 

@@ -17,6 +17,18 @@ export class MisuseError extends Error {
   override readonly name = "MisuseError";
 }
 
+/** A value was not written, since a field would be read as another value. */
+export class LossyWrite extends TypeError {
+  override readonly name = "LossyWrite";
+
+  constructor(
+    message: string,
+    readonly field: string,
+  ) {
+    super(message);
+  }
+}
+
 /** A counter would have left its range, and is unchanged. */
 export class OutOfRange extends RangeError {
   override readonly name = "OutOfRange";

@@ -19,6 +19,13 @@ export function fieldOf(value: unknown, key: PropertyKey): unknown {
   return hasFields(value) && Object.hasOwn(value, key) ? value[key] : undefined;
 }
 
+/** A deep copy of arrays and plain objects, without their symbols. */
+export function plainCopy(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(plainCopy);
+  if (!isPlain(value)) return value;
+  return Object.fromEntries(Object.entries(value as Fields).map(([key, each]) => [key, plainCopy(each)]));
+}
+
 /** The value that `JSON.stringify` writes in place of this one. */
 export function jsonFormOf(value: Fields): unknown {
   return typeof value.toJSON === "function" ? (value as { toJSON(): unknown }).toJSON() : value;

@@ -10,7 +10,7 @@ export {
 export type { CommandOptions, TypedOptions } from "./command.js";
 export type { Cell, Counter, Mutex, Stream } from "./containers.js";
 export type { Context, Timer, TimerRange } from "./context.js";
-export { Aborted, MisuseError, OutOfRange, Refusal } from "./errors.js";
+export { Aborted, LossyWrite, MisuseError, OutOfRange, Refusal } from "./errors.js";
 export type { AnyResult, Arguments, Handler, Memory, Reply } from "./handler.js";
 export type { JsonOptions } from "./json.js";
 export type { Condition, Entry, Lock } from "./lock.js";

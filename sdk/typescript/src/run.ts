@@ -10,7 +10,7 @@
 import { inspect } from "node:util";
 
 import { encodeReply, typeName } from "./encoding.js";
-import { Aborted, MisuseError, Refusal } from "./errors.js";
+import { Aborted, LossyWrite, MisuseError, Refusal } from "./errors.js";
 import type { Operation, Result } from "./generated/smrcloud/v1/application.js";
 import type { End } from "./handler.js";
 import type { Outbox } from "./outbox.js";
@@ -139,8 +139,10 @@ export class Run {
 
 /** The class names the type, since `name` is `Error` in a subclass that does not set it. */
 function failureOf(error: unknown): { failure: string; failureType: string } {
-  const failureType = error instanceof Error ? error.constructor.name : typeName(error);
-  return { failure: inspect(error), failureType };
+  const type = error instanceof Error ? error.constructor.name : typeName(error);
+  // The host passes at most 64 visible ASCII characters to the caller.
+  const field = error instanceof LossyWrite && error.field.replace(/[^!-~]/g, "?").slice(-52);
+  return { failure: inspect(error), failureType: field ? `LossyWrite(${field})` : type };
 }
 
 type State = { is: "running" | "aborted" | "ended" } | Asking;

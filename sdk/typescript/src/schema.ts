@@ -5,7 +5,7 @@ import { types } from "node:util";
 
 import { expectsDate, type Issue, pathOf, reviveDates } from "./dates.js";
 import { MisuseError } from "./errors.js";
-import { pathText } from "./fields.js";
+import { pathText, plainCopy } from "./fields.js";
 import { IS_LEGACY_RELEASE } from "./rules.js";
 
 /** Checks an `Input`, and makes an `Output` of it. */
@@ -46,8 +46,10 @@ export function check<Output>(schema: Schema<unknown, Output>, value: unknown, f
 export function checkParsed<Output>(schema: Schema<unknown, Output>, value: unknown, fail: Fail): Output {
   if (IS_LEGACY_RELEASE) return check(schema, value, fail);
   const holder = { value };
-  let verdict = validate(schema, value);
-  while (verdict.issues && reviveDates(holder, verdict.issues)) verdict = validate(schema, holder.value);
+  // A schema may change its input, and the next attempt would change it again.
+  const attempt = () => validate(schema, plainCopy(holder.value));
+  let verdict = attempt();
+  while (verdict.issues && reviveDates(holder, verdict.issues)) verdict = attempt();
   if (!verdict.issues) return verdict.value;
   const advice =
     verdict.issues[0] && expectsDate(verdict.issues[0]) ? "; write a time as 2027-02-03T09:30:00Z" : "";

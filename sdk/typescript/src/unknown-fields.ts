@@ -1,12 +1,13 @@
-// Stored fields that a schema strips stay with the object that was read, as JSON text under a symbol.
-// `{ ...row }` and `Object.assign` copy that property. JSON and `Object.keys` ignore it.
+// Stored fields that a schema strips stay with the object that was read, each as JSON text under a symbol.
+// `{ ...row }` and `Object.assign` copy these properties. JSON and `Object.keys` ignore them.
 
-import { differences } from "./differences.js";
+import { type Difference, differences } from "./differences.js";
 import { typeName } from "./encoding.js";
 import { fieldOf, type Fields, hasFields, isPlain, jsonFormOf } from "./fields.js";
 import { readValue, writeValue } from "./json.js";
 
-const UNKNOWN = Symbol("unknown fields");
+/** Each name has its own symbol, so that `{ ...row, ...address }` keeps the fields of both. */
+const PREFIX = "smrcloud.unknown.";
 
 /** `read`, in which each object carries the fields that only its counterpart in `stored` has. */
 export function attachUnknown(read: unknown, stored: unknown): unknown {
@@ -16,14 +17,12 @@ export function attachUnknown(read: unknown, stored: unknown): unknown {
 
   const known = isPlain(read) ? read : { ...read, ...(jsonFormOf(read) as object) };
   const changes: [PropertyKey, unknown][] = [];
-  const unknown: [string, unknown][] = [];
   for (const [key, value] of Object.entries(stored as Fields)) {
     const field = fieldOf(read, key);
     const attached = attachUnknown(field, value);
     if (attached !== field) changes.push([key, attached]);
-    if (!Object.hasOwn(known, key)) unknown.push([key, value]);
+    if (!Object.hasOwn(known, key)) changes.push([Symbol.for(PREFIX + key), writeValue(value)]);
   }
-  if (unknown.length > 0) changes.push([UNKNOWN, writeValue(Object.fromEntries(unknown))]);
   if (changes.length === 0) return read;
   // A plain object may be frozen, or a constant of the schema. A copy of an instance would lack private fields.
   if (isPlain(read)) return frozenLike(read, { ...read, ...Object.fromEntries(changes) });
@@ -33,17 +32,11 @@ export function attachUnknown(read: unknown, stored: unknown): unknown {
 
 /** The fields that this object carries, except those that the handler has set itself. */
 export function unknownOf(value: unknown): [name: string, value: unknown][] {
-  if (!hasFields(value) || typeof value[UNKNOWN] !== "string") return [];
-  return Object.entries(readValue(value[UNKNOWN]) as Fields).filter(([name]) => !Object.hasOwn(value, name));
-}
-
-/** A copy for a schema that looks at symbols, as `z.record` does. */
-export function withoutUnknown(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withoutUnknown);
-  if (!isPlain(value)) return value;
-  return Object.fromEntries(
-    Object.entries(value as Fields).map(([key, each]) => [key, withoutUnknown(each)]),
-  );
+  if (!hasFields(value)) return [];
+  return symbolsOf(value).flatMap<[string, unknown]>((symbol) => {
+    const name = String(symbol.description).slice(PREFIX.length);
+    return Object.hasOwn(value, name) ? [] : [[name, readValue(value[symbol] as string)]];
+  });
 }
 
 /** Left alone, `structuredClone` drops symbols. Its copy stands for the value that was read. */
@@ -54,11 +47,15 @@ export function keepUnknownInClones(): void {
     const pairs = new Map<unknown, unknown>([[copy, value]]);
     for (const [to, from] of pairs) {
       if (!hasFields(to) || !hasFields(from) || ArrayBuffer.isView(to)) continue;
-      if (UNKNOWN in from) to[UNKNOWN] = from[UNKNOWN];
+      for (const symbol of symbolsOf(from)) to[symbol] = from[symbol];
       for (const [key, part] of Object.entries(to)) if (hasFields(part)) pairs.set(part, from[key]);
     }
     return copy;
   };
+}
+
+function symbolsOf(value: Fields): symbol[] {
+  return Object.getOwnPropertySymbols(value).filter(({ description }) => description?.startsWith(PREFIX));
 }
 
 function attachToItems(read: unknown[], stored: unknown[]): unknown[] {
@@ -79,9 +76,18 @@ function sourcesOf(read: unknown[], stored: unknown[]): unknown[] {
   return sources;
 }
 
-/** Fields that the schema has added, stripped or converted to another type say nothing. */
 function isSource(candidate: Fields, item: Fields): boolean {
-  return differences(candidate, item).every(({ given, read }) => typeof given !== typeof read);
+  return differences(candidate, item).every(mayBeConverted);
+}
+
+/** Fields that the schema has added, stripped or converted in an unknown way say nothing. */
+function mayBeConverted({ given, read }: Difference): boolean {
+  if (typeof given === typeof read) return false;
+  if (read === null) return !given;
+  if (typeof given !== "string" && typeof given !== "number") return true;
+  const coerced =
+    read instanceof Date ? new Date(given).getTime() : typeof read === "number" ? Number(given) : NaN;
+  return Number.isNaN(coerced) || coerced === Number(read);
 }
 
 function frozenLike<Value>(original: unknown, copy: Value): Value {

@@ -1,5 +1,6 @@
 import { type Difference, differences, explain } from "./differences.js";
 import type { Codec } from "./encoding.js";
+import { LossyWrite } from "./errors.js";
 import { hasFields, pathText } from "./fields.js";
 import { type JsonCodec, jsonCodec, type JsonOptions } from "./json.js";
 import type { Rules } from "./rules.js";
@@ -33,8 +34,8 @@ export class Values<Value> implements Codec<Value> {
   }
 
   encode(value: Value): Uint8Array {
-    const unknown = new Set<string>();
-    const known = this.#write(value, (name) => (unknown.add(name), false));
+    const unknown = new Map<string, string>();
+    const known = this.#write(value, (id, name) => (unknown.set(id, name), false));
     for (const difference of known.found) this.#judge(difference);
     // Clients read events, and must not get fields that the program does not know.
     const isCarrying = unknown.size > 0 && this.#owner.kind !== "stream";
@@ -63,10 +64,10 @@ export class Values<Value> implements Codec<Value> {
     return this.#rules.keepsFields ? (attachUnknown(value, stored) as Value) : value;
   }
 
-  #write(value: Value, keeps: (unknownField: string) => boolean): Written<Value> {
+  #write(value: Value, keeps: Keeps): Written<Value> {
     const bytes = this.#json.encode(value, (form, original) => {
       if (!hasFields(form)) return form;
-      const kept = unknownOf(original).filter(([name]) => keeps(name));
+      const kept = unknownOf(original).filter(([name]) => keeps([name, ...Object.keys(form)].join(), name));
       return kept.length > 0 ? { ...Object.fromEntries(kept), ...form } : form;
     });
     // A value that fails here would fail each later read.
@@ -74,7 +75,7 @@ export class Values<Value> implements Codec<Value> {
     return { bytes, read, found: differences(value, read) };
   }
 
-  #tryWrite(value: Value, keeps: (unknownField: string) => boolean): Written<Value> | undefined {
+  #tryWrite(value: Value, keeps: Keeps): Written<Value> | undefined {
     try {
       return this.#write(value, keeps);
     } catch {
@@ -86,25 +87,25 @@ export class Values<Value> implements Codec<Value> {
    * Adds each unknown field that does not change what is read. One may, if the value comes from another table
    * or has become another option of a union. Only a migration may make such a field known.
    */
-  #withUnknown(value: Value, known: Written<Value>, names: Set<string>): Written<Value> {
+  #withUnknown(value: Value, known: Written<Value>, names: Map<string, string>): Written<Value> {
     const isMigration = this.#owner.kind === "migration";
     const expected = new Set(known.found.map(({ path }) => pathText(path)));
     const isHarmless = ({ path, given }: Difference) =>
       expected.has(pathText(path)) || (isMigration && given === undefined);
     const attempt = (kept: Set<string>) => {
-      const written = this.#tryWrite(value, (name) => kept.has(name));
+      const written = this.#tryWrite(value, (id) => kept.has(id));
       return written?.found.every(isHarmless) ? written : undefined;
     };
 
-    const whole = attempt(names);
+    const whole = attempt(new Set(names.keys()));
     if (whole) return whole;
     const kept = new Set<string>();
     let best = known;
-    for (const name of names) {
-      const written = attempt(kept.add(name));
+    for (const [id, name] of names) {
+      const written = attempt(kept.add(id));
       best = written ?? best;
       if (written) continue;
-      kept.delete(name);
+      kept.delete(id);
       this.#warn(name, `the unknown field \`${name}\` is not kept, since it would change the value here`);
     }
     return best;
@@ -120,7 +121,7 @@ export class Values<Value> implements Codec<Value> {
     const field = pathText(path);
     const text = `${field ? `field \`${field}\`` : "the value"} ${explain(difference)}`;
     // No release has ever accepted such a date.
-    if (this.#rules.isStrict || losesDate) throw new TypeError(`${kind} ${name}: ${text}`);
+    if (this.#rules.isStrict || losesDate) throw new LossyWrite(`${kind} ${name}: ${text}`, field);
     this.#warn(field.replace(/\[\d+\]/g, "[]"), text);
   }
 
@@ -135,6 +136,9 @@ export interface Owner {
   kind: "table" | "cell" | "stream" | "migration";
   name: string;
 }
+
+/** Unknown fields have the same `id` if they have one name, in objects with the same keys. */
+type Keeps = (id: string, name: string) => boolean;
 
 interface Written<Value> {
   bytes: Uint8Array;

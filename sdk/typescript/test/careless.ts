@@ -59,6 +59,7 @@ app.command("refuse-surrogate", () => Promise.reject(new Refusal("\ud800")));
 app.command("declare", () => app.command("late", () => "ok"));
 app.command("words [FIRST] [REST...]", (_, first, rest) => `${first ?? "none"} ${rest.length}`);
 app.command("interval", () => void setInterval(Date.now, 1000));
+app.command("lossy", (ctx) => items.put(ctx, "a", { bill: { "due at": new Date(0) } }));
 
 await app.run();
 console.log("cleaned up");

@@ -41,6 +41,11 @@ test("a forgotten await is the same fault in both processes, and leaves no lock 
   assert.match(service.log, /await each request/);
 });
 
+test("a refused write names its field to the caller", async () => {
+  await using service = new Service([process.execPath, CARELESS]);
+  await assert.rejects(service.call(["lossy"]), /LossyWrite\(bill\.due\?at\)/);
+});
+
 test("an application that does not start is reported with its output", async () => {
   await using service = new Service([process.execPath, "missing.js"]);
   await assert.rejects(service.call(["get"]), /smrcloud try has ended.*Cannot find module/s);

@@ -119,6 +119,43 @@ test("unknown fields pass a migration, reach no client, and need their rule", ()
   assert.deepEqual(values(Patient, { ...ALL, keepsFields: false }).read(stored), known);
 });
 
+test("a merge keeps the unknown fields of both objects", () => {
+  const { read, write } = values(Cents);
+  assert.deepEqual(write({ ...read({ cents: 1, a: 1 }), ...read({ cents: 2, b: 2 }) }), {
+    cents: 2,
+    a: 1,
+    b: 2,
+  });
+});
+
+test("an item does not get the unknown fields of one that the schema has removed", () => {
+  const cases: [z.ZodType, unknown, unknown][] = [
+    [z.coerce.date(), "2020-01-01", at.toISOString()],
+    [z.coerce.number(), "1", 2],
+    [z.string().nullable(), "deleted", null],
+  ];
+  for (const [a, removed, kept] of cases) {
+    const { read, write } = values(z.array(z.object({ a })).transform((all) => all.slice(-1)));
+    const items = [removed, kept].map((a, more) => ({ a, more }));
+    assert.deepEqual(write(read(items)), items.slice(1));
+  }
+});
+
+test("a schema that changes its input beside a date changes it once", () => {
+  const toCents = (row: { cents: number }) => Object.assign(row, { cents: 100 * row.cents });
+  const { read } = values(z.preprocess(toCents, Cents.extend({ at: z.date() })));
+  assert.deepEqual(read({ cents: 49, at }), { cents: 4900, at });
+});
+
+test("a former name in one object stays in another", (t) => {
+  t.mock.method(console, "warn", () => undefined);
+  const Renamed = z.preprocess((row: { old?: number }) => (row.old ? { cents: row.old } : row), Cents);
+  const { read, write } = values(z.object({ bill: Renamed }));
+  const row = read({ old: 7, bill: { old: 1 } });
+  row.bill.cents = 2;
+  assert.deepEqual(write(row), { old: 7, bill: { cents: 2 } });
+});
+
 test("a field that the schema renames does not undo a write", (t) => {
   t.mock.method(console, "warn", () => undefined);
   const Either = z.object({ old: z.int(), bed: z.int() }).partial();
