@@ -37,9 +37,9 @@ type jsonCodec[V any] struct {
 	container  string
 	allowsNull bool
 	// floatBits is the result of [jsonvalue.NarrowestFloat] for V.
-	floatBits int
-	// check is nil for events, which clients read with types of their own.
-	check *writeCheck
+	floatBits  int
+	isOfEvents bool
+	check      *writeCheck
 }
 
 func newJSONCodec[V any](container string) jsonCodec[V] {
@@ -57,9 +57,7 @@ func (c jsonCodec[V]) encode(value V) []byte {
 	if !c.allowsNull && string(stored) == "null" {
 		panic(fmt.Sprintf("smrcloud: the table %q cannot hold null; delete the key instead", c.container))
 	}
-	if c.check != nil {
-		c.check.report(c.container, c.differences(&value, stored))
-	}
+	c.check.report(c.container, c.differences(&value, stored))
 	if jsonvalue.HasReplacedBytes(stored) {
 		panic(fmt.Sprintf("smrcloud: a value for %q has a string that is not UTF-8; use []byte", c.container))
 	}

@@ -49,3 +49,21 @@ func TestASampleIsEncodedAgainWithoutUnknownFields(t *testing.T) {
 		h.turn("start {sample {"+sample+" encodes_again: true}}", fmt.Sprintf("converted {entries {value: %q}}", want))
 	}
 }
+
+func TestASampleNeedsOnlyTheDirectionThatTheProgramUses(t *testing.T) {
+	type hooked struct {
+		Value    string
+		OnChange func()
+	}
+	app := NewAtomic("shop")
+	NewStream[box[level]](app, "only-written", StreamOptions{})
+	NewTable[hooked](app, "only-read")
+	NewStream[box[int]](app, "changed", StreamOptions{})
+	entries := []*pb.Entry{{Value: []byte(`{"Value":"high"}`)}}
+	for container, isRefused := range []bool{false, false, true} {
+		sample := &pb.Sample{Container: uint32(container), Entries: entries}
+		if _, err := app.readSample(sample); (err != nil) != isRefused {
+			t.Errorf("container %d: got %v, want a refusal: %v", container, err, isRefused)
+		}
+	}
+}

@@ -17,7 +17,7 @@ func NewStream[V any](app *Application, name string, options StreamOptions) *Str
 	}
 	declared := &pb.Container{Name: name, Kind: pb.Container_STREAM, Json: true, Stream: stream}
 	codec := newJSONCodec[V](name)
-	codec.allowsNull, codec.check = true, nil
+	codec.allowsNull, codec.isOfEvents = true, true
 	container := addTypedContainer(app, declared, codec)
 	app.declaration.Version = typedProtocolVersion
 	return &Stream[V]{container, codec}

@@ -55,6 +55,9 @@ func (c jsonCodec[V]) differences(value *V, stored []byte) (found []jsonvalue.Di
 			found = unreadable(cause)
 		}
 	}()
+	if c.isOfEvents {
+		return jsonvalue.Omissions(value)
+	}
 	var read V
 	if err := jsonvalue.UnmarshalExactly(stored, &read, c.floatBits); err != nil {
 		return unreadable(err)

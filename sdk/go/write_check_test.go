@@ -2,6 +2,7 @@ package smrcloud
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -48,6 +49,7 @@ func TestAStrictWriteNamesTheFieldThatWouldChange(t *testing.T) {
 		{refusalOf(map[string]int{"\xff": 1}), "`Value` would be read with other keys"},
 		{refusalOf(masked("4711")), "`Value` would be read as another"},
 		{refusalOf(visit{Room: 1}), "`Value.Room`"},
+		{refusalOf(task{Owner: 1}), "`Value.Owner`"},
 		{refusalOf(day(time.Now())), "`Value`"},
 		{refusalOf(new([]int)), "`Value`"},
 		{refusalOf(time.Now().In(time.FixedZone("", 3208))), "`Value`"},
@@ -96,5 +98,49 @@ func TestWithoutTheRuleAWriteSucceedsAndWarnsOnce(t *testing.T) {
 	}
 	if strings.Count(warnings.String(), "`balance`") != 1 {
 		t.Errorf("warned: %s", &warnings)
+	}
+}
+
+type (
+	// level and label can only be written.
+	level int
+	label struct{ text string }
+	task  struct{ Rank, Owner int }
+)
+
+func (level) MarshalText() ([]byte, error)   { return []byte("high"), nil }
+func (l label) MarshalJSON() ([]byte, error) { return json.Marshal(box[string]{l.text}) }
+func (t task) MarshalJSON() ([]byte, error)  { return fmt.Appendf(nil, `{"Rank":%d}`, t.Rank), nil }
+func (t task) Cmp(other task) int            { return t.Rank - other.Rank }
+
+func refusalOfEvent[V any](value V) (refusal string) {
+	defer func() { refusal, _ = recover().(string) }()
+	NewStream[V](NewAtomic("shop"), "events", StreamOptions{}).codec.encode(value)
+	return ""
+}
+
+func TestAStrictEventIsRefusedOnlyIfItsJSONLacksAPart(t *testing.T) {
+	t.Setenv("SMRCLOUD_RULES", "strict")
+	type alarm struct {
+		Level level
+		Cause error
+		label label
+	}
+	for i, test := range [][2]string{
+		{refusalOfEvent(account{balance: 5}), "`balance` is unexported"},
+		{refusalOfEvent(map[string]any{"a": &account{balance: 5}}), "`[].balance`"},
+		{refusalOfEvent([]alarm{{Cause: errors.New("a")}}), "`[].Cause.s`"},
+		{refusalOfEvent(alarm{label: label{"a"}}), "`label` is unexported"},
+		{refusalOfEvent(visit{Room: 1}), "`Room`"},
+		{refusalOfEvent(box[masked]{"4711"}), "`Value`"},
+		{refusalOfEvent[any](*big.NewInt(5)), "another value"},
+		{refusalOfEvent(map[string]any{"a": 1, "b": account{}, "c": time.Now(), "d": nil, "e": big.NewInt(5)}), ""},
+		{refusalOfEvent[fmt.Stringer](time.Second), ""},
+		{refusalOfEvent(map[level]*alarm{1: {Level: 1}}), ""},
+		{refusalOfEvent([]label{{"a"}}), ""},
+	} {
+		if !strings.Contains(test[0], test[1]) || test[1] == "" && test[0] != "" {
+			t.Errorf("event %d: got %q, want %q", i, test[0], test[1])
+		}
 	}
 }

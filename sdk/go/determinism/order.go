@@ -20,6 +20,8 @@ type loop struct {
 	inputs []ast.Expr
 	// exits has the different ways in which the body leaves the loop.
 	exits map[string]bool
+	// aliases has the variables of the body that refer to a value which other rounds may also reach.
+	aliases []types.Object
 }
 
 // Ways of changing a variable. An operator or the text of a constant is one, too.
@@ -137,7 +139,7 @@ func (l *loop) allows(statement ast.Stmt) bool {
 		call, ok := node.X.(*ast.CallExpr)
 		return ok && l.allowsCall(call)
 	case *ast.BranchStmt:
-		if node.Tok != token.CONTINUE || node.Label != nil {
+		if node.Label != nil || node.Tok == token.BREAK && l.isLeftBy(node) {
 			l.exits[node.Tok.String()+node.Label.String()] = true
 		}
 		return true
@@ -146,6 +148,31 @@ func (l *loop) allows(statement ast.Stmt) bool {
 		return l.reads(node.Results...) && all(node.Results, l.isConstant)
 	}
 	return false
+}
+
+// isLeftBy is false for the break of an inner loop or switch.
+func (l *loop) isLeftBy(branch *ast.BranchStmt) bool {
+	for node := range ast.Preorder(l.statement.Body) {
+		switch node.(type) {
+		case *ast.ForStmt, *ast.RangeStmt, *ast.SwitchStmt:
+			if contains(node, branch.Pos()) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (l *loop) noteAliases(node *ast.AssignStmt) {
+	for i, value := range node.Rhs {
+		name, isName := node.Lhs[i].(*ast.Ident)
+		t := l.TypeOf(node.Lhs[i])
+		_, isVariable := l.named(value).(*types.Var)
+		refers := is[*types.Pointer](t) || is[*types.Map](t) || is[*types.Slice](t)
+		if isName && isVariable && refers && !l.ownsParts(value) {
+			l.aliases = append(l.aliases, l.ObjectOf(name))
+		}
+	}
 }
 
 func (l *loop) allowsCall(call *ast.CallExpr) bool {
@@ -158,6 +185,7 @@ func (l *loop) allowsCall(call *ast.CallExpr) bool {
 func (l *loop) allowsAssignment(node *ast.AssignStmt) bool {
 	target, value := node.Lhs[0], node.Rhs[0]
 	if all(node.Lhs, l.belongsToRound) {
+		l.noteAliases(node)
 		return all(node.Lhs, func(target ast.Expr) bool { return l.changes(target, byKey) }) && l.reads(node.Rhs...)
 	}
 	if len(node.Lhs) > 1 {
@@ -230,13 +258,18 @@ func (l *loop) belongsToRound(expression ast.Expr) bool {
 	case *ast.Ident:
 		return l.ObjectOf(node) == nil || contains(l.statement, l.ObjectOf(node).Pos())
 	case *ast.SelectorExpr:
-		return l.belongsToRound(node.X)
+		return l.ownsParts(node.X)
 	case *ast.StarExpr:
-		return l.belongsToRound(node.X)
+		return l.ownsParts(node.X)
 	case *ast.IndexExpr:
-		return equal(node.Index, l.statement.Key) || l.belongsToRound(node.X)
+		return equal(node.Index, l.statement.Key) || l.ownsParts(node.X)
 	}
 	return false
+}
+
+func (l *loop) ownsParts(expression ast.Expr) bool {
+	name, isName := ast.Unparen(expression).(*ast.Ident)
+	return l.belongsToRound(expression) && !(isName && slices.Contains(l.aliases, l.ObjectOf(name)))
 }
 
 func (l *loop) isConstant(expression ast.Expr) bool {

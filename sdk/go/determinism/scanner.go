@@ -62,7 +62,12 @@ func (s scanner) addRoot(at inspector.Cursor) {
 }
 
 func (s scanner) addFields(literal *ast.CompositeLit, at inspector.Cursor) {
-	fields, ok := s.TypeOf(literal).Underlying().(*types.Struct)
+	t := s.TypeOf(literal)
+	// An element of []*T may omit its &T.
+	if pointer, ok := t.Underlying().(*types.Pointer); ok {
+		t = pointer.Elem()
+	}
+	fields, ok := t.Underlying().(*types.Struct)
 	for i := 0; ok && i < len(literal.Elts); i++ {
 		if pair, isPair := literal.Elts[i].(*ast.KeyValueExpr); isPair {
 			s.assign(s.named(pair.Key), at.Child(pair), []ast.Expr{pair.Value}, 0)
@@ -74,11 +79,16 @@ func (s scanner) addFields(literal *ast.CompositeLit, at inspector.Cursor) {
 
 func (s scanner) addArguments(call *ast.CallExpr, at inspector.Cursor) {
 	callee, ok := s.callee(call).(*types.Func)
-	for i := 0; ok && callee.Pkg() != nil && i < len(call.Args); i++ {
+	// In T.Method(receiver), the first argument has no parameter.
+	first := 0
+	if selector, _ := ast.Unparen(call.Fun).(*ast.SelectorExpr); selector != nil && s.Types[selector.X].IsType() {
+		first = 1
+	}
+	for i := first; ok && callee.Pkg() != nil && i < len(call.Args); i++ {
 		if isAmong(callee, sdk, "Application.Memory") || isAmong(callee, sdk, "NewCell") {
 			s.addRoot(at.Child(call.Args[i]))
 		} else if parameters := callee.Signature().Params(); s.graph.Own[callee.Pkg().Path()] {
-			s.assign(parameters.At(min(i, parameters.Len()-1)), at, call.Args, i)
+			s.assign(parameters.At(min(i-first, parameters.Len()-1)), at, call.Args, i)
 		}
 	}
 }

@@ -24,6 +24,10 @@ type Difference struct {
 func Differences[V any](given, read *V) []Difference {
 	var c comparison
 	c.compare("", reflect.ValueOf(given).Elem(), reflect.ValueOf(read).Elem())
+	return c.sorted()
+}
+
+func (c *comparison) sorted() []Difference {
 	slices.SortFunc(c.found, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Reason, b.Reason))
 	})
@@ -36,7 +40,8 @@ const (
 )
 
 type comparison struct {
-	found []Difference
+	found     []Difference
+	isOfEvent bool
 	// open has the pointers above the current part. An UnmarshalJSON may restore a cycle.
 	open []any
 }
@@ -49,6 +54,10 @@ func (c *comparison) require(isSame bool, path, reason string) bool {
 }
 
 func (c *comparison) compare(path string, given, read reflect.Value) {
+	// Reading says nothing about a form that is only written, unless it is a text in the place of a text.
+	if c.isOfEvent && isWriteOnly(given.Type()) && given.Kind() != reflect.String {
+		return
+	}
 	given, read = accessible(given), accessible(read)
 	if equal := equalityOf(given.Type()); equal != nil {
 		c.require(equal(given, read), path, changed)
@@ -90,6 +99,8 @@ func (c *comparison) compareTargets(path string, given, read reflect.Value) {
 		}
 	case given.Elem().Type() == read.Elem().Type():
 		c.compare(path, given.Elem(), read.Elem())
+	case c.isOfEvent:
+		c.readBack(path, given.Elem())
 	case !isJSONText(given.Elem().Type()):
 		c.require(false, path, fmt.Sprintf("has the type %v in an interface, and would be read as %v; "+
 			"declare its type, or use json.RawMessage", given.Elem().Type(), read.Elem().Type()))
@@ -98,11 +109,14 @@ func (c *comparison) compareTargets(path string, given, read reflect.Value) {
 
 func (c *comparison) compareFields(path string, given, read reflect.Value) {
 	for _, field := range shapeOf(given.Type()).fields {
-		before, inner := len(c.found), path+"."+field.Name
-		c.compare(inner, given.Field(field.Index[0]), read.Field(field.Index[0]))
-		if len(c.found) > before && !field.IsExported() && !field.Anonymous && !hasOwnForm(given.Type()) {
-			c.found = append(c.found[:before], Difference{inner, unexported})
+		inner, part := path+"."+field.Name, field.Index[0]
+		if field.IsExported() || field.Anonymous || hasOwnForm(given.Type()) {
+			c.compare(inner, given.Field(part), read.Field(part))
+			continue
 		}
+		hidden := comparison{open: c.open}
+		hidden.compare(inner, given.Field(part), read.Field(part))
+		c.require(len(hidden.found) == 0, inner, unexported)
 	}
 }
 
@@ -141,7 +155,8 @@ var equalityOf = cached(func(t reflect.Type) func(a, b reflect.Value) bool {
 		return func(a, b reflect.Value) bool {
 			return a.Convert(timeType).Interface().(time.Time).Equal(b.Convert(timeType).Interface().(time.Time))
 		}
-	case !hasOwnForm(t):
+	// The method of a struct with exported fields may compare only an id or a rank.
+	case !hasOwnForm(t) || slices.ContainsFunc(shapeOf(t).fields, reflect.StructField.IsExported):
 		return nil
 	}
 	// With constant names, the linker can still remove all other methods.

@@ -51,25 +51,11 @@ func unmarshalWithNumbers(text []byte, target any) error {
 }
 
 // NarrowestFloat is 32 if the type contains a float32, and 64 otherwise.
-func NarrowestFloat(t reflect.Type) int { return narrowestFloat(t, map[reflect.Type]bool{}) }
-
-func narrowestFloat(t reflect.Type, seen map[reflect.Type]bool) int {
-	if seen[t] {
-		return 64
+func NarrowestFloat(t reflect.Type) int {
+	if hasPart(t, map[reflect.Type]bool{}, func(part reflect.Type) bool { return part.Kind() == reflect.Float32 }) {
+		return 32
 	}
-	seen[t] = true
-	bits := 64
-	switch t.Kind() {
-	case reflect.Float32:
-		bits = 32
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		bits = narrowestFloat(t.Elem(), seen)
-	case reflect.Struct:
-		for field := range t.Fields() {
-			bits = min(bits, narrowestFloat(field.Type, seen))
-		}
-	}
-	return bits
+	return 64
 }
 
 // restoreFloats converts each json.Number in an interface to a float64, if that holds it.

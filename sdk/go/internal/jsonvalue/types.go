@@ -105,6 +105,26 @@ func has[Methods any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[Methods]())
 }
 
+// hasPart reports whether a type, or one that it contains, matches.
+func hasPart(t reflect.Type, seen map[reflect.Type]bool, matches func(reflect.Type) bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	var parts []reflect.Type
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		parts = append(parts, t.Elem())
+	case reflect.Map:
+		parts = append(parts, t.Key(), t.Elem())
+	case reflect.Struct:
+		for field := range t.Fields() {
+			parts = append(parts, field.Type)
+		}
+	}
+	return matches(t) || slices.ContainsFunc(parts, func(part reflect.Type) bool { return hasPart(part, seen, matches) })
+}
+
 // hasOwnForm reports whether methods decide the JSON form of a type.
 var hasOwnForm = cached(func(t reflect.Type) bool {
 	return has[json.Marshaler](t) || has[json.Unmarshaler](t) ||

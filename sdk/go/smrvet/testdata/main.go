@@ -64,3 +64,9 @@ func harmless(_ *smrcloud.Context, given row) {
 func note(took time.Duration) { log.Print(time.Now(), took) }
 func retry(work func())       { work() }
 func keep(...any)             {}
+
+type job struct{ now func() time.Time }
+
+var jobs = []*job{{time.Now}} // want ctx.Now
+
+func indirect(*smrcloud.Context) { keep(jobs[0].now(), dice.Next(dice{})) }

@@ -88,3 +88,30 @@ func unordered[M ~map[string]int](ctx *smrcloud.Context, m M, ids map[string]str
 	keep(sum, winner, slices.Collect(maps.Keys(m))) // want maps.Keys
 	return nil
 }
+
+type team struct {
+	names []string
+	size  int
+}
+
+func nested(_ *smrcloud.Context, m map[string][]int, teams map[int]*team, own map[string]*team) (sum int) {
+	for _, counts := range m {
+		for _, count := range counts {
+			if count == 0 {
+				break
+			}
+			sum += count
+		}
+	}
+	for key, counts := range m {
+		shared, single, fresh := teams[len(counts)], own[key], &team{}
+		shared.size++
+		single.names = append(single.names, key)
+		fresh.names = []string{key}
+	}
+	for key, counts := range m { // want order
+		shared := teams[len(counts)]
+		shared.names = append(shared.names, key)
+	}
+	return sum
+}
