@@ -22,9 +22,10 @@ record CheckedCodec<V>(String container, Codec<V> json, Strictness strictness) i
     return json.decode(stored);
   }
 
-  private Map<String, String> differences(V value, ByteString stored) {
+  @Override
+  public Map<String, String> differences(V value, ByteString stored) {
     try {
-      return Differences.between(value, json.decode(stored));
+      return json.differences(value, stored);
     } catch (RuntimeException | AssertionError failure) {
       return Map.of("", "could not be read again (" + failure.getMessage() + "); change its type");
     }

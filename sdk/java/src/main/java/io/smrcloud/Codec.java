@@ -1,6 +1,7 @@
 package io.smrcloud;
 
 import com.google.protobuf.ByteString;
+import java.util.Map;
 
 /** Converts between the values of a container and the bytes that the host stores. */
 interface Codec<V> {
@@ -21,8 +22,13 @@ interface Codec<V> {
 
   V decode(ByteString stored);
 
-  /** The value as its type encodes it again. Throws if a release must not continue with it. */
-  default ByteString checkSample(ByteString stored) {
-    return encode(decode(stored));
+  /** Reads a value in a rehearsal. Throws if a release must not continue with it. */
+  default V checkSample(ByteString stored) {
+    return decode(stored);
+  }
+
+  /** The parts of a value that its stored form does not keep, each with a reason. */
+  default Map<String, String> differences(V value, ByteString stored) {
+    return Differences.between(value, decode(stored));
   }
 }

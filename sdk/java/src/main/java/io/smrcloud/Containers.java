@@ -5,7 +5,7 @@ import io.smrcloud.proto.Converted;
 import io.smrcloud.proto.Sample;
 import java.util.ArrayList;
 import java.util.List;
-import tools.jackson.databind.exc.InvalidDefinitionException;
+import tools.jackson.core.JacksonException;
 
 /** Declares the containers of an application, and keeps their codecs to read samples. */
 final class Containers {
@@ -27,7 +27,8 @@ final class Containers {
 
   <V> EventStream<V> stream(String name, JsonCodec<V> json) {
     app.editable().setVersion(Application.TYPED_PROTOCOL_VERSION);
-    return new EventStream<>(app, declare(name, Kind.STREAM, json), json.forEvents());
+    return new EventStream<>(
+        app, declare(name, Kind.STREAM, json), new CheckedCodec<>(name, json.forEvents()));
   }
 
   /** Declares a container whose values are not JSON, and returns its index. */
@@ -43,17 +44,24 @@ final class Containers {
 
   /** The values as their type encodes them again. Throws if one does not fit that type. */
   Converted read(Sample sample, Kind kind) {
+    return read(codecs.get(sample.getContainer()), sample, kind);
+  }
+
+  private static <V> Converted read(Codec<V> codec, Sample sample, Kind kind) {
     var converted = Converted.newBuilder();
     for (var entry : sample.getEntriesList()) {
-      var again = converted.addEntriesBuilder();
+      var again = converted.addEntriesBuilder().setValue(entry.getValue());
       try {
-        again.setValue(codecs.get(sample.getContainer()).checkSample(entry.getValue()));
-      } catch (InvalidDefinitionException unreadableType) {
-        if (kind != Kind.STREAM) {
-          throw unreadableType;
+        V value = codec.checkSample(entry.getValue());
+        // A type may read a value that it cannot write.
+        if (sample.getEncodesAgain()) {
+          again.setValue(codec.encode(value));
         }
+      } catch (JacksonException failure) {
         // A program only writes its events, so their type may be one that no JSON fits.
-        again.setValue(entry.getValue());
+        if (kind != Kind.STREAM || !Omissions.isOfWriteOnlyPart(failure)) {
+          throw failure;
+        }
       }
     }
     return converted.build();

@@ -36,7 +36,9 @@ final class Differences {
   private static final String CHANGED =
       "would be read as another value; give it a getter, and a setter or a parameter of the"
           + " constructor, or exclude it by `transient` or @JsonIgnore";
-  private static final StoredFields FIELDS = new StoredFields();
+  static final StoredFields FIELDS = new StoredFields();
+  private static final Pattern COLLECTION =
+      Pattern.compile("java\\.(util\\.Collection|lang\\.Iterable)");
   // Their `equals` compares identities, or asks the network.
   private static final List<Class<?>> COMPARED_AS_TEXT =
       List.of(CharSequence.class, Number.class, AtomicBoolean.class, Pattern.class, URL.class);
@@ -57,12 +59,17 @@ final class Differences {
   }
 
   /** Without a field, it is an element of its parent, or the whole value. */
-  private record Path(Path parent, Field field) {
+  record Path(Path parent, Field field) {
     AnnotatedElement holder() {
       if (field != null) {
         return field;
       }
       return parent == null ? Object.class : parent.holder();
+    }
+
+    boolean declaresCollection() {
+      return holder() instanceof Field held
+          && COLLECTION.matcher(held.getGenericType().getTypeName()).find();
     }
 
     String text() {
@@ -80,7 +87,7 @@ final class Differences {
     }
     if (given == null || read == null) {
       require(isEmpty(given == null ? read : given), path);
-    } else if (kind(given) != kind(read)) {
+    } else if (kind(path, given) != kind(path, read)) {
       found.put(
           path.text(),
           "has the class %s, and would be read as %s; declare that class, or use @JsonTypeInfo"
@@ -97,8 +104,8 @@ final class Differences {
     if (given instanceof Map<?, ?> map) {
       compareByKey(
           path, map.keySet(), map::get, ((Map<?, ?>) read).keySet(), ((Map<?, ?>) read)::get);
-    } else if (given instanceof Set<?> set) {
-      compareByKey(path, set, key -> null, (Set<?>) read, key -> null);
+    } else if (given instanceof Set<?> set && read instanceof Set<?> readSet) {
+      compareByKey(path, set, key -> null, readSet, key -> null);
     } else if (elements(given) != null) {
       compareInOrder(path, elements(given), elements(read));
     } else if (!StoredFields.isOpen(given.getClass())) {
@@ -167,9 +174,11 @@ final class Differences {
     return isSame;
   }
 
-  private static Class<?> kind(Object value) {
+  private static Class<?> kind(Path path, Object value) {
     if (value instanceof Collection) {
-      return value instanceof Set ? Set.class : Collection.class;
+      // A set in an Object is read as a list, and a cast would fail. A declared Collection needs
+      // none.
+      return value instanceof Set && !path.declaresCollection() ? Set.class : Collection.class;
     }
     if (value instanceof Map) {
       return Map.class;
@@ -178,7 +187,7 @@ final class Differences {
   }
 
   /** Null unless the value holds others in an order. */
-  private static Collection<?> elements(Object value) {
+  static Collection<?> elements(Object value) {
     if (value instanceof Collection<?> collection) {
       return collection;
     } else if (value instanceof Object[] array) {
@@ -191,7 +200,7 @@ final class Differences {
     return value instanceof AtomicReference<?> cell ? Collections.singleton(cell.get()) : null;
   }
 
-  private static boolean isEmpty(Object value) {
+  static boolean isEmpty(Object value) {
     if (value instanceof JsonNode node) {
       return node.isNull();
     }
@@ -215,7 +224,7 @@ final class Differences {
         && given.toString().equals(read.toString());
   }
 
-  private static Object value(Field field, Object owner) {
+  static Object value(Field field, Object owner) {
     try {
       return field.get(owner);
     } catch (IllegalAccessException cause) {

@@ -4,6 +4,7 @@ import com.google.protobuf.ByteString;
 import io.smrcloud.internal.Json;
 import io.smrcloud.internal.Strictness;
 import java.lang.reflect.Type;
+import java.util.Map;
 import tools.jackson.core.JacksonException;
 import tools.jackson.core.type.TypeReference;
 import tools.jackson.databind.DeserializationFeature;
@@ -46,7 +47,8 @@ final class JsonCodec<V> implements Codec<V> {
 
   /** Clients in other languages read events, so their times have no name of a zone. */
   Codec<V> forEvents() {
-    return new JsonCodec<>(reader, writer.without(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID));
+    return new Events<>(
+        new JsonCodec<>(reader, writer.without(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID)));
   }
 
   @Override
@@ -60,7 +62,7 @@ final class JsonCodec<V> implements Codec<V> {
   }
 
   @Override
-  public ByteString checkSample(ByteString stored) {
+  public V checkSample(ByteString stored) {
     byte[] json = stored.toByteArray();
     V value;
     try {
@@ -71,6 +73,31 @@ final class JsonCodec<V> implements Codec<V> {
       value = decode(stored);
       Renames.check(Json.MAPPER.readTree(json), reader.getValueType());
     }
-    return encode(value);
+    return value;
+  }
+
+  private record Events<V>(JsonCodec<V> json) implements Codec<V> {
+    @Override
+    public ByteString encode(V event) {
+      return json.encode(event);
+    }
+
+    @Override
+    public V decode(ByteString stored) {
+      return json.decode(stored);
+    }
+
+    @Override
+    public Map<String, String> differences(V event, ByteString stored) {
+      // Jackson writes only the properties of the declared type, and an interface may have none.
+      if (event != null
+          && !json.reader.getValueType().hasRawClass(event.getClass())
+          && Wire.text(json.writer.forType(Object.class).writeValueAsString(event)).size()
+              > stored.size()) {
+        return Map.of(
+            "", "has fields that its declared type lacks; use @JsonTypeInfo, or declare Object");
+      }
+      return Omissions.of(event);
+    }
   }
 }

@@ -22,8 +22,12 @@ final class StoredFields extends ClassValue<List<Field>> {
         || included != null && !names(included.value(), field);
   }
 
+  /** False for the JDK even with {@code --add-opens}: its fields hold capacities and caches. */
   static boolean isOpen(Class<?> type) {
-    return type.getModule().isOpen(type.getPackageName(), StoredFields.class.getModule());
+    ClassLoader loader = type.getClassLoader();
+    return loader != null
+        && loader != ClassLoader.getPlatformClassLoader()
+        && type.getModule().isOpen(type.getPackageName(), StoredFields.class.getModule());
   }
 
   @Override
@@ -57,7 +61,7 @@ final class StoredFields extends ClassValue<List<Field>> {
         || Stream.of(type.getInterfaces()).anyMatch(above -> isExcluded(above, field));
   }
 
-  private static boolean accesses(String method, Field field) {
+  static boolean accesses(String method, Field field) {
     return Stream.of("", "get", "is", "set")
         .anyMatch(prefix -> method.equalsIgnoreCase(prefix + field.getName()));
   }

@@ -15,6 +15,7 @@ import java.time.OffsetDateTime;
 import java.time.ZoneId;
 import java.time.ZonedDateTime;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Date;
 import java.util.List;
 import java.util.Map;
@@ -94,6 +95,23 @@ class CheckedCodecTest {
       codec(Visit.class, strict)
           .encode(new Visit(at, at.toOffsetDateTime(), fee, -0.0, new byte[1], null, "x"));
     }
+  }
+
+  @Test
+  void strictWritesAcceptAnyCollectionAndPatternsWithZones() {
+    record Tags(Collection<String> all) {}
+
+    record Meeting(@JsonFormat(pattern = "yyyy-MM-dd HH:mm VV") ZonedDateTime at) {}
+
+    codec(Tags.class, strict).encode(new Tags(Set.of("a")));
+    codec(Meeting.class, strict)
+        .encode(new Meeting(Instant.EPOCH.atZone(ZoneId.of("Europe/Berlin"))));
+    assertRefused("`notes[]` has the class", new Bank(null, Map.of("a", Set.of(1)), null));
+  }
+
+  @Test
+  void fieldsOfAnOpenPackageOfTheJdkAreNotCompared() throws Exception {
+    assertEquals(List.of(), new StoredFields().get(Class.forName("sun.misc.Signal")));
   }
 
   @Test

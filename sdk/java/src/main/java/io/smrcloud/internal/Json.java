@@ -30,6 +30,7 @@ public final class Json {
   /** Accepts missing and unknown fields, so that a new version can read old state. */
   public static final JsonMapper MAPPER =
       JsonMapper.builder(FACTORY)
+          .annotationIntrospector(new TimePatterns())
           .addModule(ExactParser.forBufferedValues())
           .addModule(DigitTimes.module())
           .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
