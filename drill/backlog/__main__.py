@@ -8,6 +8,7 @@ import statistics
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -29,13 +30,15 @@ class Result(NamedTuple):
     median_wait_s: float
     longest_wait_s: float
     view_changes: int
-    # Of `smrcloud timers cancel` for the remaining timers. Its time has no bound.
+    # Of `smrcloud timers cancel` for the remaining timers.
     cancel_s: float
+    cancel_longest_wait_s: float
     cancel_view_changes: int
 
     def passes(self) -> bool:
         keeps_view = self.view_changes == self.cancel_view_changes == 0
-        return keeps_view and self.timers_per_s > 0 and self.longest_wait_s <= _WAIT_S_MAX
+        wait_s = max(self.longest_wait_s, self.cancel_longest_wait_s)
+        return keeps_view and self.timers_per_s > 0 and wait_s <= _WAIT_S_MAX
 
 
 def main() -> int:
@@ -107,11 +110,24 @@ def _measure(command: Command, client: Client, verb: str, options: argparse.Name
             waits_s.append(round(time.monotonic() - began_s, 3))
         ran = int(reply) - before
     rate, view_after, ended_s = int(ran / (time.time() - due_s)), view(), time.time()
-    command.run("timers", NAME, "cancel", "--verb", verb)
-    client.call("visit")
-    cancel = round(time.time() - ended_s, 1), view() - view_after
+    cancel_wait_s = _cancel(command, client, verb)
+    cancel = round(time.time() - ended_s, 1), cancel_wait_s, view() - view_after
+    require(not command.run("timers", NAME)["total"], "timers are left after all were cancelled")
     median_s = statistics.median_high(waits_s)
     return Result(rate, len(waits_s), median_s, max(waits_s), view_after - view_before, *cancel)
+
+
+def _cancel(command: Command, client: Client, verb: str) -> float:
+    """Returns the longest wait of another caller meanwhile."""
+    longest_s = 0.0
+    with ThreadPoolExecutor() as pool:
+        cancelling = pool.submit(command.run, "timers", NAME, "cancel", "--verb", verb)
+        while not cancelling.done():
+            began_s = time.monotonic()
+            client.call("visit")
+            longest_s = max(longest_s, time.monotonic() - began_s)
+    cancelling.result()
+    return round(longest_s, 3)
 
 
 sys.exit(main())

@@ -146,7 +146,7 @@ pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
 pub use table::Table;
 pub use timer::{Timer, TimerState};
 pub use timer_pages::TIMER_COMMAND_BYTES_MAX;
-pub(crate) use timer_pages::{KeyedTimer, QueueHead, TimerBlocks, TimerChanges, TimerPages};
+pub(crate) use timer_pages::{KeyedTimer, QueueHead, TimerBlocks, TimerChanges, TimerCursor, TimerPages};
 pub(crate) use transaction::{Effects, Events, Further, Interrupt, Transaction, lock_key, lock_timer_names};
 pub use tree::Load;
 pub use value::Value;

@@ -16,6 +16,7 @@
 
 mod change;
 mod summary;
+mod sweep;
 mod table;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,7 +67,8 @@ pub struct TimerRules {
     pub budget: Option<u16>,
     /// Whether the state exceeds its limit.
     pub is_state_full: bool,
-    /// They take effect before timers start, in a slot with [`SlotWork::timers`](crate::SlotWork::timers).
+    /// They begin in a slot with [`SlotWork::timers`](crate::SlotWork::timers), and may need further ones. No
+    /// timer starts until they are complete.
     pub changes: Vec<TimerChange>,
 }
 
@@ -89,7 +91,9 @@ impl Timers {
     /// The time of the earliest timer that can start, as a hint for proposers. It may be outdated, so
     /// execution must not use it.
     pub(crate) fn due(&self, has_room: HasRoom<'_>) -> Option<Timestamp> {
-        let Hint { due, heads, .. } = self.last_hint().clone();
+        let Hint { due, heads, swept, .. } = self.last_hint().clone();
+        // The next batch of a change needs a slot at once.
+        let due = swept.map(|_| Timestamp(0)).or(due);
         heads.iter().filter(|head| is_ready(head, has_room)).map(|head| head.due).chain(due).min()
     }
 
@@ -154,8 +158,8 @@ impl Timers {
             }
             table = self.table.lock().await;
         }
-        rules.changes.iter().for_each(|change| table.change(change));
-        let taken = table.take_due(now, rules.budget, has_room);
+        rules.changes.iter().for_each(|change| table.begin_change(change));
+        let taken = if table.sweep() { table.take_due(now, rules.budget, has_room) } else { Vec::new() };
         self.hint(&table);
         taken
     }

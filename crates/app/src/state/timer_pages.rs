@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::PublicKey;
 use smr_wire::{ClientId, Timestamp};
 
@@ -51,6 +52,16 @@ impl KeyedTimer {
     pub(crate) fn at(place: &Place, timer: Timer) -> KeyedTimer {
         KeyedTimer { key: unnamed_key(timer.due, place), timer: Timer { name: String::new(), ..timer } }
     }
+}
+
+/// The key at which [`TimerPages::scan`] begins.
+#[derive(Debug, BorshSerialize, BorshDeserialize)]
+pub(crate) enum TimerCursor {
+    /// Only timers with names follow, in any state.
+    Name(String),
+    /// All held timers follow the last one by time.
+    Time(Vec<u8>),
+    Held(Vec<u8>),
 }
 
 /// Changes of timers by name. `None` cancels the timer.
@@ -145,18 +156,41 @@ impl TimerPages {
 
     /// The timers that are not held, sorted by time.
     pub(crate) fn iter(&self) -> impl Iterator<Item = KeyedTimer> {
-        let all = self.by_time.from(Bound::Unbounded);
-        all.map(|(key, value)| KeyedTimer { key: key.to_vec(), timer: decode(key, value).expect(CHECKED) })
+        self.by_time_from(&[])
     }
 
     /// The timers whose names begin with `prefix`, sorted by name.
     pub(crate) fn named(&self, prefix: &str) -> impl Iterator<Item = Timer> {
-        let names = self.by_name.from(Bound::Included(prefix.as_bytes()));
-        names.take_while(|(name, _)| name.starts_with(prefix.as_bytes())).filter_map(|(name, value)| {
-            match located(name, value)? {
-                ([], key) => decode(&key, self.by_time.get(&key)?),
-                (queue, key) => self.held.get(queue, &key),
+        self.by_name_from(prefix).take_while(move |timer| timer.name.starts_with(prefix))
+    }
+
+    /// The timers from `first` on, each with its own cursor.
+    pub(crate) fn scan(
+        &self,
+        first: &TimerCursor,
+    ) -> Box<dyn Iterator<Item = (TimerCursor, KeyedTimer)> + '_> {
+        match first {
+            TimerCursor::Name(name) => Box::new(
+                self.by_name_from(name).map(|it| (TimerCursor::Name(it.name.clone()), KeyedTimer::named(it))),
+            ),
+            TimerCursor::Time(key) => {
+                let scheduled = self.by_time_from(key).map(|it| (TimerCursor::Time(it.key.clone()), it));
+                Box::new(scheduled.chain(self.held.scan(&[])))
             }
+            TimerCursor::Held(key) => Box::new(self.held.scan(key)),
+        }
+    }
+
+    fn by_time_from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = KeyedTimer> + use<'a> {
+        let all = self.by_time.from(Bound::Included(first));
+        all.map(|(key, value)| KeyedTimer { key: key.to_vec(), timer: decode(key, value).expect(CHECKED) })
+    }
+
+    fn by_name_from<'a>(&'a self, first: &str) -> impl Iterator<Item = Timer> + use<'a> {
+        let names = self.by_name.from(Bound::Included(first.as_bytes()));
+        names.filter_map(|(name, value)| match located(name, value)? {
+            ([], key) => decode(&key, self.by_time.get(&key)?),
+            (queue, key) => self.held.get(queue, &key),
         })
     }
 

@@ -3,7 +3,7 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{Timer, TimerState};
+use crate::state::{KeyedTimer, Timer, TimerPages, TimerState};
 
 /// An action on all timers of a selection. The log contains its encoding.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
@@ -41,13 +41,14 @@ pub enum TimerAction {
 }
 
 impl TimerAction {
-    /// The state that a timer gets, unless it is removed.
-    pub(super) fn result(self) -> Option<TimerState> {
-        match self {
-            TimerAction::Retry => Some(TimerState::Scheduled),
-            TimerAction::Cancel => None,
-            TimerAction::Park => Some(TimerState::parked(&"the administrator parked it")),
-        }
+    /// Gives a removed timer its new state, unless it is cancelled.
+    pub(super) fn put_back(self, mut keyed: KeyedTimer, pages: &mut TimerPages) {
+        keyed.timer.state = match self {
+            TimerAction::Retry => TimerState::Scheduled,
+            TimerAction::Cancel => return,
+            TimerAction::Park => TimerState::parked(&"the administrator parked it"),
+        };
+        pages.put_back(&keyed);
     }
 }
 
@@ -68,10 +69,13 @@ impl TimerSelection {
     /// Whether `timer` meets the conditions.
     #[must_use]
     pub fn includes(&self, timer: &Timer) -> bool {
-        self.name.as_ref().is_none_or(|name| *name == timer.name)
-            && timer.name.starts_with(&self.prefix)
+        self.includes_name(&timer.name)
             && (self.verbs.is_empty() || self.verbs.iter().any(|verb| verb == timer.verb()))
             && (self.states.is_empty() || self.states.contains(&TimerStateKind::of(&timer.state)))
+    }
+
+    pub(super) fn includes_name(&self, name: &str) -> bool {
+        self.name.as_ref().is_none_or(|own| own == name) && name.starts_with(&self.prefix)
     }
 }
 

@@ -20,6 +20,8 @@ pub struct TimerSummary {
     pub first_waiting: Option<HeldTimer>,
     /// The earliest parked timer.
     pub first_parked: Option<HeldTimer>,
+    /// While a change of the administrator is incomplete, the number of timers that it has read.
+    pub swept: Option<u64>,
 }
 
 /// A timer that waits for room, or is parked.
@@ -41,11 +43,17 @@ pub(super) struct Hint {
     pub(super) count: u64,
     pub(super) due: Option<Timestamp>,
     pub(super) heads: Vec<QueueHead>,
+    pub(super) swept: Option<u64>,
 }
 
 impl Hint {
     pub(super) fn summary(mut self) -> TimerSummary {
-        let mut summary = TimerSummary { scheduled: self.count, due: self.due, ..TimerSummary::default() };
+        let mut summary = TimerSummary {
+            scheduled: self.count,
+            due: self.due,
+            swept: self.swept,
+            ..TimerSummary::default()
+        };
         self.heads.sort_by_key(|head| head.due);
         for QueueHead { count, due, verb, state, .. } in self.heads {
             let first = state.reason().map(|reason| HeldTimer { verb, reason, due });

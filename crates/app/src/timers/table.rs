@@ -9,8 +9,9 @@ use std::sync::Arc;
 use smr_wire::{ClientId, Timestamp};
 
 use super::DUE_MAX;
-use super::change::{TimerChange, TimerSelection, TimerStateKind};
+use super::change::TimerChange;
 use super::summary::Hint;
+use super::sweep::{BATCH_COST, Sweep};
 use crate::place::Place;
 use crate::state::{KeyedTimer, QueueHead, Timer, TimerPages, TimerState};
 
@@ -70,21 +71,36 @@ impl Table {
         taken
     }
 
-    pub(super) fn change(&mut self, change: &TimerChange) {
-        let (listed, pages) = (Arc::clone(&self.listed), self.pages.clone());
-        let paged = candidates(&pages, &change.selection).map(|keyed| (keyed, Source::Pages));
-        for (mut keyed, source) in of_list(&listed).chain(paged).filter(|(it, _)| change.affects(&it.timer)) {
+    /// Changes the list at once, since it is bounded. The pages follow in [`Table::sweep`].
+    pub(super) fn begin_change(&mut self, change: &TimerChange) {
+        let listed = Arc::clone(&self.listed);
+        for (keyed, source) in of_list(&listed).filter(|(it, _)| change.affects(&it.timer)) {
             self.remove(&keyed, &source);
-            if let Some(state) = change.action.result() {
-                keyed.timer.state = state;
-                self.pages.put_back(&keyed);
+            change.action.put_back(keyed, &mut self.pages);
+        }
+        self.pages.held.push_sweep(&Sweep::new(change.clone()));
+    }
+
+    /// Runs one batch of the changes, in their order. Returns whether all are complete.
+    pub(super) fn sweep(&mut self) -> bool {
+        let mut budget = BATCH_COST;
+        while let Some((number, sweep)) = self.pages.held.first_sweep::<Sweep>() {
+            let left = sweep.advance(&mut self.pages, &mut budget);
+            self.pages.held.store_sweep(number, left.as_ref());
+            if left.is_some() {
+                return false;
             }
         }
+        true
     }
 
     pub(super) fn hint(&self) -> Hint {
-        let count = self.listed.len() as u64 + self.pages.count();
-        Hint { count, due: self.first_due(), heads: self.pages.held.heads().collect() }
+        Hint {
+            count: self.listed.len() as u64 + self.pages.count(),
+            due: self.first_due(),
+            heads: self.pages.held.heads().collect(),
+            swept: self.pages.held.first_sweep::<Sweep>().map(|(_, sweep)| sweep.read),
+        }
     }
 
     /// The earliest timer that can start at `now`.
@@ -146,21 +162,6 @@ pub(crate) fn by_time<'a>(listed: &'a Listed, pages: &'a TimerPages) -> impl Ite
     })
 }
 
-/// The timers in `pages` that `selection` may include, by an index if one fits. Commands wait meanwhile.
-fn candidates<'a>(
-    pages: &'a TimerPages,
-    selection: &'a TimerSelection,
-) -> Box<dyn Iterator<Item = KeyedTimer> + 'a> {
-    let TimerSelection { name, prefix, states, .. } = selection;
-    let held = pages.held.queues().flatten();
-    match name {
-        Some(name) if !name.is_empty() => Box::new(pages.named(name).take(1).map(KeyedTimer::named)),
-        _ if !prefix.is_empty() => Box::new(pages.named(prefix).map(KeyedTimer::named)),
-        _ if !states.is_empty() && !states.contains(&TimerStateKind::Scheduled) => Box::new(held),
-        _ => Box::new(pages.iter().chain(held)),
-    }
-}
-
 fn of_list(listed: &Listed) -> impl Iterator<Item = (KeyedTimer, Source)> {
     listed.iter().map(|(key @ (due, place), (caller, command))| {
         (
@@ -179,28 +180,4 @@ fn next_allowances(mut all: BTreeMap<String, u32>, used: BTreeMap<String, u32>) 
     }
     all.retain(|_, allowance| *allowance > ALLOWANCE_MIN);
     all
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::timers::TimerAction;
-
-    #[test]
-    fn a_change_by_name_prefix_or_state_reads_no_other_timer() {
-        let (mut table, caller) = (Table::default(), ClientId(smr_crypto::PublicKey([7; 32])));
-        for name in ["a", "ab", "b", "c"] {
-            table.pages.change(name, Some(&Timer::scheduled(name, Timestamp(1), caller, b"go".into())));
-        }
-        let all = TimerSelection::default;
-        for (action, selection) in [
-            (TimerAction::Park, TimerSelection { name: Some("a".into()), ..all() }),
-            (TimerAction::Cancel, TimerSelection { prefix: "b".into(), ..all() }),
-            (TimerAction::Cancel, TimerSelection { states: vec![TimerStateKind::Parked], ..all() }),
-        ] {
-            assert_eq!(candidates(&table.pages, &selection).count(), 1);
-            table.change(&TimerChange { action, selection });
-        }
-        assert!(by_time(&table.listed, &table.pages).map(|timer| timer.name).eq(["ab", "c"]));
-    }
 }

@@ -23,6 +23,7 @@ const GROUPS_MAX: usize = 100;
 const COMMAND_CHARS_MAX: usize = 2000;
 
 /// Reports the timers that `request` affects in a certified state, and then orders its action.
+/// `on_progress` gets the number of timers that the action has read.
 ///
 /// # Errors
 /// [`TimersError`].
@@ -31,6 +32,7 @@ pub async fn run(
     record: &Record,
     provider: &dyn Provider,
     request: &TimerRequest,
+    on_progress: impl FnMut(u64),
 ) -> Result<TimerReport, TimersError> {
     let (selection, change) = (request.selection(), request.change()?);
     let (system, host) = host_state(service, record, provider).await?;
@@ -38,7 +40,7 @@ pub async fn run(
         |timer: &Timer| change.as_ref().map_or_else(|| selection.includes(timer), |it| it.affects(timer));
     let report = TimerReport::of(host.all_timers().filter(counts), request.limit.unwrap_or(LIMIT));
     if let Some(change) = change.filter(|_| report.total > 0) {
-        order(service, record, change).await?;
+        order(service, record, change, on_progress).await?;
     }
     Ok(TimerReport { slot: system.slot.0, time_ms: system.time.0, ..report })
 }

@@ -120,7 +120,7 @@ pub(super) async fn timers<B: Backend>(
     let turn = INSPECTIONS.acquire().await;
     let done = spawn_blocking(move || {
         let (_turn, opened) = (turn, opened);
-        let run = smr_cloud::timers::run(&opened.dir, &opened.record, &opened.provider, &request);
+        let run = smr_cloud::timers::run(&opened.dir, &opened.record, &opened.provider, &request, drop);
         Handle::current()
             .block_on(run)
             .map_err(|error| Reason::Conflict.because((opened.shown)(&error.to_string())))

@@ -91,6 +91,8 @@ pub struct TimerVitals {
     /// Its verb and its reason, in words.
     pub first_waiting: Option<String>,
     pub first_parked: Option<String>,
+    /// While an order for timers is incomplete, the number of timers that it has read.
+    pub swept: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -102,12 +104,13 @@ pub struct TimerCounts {
 
 impl From<TimerSummary> for TimerVitals {
     fn from(summary: TimerSummary) -> TimerVitals {
-        let TimerSummary { scheduled, waiting, parked, .. } = summary;
+        let TimerSummary { scheduled, waiting, parked, swept, .. } = summary;
         let words = |HeldTimer { verb, reason, .. }| format!("`{verb}`: {reason}");
         TimerVitals {
             counts: TimerCounts { scheduled, waiting, parked },
             first_waiting: summary.first_waiting.map(words),
             first_parked: summary.first_parked.map(words),
+            swept,
         }
     }
 }

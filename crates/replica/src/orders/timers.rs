@@ -12,7 +12,7 @@ const _: () = assert!(CHANGE_BYTES_MAX + 128 <= super::SYSTEM_COMMAND_BYTES_MAX)
 
 signed! {
     tag = "SMRCLOUD-TIMER-ORDER-V1";
-    /// Changes the timers that are selected in the slot with this order.
+    /// Changes the selected timers, from the slot with this order on.
     pub struct TimerOrder {
         /// Above that of each earlier order for timers.
         pub number: u32,

@@ -61,9 +61,11 @@ impl Timers {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         self.run_with(output, |service, request| {
             let ((dir, record), provider) = (services::service(service)?, services::places()?);
-            services::runtime()?
-                .block_on(timers::run(&dir, &record, &provider, request))
-                .map_err(Trouble::new)
+            let bar = output.bar(None, "{spinner} {elapsed} the replicas have read {pos} timers");
+            let run = timers::run(&dir, &record, &provider, request, |read| bar.set_position(read));
+            let report = services::runtime()?.block_on(run);
+            bar.finish_and_clear();
+            report.map_err(Trouble::new)
         })
     }
 

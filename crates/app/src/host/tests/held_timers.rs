@@ -274,3 +274,17 @@ fn timers_keep_within_the_budget_and_each_verb_begins_slowly() {
     pair.rules.timers.budget = Some(20);
     assert_eq!([(); 6].map(|()| pair.tick()), [4, 12, 28, 48, 54, 62]);
 }
+
+#[test]
+fn a_large_change_takes_several_slots_in_which_no_timer_starts() {
+    let mut pair = Pair::new(true, preset::auto());
+    let long = format!("after count {}", "x".repeat(32 << 10));
+    pair.slot(&vec![long; 80]);
+    pair.slot(&["after other"]);
+    assert_eq!(pair.order(TimerAction::Cancel, verb("count")), 0);
+    assert_eq!((pair.timers().len(), pair.hosts[0].host.timers().swept), (49, Some(32)));
+    assert_eq!(pair.hosts[1].host.due(), Some(Timestamp(0)));
+    // It waits for the first one, which leaves it nothing to park.
+    assert_eq!(pair.order(TimerAction::Park, verb("count")), 0);
+    assert_eq!((pair.tick(), pair.timers().len(), pair.is_idle()), (1, 0, true));
+}

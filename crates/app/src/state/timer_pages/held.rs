@@ -7,16 +7,17 @@
 //!   2, key                 parked     /
 //!   3, key, number                        -->  a further piece of a long command without a name
 //!   4                                     -->  the allowances of verbs
+//!   5, number                             -->  a sweep: an incomplete change of the administrator
 //! ```
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use borsh::BorshDeserialize;
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::{ClientId, Timestamp, encode};
 
-use super::{CHECKED, KeyedTimer, TIMER_COMMAND_BYTES_MAX, decode, time};
+use super::{CHECKED, KeyedTimer, TIMER_COMMAND_BYTES_MAX, TimerCursor, decode, time};
 use crate::state::timer::{Timer, TimerState, verb_of};
 use crate::state::tree::Tree;
 
@@ -25,6 +26,7 @@ const WAITING: u8 = 1;
 const PARKED: u8 = 2;
 const PIECE: u8 = 3;
 const ALLOWANCES: u8 = 4;
+const SWEEP: u8 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Held {
@@ -90,6 +92,14 @@ impl Held {
         own.map(|(key, value)| self.whole(key, value).expect(CHECKED))
     }
 
+    pub(super) fn scan<'a>(
+        &'a self,
+        first: &[u8],
+    ) -> impl Iterator<Item = (TimerCursor, KeyedTimer)> + use<'a> {
+        let timers = self.tree.from(Bound::Included(first)).take_while(|(key, _)| is_timer(key));
+        timers.map(|(key, value)| (TimerCursor::Held(key.to_vec()), self.whole(key, value).expect(CHECKED)))
+    }
+
     pub(crate) fn parked(&self) -> impl Iterator<Item = KeyedTimer> {
         self.queue(&[PARKED])
     }
@@ -118,6 +128,25 @@ impl Held {
 
     pub(crate) fn set_allowances(&mut self, allowances: &BTreeMap<String, u32>) {
         self.tree.store(&[ALLOWANCES], (!allowances.is_empty()).then(|| encode(allowances)).as_deref());
+    }
+
+    /// The oldest sweep, with its number.
+    pub(crate) fn first_sweep<S: BorshDeserialize>(&self) -> Option<(u64, S)> {
+        self.sweeps().find_map(|(number, bytes)| Some((number, borsh::from_slice(bytes).ok()?)))
+    }
+
+    pub(crate) fn push_sweep(&mut self, sweep: &impl BorshSerialize) {
+        self.store_sweep(self.sweeps().last().map_or(0, |(last, _)| last.saturating_add(1)), Some(sweep));
+    }
+
+    pub(crate) fn store_sweep(&mut self, number: u64, sweep: Option<&impl BorshSerialize>) {
+        self.tree.store(&[&[SWEEP], &number.to_be_bytes()[..]].concat(), sweep.map(encode).as_deref());
+    }
+
+    fn sweeps(&self) -> impl Iterator<Item = (u64, &[u8])> {
+        self.tree.from(Bound::Included(&[SWEEP])).filter_map(|(key, value)| {
+            Some((u64::from_be_bytes(key.strip_prefix(&[SWEEP])?.try_into().ok()?), value))
+        })
     }
 
     fn whole(&self, key: &[u8], value: &[u8]) -> Option<KeyedTimer> {

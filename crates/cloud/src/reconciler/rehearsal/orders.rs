@@ -18,7 +18,7 @@ impl Administrator<'_> {
             let none =
                 TimerSelection { name: Some("a".into()), prefix: "b".into(), ..TimerSelection::default() };
             // The earlier time is agreed too, and earlier format versions have none.
-            let _ = order(self.service, record, parking(none)).await;
+            let _ = order(self.service, record, parking(none), drop).await;
         }
     }
 
@@ -29,7 +29,7 @@ impl Administrator<'_> {
         for verb in stranded.filter(|_| self.options.consent.parks_timers).map(|stranded| &stranded.verb) {
             let selection = TimerSelection { verbs: vec![verb.clone()], ..TimerSelection::default() };
             let verb = one_line(verb);
-            match order(self.service, record, parking(selection)).await {
+            match order(self.service, record, parking(selection), drop).await {
                 Ok(()) => (self.on_progress)(Progress::Parked { verb }),
                 Err(error) => self.program_warnings.push(format!(
                     "the timers of `{verb}` are not parked yet: {error}. `smrcloud timers` can park them"
