@@ -18,6 +18,7 @@ use std::sync::Arc;
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_app::state::{Chunk, Section};
+use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::Snapshot;
 use smr_replica::message::Offer;
 use smr_wire::Slot;
@@ -65,10 +66,12 @@ pub struct Part {
     pub chunks: Vec<Chunk>,
 }
 
+type Certified = (CheckpointCertificate, Arc<Snapshot>);
+
 /// The backup that an administrator makes over a connection.
 #[derive(Default)]
 pub(crate) struct Serving {
-    held: Option<Arc<Snapshot>>,
+    held: Option<Certified>,
     /// The data that follows the next answer.
     data: Option<Vec<u8>>,
 }
@@ -85,11 +88,12 @@ impl Serving {
             Question::Snapshot { slot } => Ok(smr_wire::encode(&self.hold(runtime, slot).await?)),
             Question::Genesis => Ok(runtime.genesis.bytes().to_vec()),
             Question::Leaves { block } => {
-                let leaves = self.held.as_ref().and_then(|held| held.leaves(block));
+                let leaves = self.held.as_ref().and_then(|(_, held)| held.leaves(block));
                 leaves.map(|leaves| smr_wire::encode(&leaves)).ok_or_else(nothing_there)
             }
             Question::Chunks { section, chunk } => {
-                let parts = self.held.as_ref().map(|held| parts(held, section, chunk)).unwrap_or_default();
+                let parts =
+                    self.held.as_ref().map(|(_, held)| parts(held, section, chunk)).unwrap_or_default();
                 if parts.is_empty() { Err(nothing_there()) } else { Ok(smr_wire::encode(&parts)) }
             }
         };
@@ -106,12 +110,14 @@ impl Serving {
         let (reply, answer) = oneshot::channel();
         runtime.control.send(Control::Certified(slot, reply)).await.ok()?;
         let (marked, certified) = answer.await.ok()?;
-        let offer = certified.map(|(certificate, snapshot)| {
-            let (count, root) = (snapshot.count(), snapshot.root());
-            self.held = Some(snapshot);
-            Offer { certificate, count, root }
-        });
-        Some(Held { marked, offer })
+        Some(Held { marked, offer: self.keep(slot, certified) })
+    }
+
+    /// The replica may have dropped the snapshot after `slot` since this connection offered it.
+    fn keep(&mut self, slot: Slot, stored: Option<Certified>) -> Option<Offer> {
+        self.held = self.held.take().filter(|(it, _)| it.checkpoint.slot == slot).or(stored);
+        let (certificate, snapshot) = self.held.as_ref()?;
+        Some(Offer { certificate: certificate.clone(), count: snapshot.count(), root: snapshot.root() })
     }
 }
 
@@ -149,4 +155,23 @@ fn parts(snapshot: &Snapshot, section: u32, chunk: u8) -> Vec<Part> {
         parts.push(part(number, 0, next, next.chunks().to_vec()));
     }
     parts
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_consensus::checkpoint::Checkpoint;
+
+    use super::*;
+
+    #[test]
+    fn an_offered_snapshot_outlasts_the_next_checkpoint() {
+        let mut serving = Serving::default();
+        let offered = [(0, 8), (8, 9), (0, 9)].map(|(asked, stored)| {
+            let snapshot = Snapshot::of_sections(Section::of_all(&[Chunk::new(vec![1])]));
+            let checkpoint = Checkpoint { slot: Slot(stored), digest: snapshot.digest() };
+            let stored = (CheckpointCertificate { checkpoint, votes: Vec::new() }, Arc::new(snapshot));
+            serving.keep(Slot(asked), Some(stored)).unwrap().certificate.checkpoint.slot.0
+        });
+        assert_eq!(offered, [8, 8, 9]);
+    }
 }
