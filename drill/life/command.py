@@ -67,7 +67,12 @@ class Command:
                 output, errors = process.communicate(timeout=limit_s)
             except subprocess.TimeoutExpired as timeout:
                 process.kill()
-                output, errors = "", (timeout.stderr or b"").decode(errors="replace")
+                if process.wait() == -signal.SIGKILL:
+                    # Its children may keep the pipes open.
+                    output, errors = "", (timeout.stderr or b"").decode(errors="replace")
+                else:
+                    # It has exited just before the signal.
+                    output, errors = process.communicate(timeout=_TIMEOUT_S)
         took_s = time.monotonic() - began_s
         self.log(f"exit {process.returncode} after {took_s:.1f} s: {errors}{' '.join(output.split())}")
         return Outcome(process.returncode, output, errors.strip())
