@@ -3,6 +3,8 @@
 
 timings=$(mktemp)
 failures=$(mktemp)
+# The last lines of each step that has failed beside another one.
+endings=$(mktemp)
 
 # check_names "KNOWN..." NAME...: exits unless each name is known.
 check_names() {
@@ -54,26 +56,31 @@ verdict() { [ ! -s "$failures" ] || exit 1; }
 # beside "NAME..." "NAME...": runs two lists at once, for steps that leave cores idle. Prints their output in turn.
 # shellcheck disable=SC2086 # The arguments are lists.
 beside() {
-    local log first second failed=0
-    log=$(mktemp)
-    run_steps $1 &
+    local logs=("$(mktemp)" "$(mktemp)") first second failed=0
+    run_steps $1 >>"${logs[0]}" 2>&1 &
     first=$!
-    run_steps $2 >"$log" 2>&1 &
+    run_steps $2 >>"${logs[1]}" 2>&1 &
     second=$!
+    tail --lines +1 --follow --pid "$first" "${logs[0]}"
     wait "$first" || failed=1
     wait "$second" || failed=1
-    cat "$log"
-    rm "$log"
+    cat "${logs[1]}"
+    grep --text --no-filename --before-context 40 ' of processor .*: FAILED$' "${logs[@]}" >>"$endings" || true
+    rm "${logs[@]}"
     return "$failed"
 }
 
 summary() {
     local code=$?
+    if [ -s "$endings" ]; then
+        printf '\n== the end of each failed step\n'
+        cat "$endings"
+    fi
     if [ -s "$timings" ]; then
         printf '\n== %s\n' "$([ $code = 0 ] && echo passed || echo FAILED)"
         cat "$timings"
         printf '%6d s in all\n' "$SECONDS"
     fi
-    rm "$timings" "$failures"
+    rm "$timings" "$failures" "$endings"
 }
 trap summary EXIT
