@@ -106,15 +106,19 @@ impl Reader<'_> {
             let entries = vec![Entry { key: Vec::new(), value: Some(value) }];
             self.encode_again(index, entries)?.pop()?.value
         });
+        // An SDK before release 0.4.0 only decodes.
+        let encodes = container.json && self.encode_again(index, Vec::new()).is_some();
+        let mut compare = |rows: &[Entry]| {
+            let again = encodes.then(|| self.encode_again(index, rows.to_vec()))??;
+            rows.iter().zip(again).for_each(|(row, again)| fields.compare(row.value(), again.value()));
+            Some(())
+        };
         let mut read = |batch| {
             let entries = migration::decoded(batch)?;
-            match container.json.then(|| self.encode_again(index, entries.clone())).flatten() {
-                Some(again) => entries
-                    .iter()
-                    .zip(again)
-                    .for_each(|(row, again)| fields.compare(row.value(), again.value())),
-                // A type may read a value that it cannot write.
-                None => self.decode(index, &entries)?,
+            if compare(&entries).is_none() {
+                // A type may read a value that it cannot write. That hides the fields of no other row.
+                self.decode(index, &entries)?;
+                entries.chunks(1).for_each(|row| _ = compare(row));
             }
             (self.on_read)(entries.len() as u64);
             Ok(())
