@@ -21,6 +21,7 @@ pub(crate) mod finish;
 pub(crate) mod fuzzing;
 mod ports;
 pub(crate) mod rehearsal;
+mod reversal;
 pub(crate) mod source;
 pub(crate) mod start;
 pub(crate) mod timers;

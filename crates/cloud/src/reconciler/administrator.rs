@@ -15,7 +15,8 @@ use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
 
 use super::deposit::deposit;
-use super::finish::{finish, reverse};
+use super::finish::finish;
+use super::reversal::reverse;
 use super::{Executor, abandoned};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, collect, exit_report, running};
 use crate::inventory::{Detail, Inventory};
@@ -154,6 +155,7 @@ impl Executor for Administrator<'_> {
             Step::RefuseCopy(exited) => self.refuse_a_copy(record, exited).await?,
             Step::CopyProgram(asked) => return self.copy_program(asked).await.map(Outcome::Copied),
             Step::Rehearse { builds, current, files } => {
+                self.end_reversal(record).await;
                 let began = Instant::now();
                 let rehearsal = self.rehearse(record, builds, current, files).await?;
                 return Ok(Outcome::Rehearsed { rehearsal, took: began.elapsed() });
@@ -169,6 +171,7 @@ impl Executor for Administrator<'_> {
                 self.advance_time(record).await;
                 reverse(service, record, provider, migration, FINISH_TIMEOUT + *extra)
                     .await
+                    .then_some(())
                     .ok_or_else(|| DeployError::Unreversed { migration: migration.clone() })?;
             }
             Step::StopAllBut(spared) => {

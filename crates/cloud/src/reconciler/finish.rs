@@ -61,22 +61,8 @@ pub(crate) async fn finish(
     finish_with(service, record, provider, None, time_limit).await.is_some()
 }
 
-/// As [`finish`], but the last checkpoint has the state before `migration`. Returns its slot.
-pub(crate) async fn reverse(
-    service: &ServiceDir,
-    record: &Record,
-    provider: &dyn Provider,
-    migration: &str,
-    time_limit: Duration,
-) -> Option<Slot> {
-    let last = finish_with(service, record, provider, None, time_limit).await?;
-    let (key, id) = service.signer(record).ok()?;
-    let reversal = Reversal::sign(&key, id, last, migration.to_owned());
-    finish_with(service, record, provider, Some(reversal), time_limit).await
-}
-
 /// The slot after which enough replicas have finished.
-async fn finish_with(
+pub(super) async fn finish_with(
     service: &ServiceDir,
     record: &Record,
     provider: &dyn Provider,

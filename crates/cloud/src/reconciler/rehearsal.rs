@@ -68,16 +68,18 @@ impl Administrator<'_> {
         for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
             let program = Programs::of(self.service).file(build)?;
             rehearsal = Rehearsal::NoState;
+            let mut must_reverse = false;
             for (replica, covers) in &sources {
-                let (tried, mut found) =
-                    match self.rehearse_at(record, (*replica, *covers), &program, current).await {
-                        // Another machine may be in reach.
-                        Err(DeployError::Provider(ProviderError::Agent { .. }))
-                        | Ok((Rehearsal::NoState, _)) => {
-                            continue;
-                        }
-                        tried => tried?,
-                    };
+                let (tried, mut found) = match self
+                    .rehearse_at(record, (*replica, *covers), &program, current, &mut must_reverse)
+                    .await
+                {
+                    // Another machine may be in reach.
+                    Err(DeployError::Provider(ProviderError::Agent { .. })) | Ok((Rehearsal::NoState, _)) => {
+                        continue;
+                    }
+                    tried => tried?,
+                };
                 migrates.insert(found.findings.migrates);
                 self.undeclared.append(&mut found.findings.undeclared);
                 found.report.into_iter().for_each(|report| self.note_report(*report));
@@ -89,6 +91,12 @@ impl Administrator<'_> {
                 if !self.options.replaces_program {
                     break;
                 }
+            }
+            // Otherwise the release would continue, and would reverse nothing.
+            if must_reverse && rehearsal == Rehearsal::NoState {
+                let why =
+                    "it lacks a migration, and no replica could try to reverse that; repeat the command";
+                rehearsal = Rehearsal::failed(why.to_owned());
             }
             if let Rehearsal::Reverses { migration } = &rehearsal
                 && keeps_a_build
@@ -128,18 +136,20 @@ impl Administrator<'_> {
     }
 
     /// Tries `program` with a state of `replica` that includes the slot `covers`. For an earlier version, the
-    /// current program first reverses migrations on the copy.
+    /// current program first reverses migrations on the copy. That sets `must_reverse`, even if it fails.
     async fn rehearse_at(
         &mut self,
         record: &Record,
         (replica, covers): (ReplicaId, Slot),
         program: &Path,
         current: &Builds,
+        must_reverse: &mut bool,
     ) -> Result<(Rehearsal, Found), DeployError> {
         let start = if record.blueprint.application.is_separate() { START_TIMEOUT } else { Duration::ZERO };
         let (handle, time_limit) = (&record.replicas[replica.index()].handle, start + self.options.rehearsal);
         let first = self.stage(handle, program, Stage::Newest { covers }, time_limit).await?;
         let Rehearsal::Reverses { migration } = &first.0 else { return Ok(first) };
+        *must_reverse = true;
         if !self.options.reverses_migrations {
             let why = format!(
                 "it lacks migration `{migration}`, which has changed the state; declare it again, or go back \

@@ -46,6 +46,8 @@ pub struct Vitals {
     pub skew_max_ms: u64,
     /// The number and the digest of the last [order for timers](crate::TimerOrder).
     pub timer_order: (u32, smr_crypto::Digest),
+    /// Whether this process has admitted a [reversal](crate::Reversal), and no command or release since.
+    pub is_reversed: Option<bool>,
     /// For how long the current write to the log has lasted.
     pub log_write_ms: u64,
     /// The same for the files of checkpoints.

@@ -18,6 +18,7 @@ impl Replica {
         Vitals {
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
+            is_reversed: Some(self.system.programs.rests_since(self.finishing.reversal)),
             are_votes_split: self.checkpoints.are_votes_split(&self.local.group),
             state_bytes: self.system.size.bytes(),
             agreed_time: self.system.time,

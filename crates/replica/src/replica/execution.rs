@@ -84,6 +84,7 @@ impl Replica {
                             is_ordered = true;
                             if let Some(Order::Reversal(reversal)) = Order::read(payload) {
                                 reverses = Some(reversal.migration.into());
+                                self.finishing.reversal = slot;
                             }
                         }
                         Some(Applied::Fill) | None => {}

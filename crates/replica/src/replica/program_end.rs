@@ -44,6 +44,8 @@ pub(super) struct Finishing {
     cut: Slot,
     /// Number of the last fill marker. It makes each marker different.
     pub(super) marker: Slot,
+    /// The last admitted slot that reverses migrations, or 0.
+    pub(super) reversal: Slot,
 }
 
 impl Finishing {

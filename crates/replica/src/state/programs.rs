@@ -150,6 +150,11 @@ impl Programs {
         (!self.released.is_empty() && self.command <= self.checkpoint).then_some(self.checkpoint)
     }
 
+    /// Whether neither a command nor a release lies in `slot` or above.
+    pub(crate) fn rests_since(&self, slot: Slot) -> bool {
+        self.command < slot && self.last().is_some_and(|last| last.from <= slot)
+    }
+
     /// The last slot with a checkpoint, or 0.
     pub fn checkpoint(&self) -> Slot {
         self.checkpoint
@@ -226,7 +231,9 @@ mod tests {
         let after = |slot| release(2, Begins::After(Slot(slot)), 2);
         assert!(!programs.release(&after(4), Slot(6)), "earlier commands were not counted");
         programs.note_checkpoint(Slot(8));
+        assert!(programs.rests_since(Slot(8)) && !programs.rests_since(Slot(0)));
         programs.note_command(Slot(9));
+        assert!(!programs.rests_since(Slot(8)));
         assert!(!programs.release(&after(8), Slot(10)), "a command lies above the checkpoint");
         programs.note_checkpoint(Slot(16));
         assert!(!programs.release(&after(8), Slot(17)), "signed for another state");

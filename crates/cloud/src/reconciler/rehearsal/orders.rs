@@ -6,20 +6,32 @@ use smr_transport::untrusted::one_line;
 
 use crate::planner::news::Progress;
 use crate::reconciler::administrator::Administrator;
+use crate::reconciler::reversal::is_reversed;
 use crate::reconciler::timers::order;
 use crate::state::record::Record;
 
 impl Administrator<'_> {
-    /// Conversions get the time of the last slot with a task, which is old in an idle service. An order for
-    /// no timer is such a task.
+    /// Conversions get the time of the last slot with a task, which is old in an idle service.
     pub(crate) async fn advance_time(&self, record: &Record) {
         let converts = |migration: &MigrationReport| migration.kind == MigrationKind::Convert;
         if self.report.as_ref().is_some_and(|report| report.migrations.iter().any(converts)) {
-            let none =
-                TimerSelection { name: Some("a".into()), prefix: "b".into(), ..TimerSelection::default() };
-            // The earlier time is agreed too, and earlier format versions have none.
-            let _ = order(self.service, record, parking(none), drop).await;
+            self.order_task(record).await;
         }
+    }
+
+    /// After an interrupted rollback, checkpoints have a reversed state until the next task. A rehearsal with
+    /// that state would not find the migrations to reverse.
+    pub(crate) async fn end_reversal(&self, record: &Record) {
+        if is_reversed(self.service, record).await == Some(true) {
+            self.order_task(record).await;
+        }
+    }
+
+    /// An order for no timer is a task that changes nothing.
+    async fn order_task(&self, record: &Record) {
+        let none = TimerSelection { name: Some("a".into()), prefix: "b".into(), ..TimerSelection::default() };
+        // A release is safe without it, and earlier format versions have no such order.
+        let _ = order(self.service, record, parking(none), drop).await;
     }
 
     /// Call it once the next program runs: a release that fails must park nothing, and the previous program

@@ -1,0 +1,59 @@
+//! Lets the replicas finish with the state before a migration, so that an earlier program can take over.
+
+use std::time::Duration;
+
+use smr_node::operator::Client;
+use smr_replica::Reversal;
+
+use super::finish::finish_with;
+use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
+use crate::provider::Provider;
+use crate::state::record::Record;
+use crate::state::service::ServiceDir;
+
+/// A late command or a checkpoint makes the order obsolete. Replicas that finish cause few of both.
+const ATTEMPTS: usize = 4;
+
+/// Returns whether the last checkpoint has the state before `migration`.
+pub(crate) async fn reverse(
+    service: &ServiceDir,
+    record: &Record,
+    provider: &dyn Provider,
+    migration: &str,
+    time_limit: Duration,
+) -> bool {
+    let Ok((key, id)) = service.signer(record) else { return false };
+    let Some(mut last) = finish_with(service, record, provider, None, time_limit).await else { return false };
+    for _ in 0..ATTEMPTS {
+        let reversal = Reversal::sign(&key, id, last, migration.to_owned());
+        match finish_with(service, record, provider, Some(reversal), time_limit).await {
+            Some(slot) if is_reversed(service, record).await == Some(false) => last = slot,
+            finished => return finished.is_some(),
+        }
+    }
+    false
+}
+
+/// Whether checkpoints have a reversed state now. Replicas before release 0.4.0 do not report it.
+pub(crate) async fn is_reversed(service: &ServiceDir, record: &Record) -> Option<bool> {
+    let question = |mut client: Client| async move { client.report().await.map(|(_, it)| it.is_reversed) };
+    let answers = ask_all(service, record, ASK_TIMEOUT, |_| true, question).await.ok()?;
+    confirmed(answers.into_iter().filter_map(|(_, answer)| answer.ok()?).collect(), record.blueprint.faults)
+}
+
+/// True if f+1 replicas say so, and `None` if fewer have reported.
+fn confirmed(mut reports: Vec<bool>, faults: u16) -> Option<bool> {
+    reports.sort_unstable();
+    reports.into_iter().nth_back(faults.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_liar_neither_confirms_nor_denies_a_reversal() {
+        let reports = [vec![true, false, false], vec![true, false, true], vec![false]];
+        assert_eq!(reports.map(|reports| confirmed(reports, 1)), [Some(false), Some(true), None]);
+    }
+}
