@@ -533,6 +533,7 @@ fn system(command: &SystemCommand) -> String {
             format!("has a new incarnation, in configuration {configuration}, by its zone")
         }
         SystemCommand::Timers { end } => format!("begins timed commands, at s{end}"),
+        SystemCommand::TimerCredit { total: 0, .. } => "lags with its timers".to_owned(),
         SystemCommand::TimerCredit { total, .. } => format!("lets {total} timers begin in all"),
         SystemCommand::Report(report) => {
             let (place, finding) = (&report.run.place, &report.finding);

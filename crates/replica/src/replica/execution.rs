@@ -78,6 +78,7 @@ impl Replica {
                         Some(Applied::TimerBudget(more)) => {
                             (timers, budget) = (!is_reserved, budget.saturating_add(more));
                         }
+                        Some(Applied::TimerLag) => self.pace.note_lag(*author),
                         Some(Applied::TimerChange(change)) => changes.push(change),
                         Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => {
@@ -111,7 +112,7 @@ impl Replica {
             timers |= !changes.is_empty();
             (rules.timers.budget, rules.timers.changes) = (Some(budget), changes);
             rules.timers.is_state_full = self.system.size.exceeds(&self.config);
-            self.pace.admitted(slot, &rules.timers, self.clock);
+            self.on_timers_admitted(slot, &rules.timers);
         }
         let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
         // The next checkpoint shows whether the states are equal again.
@@ -242,6 +243,7 @@ impl Replica {
             | Applied::Fill
             | Applied::Timers
             | Applied::TimerBudget(_)
+            | Applied::TimerLag
             | Applied::TimerChange(_)
             | Applied::Rights
             | Applied::Settled(_)

@@ -1,10 +1,10 @@
 //! Offers [credit](crate::timers) for due timers: as many as this replica executes in [`SLICE_MS`]. So the
 //! commands of clients run between them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use smr_app::host::timers::{DUE_MAX, TimerRules};
-use smr_wire::{Slot, Timestamp};
+use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::Replica;
 use crate::parameters::version::Version;
@@ -23,6 +23,12 @@ const FIRST_BUDGET: u16 = 8;
 /// The age from which a measurement says nothing about the next timers.
 const OUTDATED_MS: u64 = 2000;
 
+/// A replica lags if it has admitted so many slots with timers, and executed none of them.
+const LAGGING_SLOTS: usize = 3;
+
+/// How long others wait for it after their own timers. A faulty replica can cause no longer pause.
+const LAG_WAIT_MS: u64 = 3 * SLICE_MS;
+
 impl Replica {
     /// Whether the timers of an admitted slot have not executed yet. Further ones get no credit meanwhile.
     pub fn runs_timers(&self) -> bool {
@@ -30,7 +36,8 @@ impl Replica {
     }
 
     pub(super) fn on_timers_due(&mut self) {
-        if !self.may_start_timers() {
+        let is_behind = |replica| replica != self.local.me && !self.system.timers.has_credit(replica);
+        if !self.may_start_timers() || self.pace.awaited(self.clock).any(is_behind) {
             return;
         }
         let (end, budget) = (self.system.slot, self.pace.budget(self.clock));
@@ -38,6 +45,13 @@ impl Replica {
             self.offer_system(&SystemCommand::Timers { end });
         } else if let Some(total) = self.system.timers.total_for(self.local.me, budget, &self.local.group) {
             self.offer_system(&SystemCommand::TimerCredit { end, total });
+        }
+    }
+
+    pub(super) fn on_timers_admitted(&mut self, slot: Slot, rules: &TimerRules) {
+        self.pace.admitted(slot, rules, self.clock);
+        if self.may_order_timers() && self.pace.reports_lag(self.clock) {
+            self.offer_system(&SystemCommand::TimerCredit { end: slot, total: 0 });
         }
     }
 
@@ -49,8 +63,12 @@ impl Replica {
     }
 
     fn may_start_timers(&self) -> bool {
+        self.may_order_timers() && !self.runs_timers()
+    }
+
+    fn may_order_timers(&self) -> bool {
         // Reports need the slots that are left while execution waits, or when the configuration ends.
-        !(self.takes_no_commands() || self.cases.are_urgent() || self.reserves_next() || self.runs_timers())
+        !(self.takes_no_commands() || self.cases.are_urgent() || self.reserves_next())
     }
 }
 
@@ -68,6 +86,10 @@ pub(super) struct Pace {
     clients_ms: u64,
     /// By the rules of the last admitted slot.
     was_state_full: bool,
+    /// The replicas that have reported a lag since the last slot with timers.
+    lagging: BTreeSet<ReplicaId>,
+    /// When this replica has last reported one.
+    reported: Timestamp,
 }
 
 /// A slot that is admitted, and not executed.
@@ -101,6 +123,31 @@ impl Pace {
         }
         self.open.push_back(Open { slot, budget: rules.budget.unwrap_or(0), admitted: now });
         self.was_state_full = rules.is_state_full;
+        if rules.budget > Some(0) {
+            self.lagging.clear();
+        }
+    }
+
+    pub(super) fn note_lag(&mut self, replica: ReplicaId) {
+        self.lagging.insert(replica);
+    }
+
+    /// Whether to report a lag after the last admitted slot. A replica that catches up admits many at once.
+    fn reports_lag(&mut self, now: Timestamp) -> bool {
+        let has_timers = |open: &&Open| open.budget > 0;
+        let reports = self.open.back().filter(has_timers).is_some()
+            && now.since(self.reported) >= SLICE_MS
+            && self.open.iter().filter(has_timers).count() >= LAGGING_SLOTS;
+        if reports {
+            self.reported = now;
+        }
+        reports
+    }
+
+    /// The replicas whose credit must precede that of this one.
+    fn awaited(&self, now: Timestamp) -> impl Iterator<Item = ReplicaId> {
+        let waits = self.timers.is_some_and(|(_, ended)| (ended..ended.plus_ms(LAG_WAIT_MS)).contains(&now));
+        self.lagging.iter().copied().filter(move |_| waits)
     }
 
     pub(super) fn executed(&mut self, slot: Slot, ended: Ended, now: Timestamp) {
@@ -151,6 +198,32 @@ mod tests {
     fn the_budget_of_timers_fills_a_slice_at_the_last_speed() {
         assert_eq!([0, 10, 160, 9000].map(|took_ms| budget_after(&[(0, 8, took_ms)], 0)), [256, 32, 2, 1]);
         assert_eq!(budget_after(&[(0, 8, 0)], OUTDATED_MS), FIRST_BUDGET);
+    }
+
+    fn admit(pace: &mut Pace, slot: u64, budget: u16, now_ms: u64) -> bool {
+        let mut rules = TimerRules::default();
+        rules.budget = Some(budget);
+        pace.admitted(Slot(slot), &rules, Timestamp(now_ms));
+        pace.reports_lag(Timestamp(now_ms))
+    }
+
+    #[test]
+    fn a_replica_reports_its_lag_once_for_each_further_batch() {
+        let mut pace = Pace::default();
+        let slots = [(1, 8, 100), (2, 8, 150), (3, 8, 200), (4, 8, 201), (5, 0, 250), (6, 8, 250)];
+        let reports = slots.map(|(slot, budget, now_ms)| admit(&mut pace, slot, budget, now_ms));
+        assert_eq!(reports, [false, false, true, false, false, true]);
+    }
+
+    #[test]
+    fn a_lagging_replica_delays_one_batch_for_a_bounded_time() {
+        let (mut pace, ended) = (Pace::default(), Timestamp(140));
+        admit(&mut pace, 1, 8, 100);
+        pace.note_lag(ReplicaId(2));
+        pace.executed(Slot(1), Ended { commands: 0, further: 8 }, ended);
+        assert_eq!([0, LAG_WAIT_MS].map(|ms| pace.awaited(ended.plus_ms(ms)).count()), [1, 0]);
+        admit(&mut pace, 2, 8, 140);
+        assert_eq!(pace.awaited(ended).count(), 0);
     }
 
     #[test]

@@ -179,6 +179,7 @@ impl SystemState {
                 return (self.version < Version::V0_4_0).then_some(Applied::Timers);
             }
             SystemCommand::TimerCredit { .. } if self.version < Version::V0_4_0 => return None,
+            SystemCommand::TimerCredit { total: 0, .. } => return Some(Applied::TimerLag),
             SystemCommand::TimerCredit { total, .. } => {
                 return self.timers.credit(author, total, rules.group).map(Applied::TimerBudget);
             }
@@ -328,6 +329,8 @@ pub enum Applied {
     Timers,
     /// So many more of them may begin with this slot.
     TimerBudget(u16),
+    /// The author has fallen behind with them.
+    TimerLag,
     /// The administrator changes timers in this slot.
     TimerChange(TimerChange),
     /// The log has decided on the next configuration.

@@ -9,6 +9,9 @@
 //! So faulty replicas can neither raise a budget above that of all correct ones, nor keep it below, nor start
 //! timers before a correct replica has executed the previous ones. If machines do not lie, the largest total
 //! counts.
+//!
+//! The fastest replicas would thus leave the others behind, and their clients with them. A replica that lags
+//! orders a total of 0, like a zero window. The others then wait a bounded time for its next credit.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +41,11 @@ impl TimerControl {
         let are_enough = self.credits.len() > liars(group);
         Some(self.granted + u64::from(budget))
             .filter(|total| are_enough || self.credits.get(&replica) < Some(total))
+    }
+
+    /// Whether `replica` has granted more than all budgets so far.
+    pub(crate) fn has_credit(&self, replica: ReplicaId) -> bool {
+        self.credits.contains_key(&replica)
     }
 
     /// Counts an ordered credit. Returns the budget that it frees, if any.
