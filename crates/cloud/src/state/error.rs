@@ -27,7 +27,7 @@ const REPLACE: &str = "`smrcloud up --replace-program` starts the new program at
 
 #[derive(Debug, thiserror::Error)]
 pub enum DeployError {
-    #[error("the command was interrupted before the service was ready")]
+    #[error("the command was interrupted; `smrcloud status` shows what runs now")]
     Interrupted,
     #[error(
         "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` puts them back and continues"

@@ -21,9 +21,11 @@ use std::path::Path;
 use std::process::{ExitCode, exit};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::sleep;
+use std::thread::{sleep, spawn};
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::retry_on_intr;
 use smr_app::host::release::{self, Driven, Rehearsal, Report};
 use smr_app::host::{HostState, with_time};
 use smr_app::state::MigrationReport;
@@ -111,6 +113,7 @@ fn run_as(
     };
     // The memory contains the data of clients.
     let _ = core_dumps::forbid();
+    spawn(exit_with_reader);
     // A panic of a timed command has no other effect that the host reports.
     panic::set_hook(Box::new(|panic| {
         ended(FAILED, &panic.to_string());
@@ -130,6 +133,15 @@ fn run_as(
                 &format!("it does not have migration `{migration}`, which has changed the state"),
             )
         }
+    }
+}
+
+/// Exits once the pipe on standard output has no reader, because the administrator's command was killed. Its
+/// repeat uses the same files, which this process would otherwise delete at its end.
+fn exit_with_reader() {
+    // Without events, `poll` waits for an error or a hangup.
+    if retry_on_intr(|| poll(&mut [PollFd::new(&stdout(), PollFlags::empty())], None)).is_ok() {
+        exit(FAILED.into());
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::sdk::PYTHON;
 use super::service::{Service, text};
 use crate::processes::deployed::PAXOS;
+use crate::processes::{until, until_by};
 
 const FIRST: &str = r#"
 import os, time, uuid
@@ -57,6 +58,14 @@ async fn a_release_and_a_forced_rollback_are_rehearsed_on_all_data() {
         service.write("app.py", &second.replace(old, new));
         refuses(&["up", &service.description(), "--dry-run"], why);
     }
+
+    let mark = service.path("converts");
+    let hangs = format!("open('{}', 'w') and time.sleep(3600)", mark.display());
+    service.write("app.py", &second.replace("uuid.uuid4()", &hangs));
+    let mut killed = service.command(&["up", &service.description(), "--dry-run"]).spawn().unwrap();
+    until_by(&mut killed, "the migration runs", || mark.exists()).await;
+    killed.kill().and_then(|()| killed.wait()).unwrap();
+    until("the rehearsal ends with its command", || service.applications(0).len() == 1).await;
 
     service.write("app.py", &second);
     let began = smr_node::clock();
