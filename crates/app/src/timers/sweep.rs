@@ -17,7 +17,7 @@ const CHANGE_FACTOR: usize = 8;
 /// A change that has not reached all timers. It is part of the state.
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
 pub(super) struct Sweep {
-    change: TimerChange,
+    pub(super) change: TimerChange,
     next: TimerCursor,
     /// The number of timers that it has read.
     pub(super) read: u64,

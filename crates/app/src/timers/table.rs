@@ -71,13 +71,8 @@ impl Table {
         taken
     }
 
-    /// Changes the list at once, since it is bounded. The pages follow in [`Table::sweep`].
+    /// Queues a change for [`Table::sweep`].
     pub(super) fn begin_change(&mut self, change: &TimerChange) {
-        let listed = Arc::clone(&self.listed);
-        for (keyed, source) in of_list(&listed).filter(|(it, _)| change.affects(&it.timer)) {
-            self.remove(&keyed, &source);
-            change.action.put_back(keyed, &mut self.pages);
-        }
         self.pages.held.push_sweep(&Sweep::new(change.clone()));
     }
 
@@ -85,6 +80,9 @@ impl Table {
     pub(super) fn sweep(&mut self) -> bool {
         let mut budget = BATCH_COST;
         while let Some((number, sweep)) = self.pages.held.first_sweep::<Sweep>() {
+            if sweep.read == 0 {
+                self.change_list(&sweep.change);
+            }
             let left = sweep.advance(&mut self.pages, &mut budget);
             self.pages.held.store_sweep(number, left.as_ref());
             if left.is_some() {
@@ -100,6 +98,15 @@ impl Table {
             due: self.first_due(),
             heads: self.pages.held.heads().collect(),
             swept: self.pages.held.first_sweep::<Sweep>().map(|(_, sweep)| sweep.read),
+        }
+    }
+
+    /// The list is bounded, so it needs no batches.
+    fn change_list(&mut self, change: &TimerChange) {
+        let listed = Arc::clone(&self.listed);
+        for (keyed, source) in of_list(&listed).filter(|(it, _)| change.affects(&it.timer)) {
+            self.remove(&keyed, &source);
+            change.action.put_back(keyed, &mut self.pages);
         }
     }
 

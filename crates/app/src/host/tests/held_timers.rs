@@ -4,7 +4,9 @@ use smr_wire::stream::{ConsumerVerb, Cursor, Lease, Request, Start, Verb};
 
 use super::*;
 use crate::application::declared::{Origin, raised};
-use crate::host::timers::{TIMER_COMMAND_BYTES_MAX, TimerAction, TimerChange, TimerSelection};
+use crate::host::timers::{
+    TIMER_COMMAND_BYTES_MAX, TimerAction, TimerChange, TimerSelection, TimerStateKind,
+};
 use crate::state::{Counter, Stream, StreamOptions, Table};
 
 /// Each command that reaches its end counts. `set NAME`, `after` and `spawn` start the rest of their words.
@@ -287,4 +289,16 @@ fn a_large_change_takes_several_slots_in_which_no_timer_starts() {
     // It waits for the first one, which leaves it nothing to park.
     assert_eq!(pair.order(TimerAction::Park, verb("count")), 0);
     assert_eq!((pair.tick(), pair.timers().len(), pair.is_idle()), (1, 0, true));
+}
+
+#[test]
+fn a_change_does_not_cancel_the_timers_that_a_later_one_parks() {
+    let mut pair = Pair::new(true, preset::auto());
+    pair.rules = SlotRules::of(Behaviour::V0_2_0);
+    pair.slot(&["after count"]);
+    pair.rules = latest();
+    let selection = TimerSelection { states: vec![TimerStateKind::Parked], ..TimerSelection::default() };
+    pair.rules.timers.changes.push(TimerChange { action: TimerAction::Cancel, selection });
+    assert_eq!(pair.order(TimerAction::Park, verb("count")), 0);
+    assert_eq!(pair.timers(), ["/count: the administrator parked it"]);
 }
