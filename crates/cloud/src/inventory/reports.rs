@@ -70,10 +70,15 @@ impl<'a> Reports<'a> {
 
     /// The highest value that f+1 replicas have reached, for a value that only grows.
     pub(crate) fn reached<T: Ord>(&self, value: impl Fn(&'a NodeStatus) -> T) -> Option<T> {
-        let mut values: Vec<T> = self.statuses.iter().map(|status| value(status)).collect();
-        values.sort_unstable();
-        values.into_iter().nth_back(self.faults)
+        reached(self.statuses.iter().map(|status| value(status)), self.faults)
     }
+}
+
+/// As [`Reports::reached`], for at most one value of each replica.
+pub(crate) fn reached<T: Ord>(values: impl IntoIterator<Item = T>, faults: usize) -> Option<T> {
+    let mut values = Vec::from_iter(values);
+    values.sort_unstable();
+    values.into_iter().nth_back(faults)
 }
 
 #[cfg(test)]

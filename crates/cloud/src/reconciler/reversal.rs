@@ -7,11 +7,12 @@ use smr_replica::Reversal;
 
 use super::finish::finish_with;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
+use crate::inventory::reports::reached;
 use crate::provider::Provider;
 use crate::state::record::Record;
 use crate::state::service::ServiceDir;
 
-/// A late command or a checkpoint makes the order obsolete. Replicas that finish cause few of both.
+/// A late command or a checkpoint makes the order obsolete. Both are rare while replicas finish.
 const ATTEMPTS: usize = 4;
 
 /// Returns whether the last checkpoint has the state before `migration`.
@@ -38,13 +39,7 @@ pub(crate) async fn reverse(
 pub(crate) async fn is_reversed(service: &ServiceDir, record: &Record) -> Option<bool> {
     let question = |mut client: Client| async move { client.report().await.map(|(_, it)| it.is_reversed) };
     let answers = ask_all(service, record, ASK_TIMEOUT, |_| true, question).await.ok()?;
-    confirmed(answers.into_iter().filter_map(|(_, answer)| answer.ok()?).collect(), record.blueprint.faults)
-}
-
-/// True if f+1 replicas say so, and `None` if fewer have reported.
-fn confirmed(mut reports: Vec<bool>, faults: u16) -> Option<bool> {
-    reports.sort_unstable();
-    reports.into_iter().nth_back(faults.into())
+    reached(answers.into_iter().filter_map(|(_, answer)| answer.ok()?), record.blueprint.faults.into())
 }
 
 #[cfg(test)]
@@ -54,6 +49,6 @@ mod tests {
     #[test]
     fn one_liar_neither_confirms_nor_denies_a_reversal() {
         let reports = [vec![true, false, false], vec![true, false, true], vec![false]];
-        assert_eq!(reports.map(|reports| confirmed(reports, 1)), [Some(false), Some(true), None]);
+        assert_eq!(reports.map(|reports| reached(reports, 1)), [Some(false), Some(true), None]);
     }
 }

@@ -12,6 +12,7 @@ use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
 
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
+use crate::inventory::reports::reached;
 use crate::state::record::Record;
 use crate::state::service::{ServiceDir, ServiceError};
 
@@ -130,7 +131,7 @@ fn next(reports: &[(Version, OrderId)], faults: u16, own: Option<OrderId>) -> Re
 /// Follows the execution of an admitted order.
 struct Completion {
     number: u32,
-    /// From the first report of each replica that had admitted it. Its slot is at most this one.
+    /// The last decided slot of each replica when it first reported the order. The order lies at or below it.
     decided: BTreeMap<ReplicaId, Slot>,
 }
 
@@ -156,8 +157,7 @@ impl Completion {
                 stages.push(report.swept.map_or(Stage::Complete, Stage::Read));
             }
         }
-        stages.sort_unstable();
-        stages.into_iter().nth_back(faults.into())
+        reached(stages, faults.into())
     }
 }
 
