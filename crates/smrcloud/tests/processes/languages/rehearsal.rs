@@ -66,6 +66,10 @@ async fn a_release_and_a_forced_rollback_are_rehearsed_on_all_data() {
     until_by(&mut killed, "the migration runs", || mark.exists()).await;
     killed.kill().and_then(|()| killed.wait()).unwrap();
     until("the rehearsal ends with its command", || service.applications(0).len() == 1).await;
+    assert!(
+        service.path("services/kv/replicas/0/rehearsal").exists(),
+        "it has deleted the folder of a repeat"
+    );
 
     service.write("app.py", &second);
     let began = smr_node::clock();
