@@ -26,7 +26,7 @@ const OUTDATED_MS: u64 = 2000;
 /// A replica lags if it has admitted so many slots with timers, and executed none of them.
 const LAGGING_SLOTS: usize = 3;
 
-/// How long others wait for it after their own timers. A faulty replica can cause no longer pause.
+/// How long others wait for it after their own timers. It bounds the delay that a faulty replica causes.
 const LAG_WAIT_MS: u64 = 3 * SLICE_MS;
 
 impl Replica {
