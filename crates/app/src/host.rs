@@ -16,6 +16,8 @@ pub mod release;
 mod report;
 mod rulings;
 mod streams;
+#[doc(hidden)]
+pub mod tentative;
 pub mod timers;
 mod times;
 mod work;

@@ -11,6 +11,7 @@ use super::meter::Meter;
 use super::migrations::MigrationProgress;
 use super::report::Report;
 use super::rulings::SlotRules;
+use super::tentative::{Root, SlotEnd};
 use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
 use crate::application::{Place, RestoreError};
 use crate::state::{Chunk, Damaged, State, Taken};
@@ -72,6 +73,20 @@ pub trait AnyHost: Send + Sync {
 
     /// What a command did in the block of `slot`. `None` if the host does not know it any more.
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult>;
+
+    /// Takes the end of a tentative slot, once that was reported.
+    #[doc(hidden)]
+    fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
+        let _ = slot;
+        None
+    }
+
+    /// The root of a command that is running.
+    #[doc(hidden)]
+    fn root_of(&self, place: &Place) -> Option<Root> {
+        let _ = place;
+        None
+    }
 
     /// Whether the application can answer `command` [at rest](crate::Application::read_at_rest).
     fn reads_at_rest(&self, command: &[u8]) -> bool {

@@ -6,6 +6,7 @@ use std::io;
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::Slot;
 
+use super::tentative::Supervision;
 use super::times::Deadlines;
 use crate::application::{JsonNumbers, Place};
 use crate::behaviour::Behaviour;
@@ -49,6 +50,8 @@ pub struct SlotRules {
     pub(crate) behaviour: Option<Behaviour>,
     /// The default before release 0.4.0.
     pub timers: TimerRules,
+    #[doc(hidden)]
+    pub supervision: Supervision,
 }
 
 impl SlotRules {
@@ -80,7 +83,11 @@ impl BorshSerialize for SlotRules {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
         let SlotRules { over_limit, is_replay, begins_release, reverses, timers, .. } = self;
         (over_limit, self.behaviour(), is_replay, begins_release, reverses).serialize(writer)?;
-        if self.behaviour() >= Behaviour::V0_4_0 { timers.serialize(writer) } else { Ok(()) }
+        if self.behaviour() >= Behaviour::V0_4_0 {
+            (timers, &self.supervision).serialize(writer)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -97,7 +104,7 @@ impl BorshDeserialize for SlotRules {
             ));
         }
         if behaviour >= Behaviour::V0_4_0 {
-            rules.timers = TimerRules::deserialize_reader(reader)?;
+            (rules.timers, rules.supervision) = BorshDeserialize::deserialize_reader(reader)?;
         }
         Ok(rules)
     }
