@@ -20,6 +20,7 @@ use crate::behaviour::Behaviour;
 pub use crate::behaviour::JsonNumbers;
 use crate::state::{Chunk, Cut, Further, State, Timer, TimerChanges, Transaction};
 use crate::timers::{ListFull, Timers, Unnamed};
+use crate::writes::note_timer;
 use declared::{Declared, Origin};
 
 pub use crate::place::Place;
@@ -322,6 +323,7 @@ impl Context {
         let timers = self.host_timers().ok_or(Unavailable::NoHost)?;
         let (due, place) = (self.now.plus_ms(delay_ms), self.child()?);
         let Some(transaction) = Transaction::current() else {
+            note_timer("", Some((due, &command)));
             return Ok(timers.apply(vec![self.unnamed(due, place, command)], &TimerChanges::new()).await?);
         };
         transaction.start(Further { due: Some(due), place, command });

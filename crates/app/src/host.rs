@@ -27,7 +27,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use smr_uds::{Resume, Scheduler, Sink, TaskEnd, WokenBy};
+use smr_uds::{Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::stream::{self, Answer, StreamError};
 use smr_wire::{ClientId, Slot, Timestamp, delivery};
 
@@ -51,6 +51,8 @@ use migrations::{Migrated, Restoring};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use rulings::{Correction, Rulings, SlotRules};
+use tentative::end::{self, Ending};
+use tentative::{Root, SlotEnd};
 pub use times::Deadlines;
 pub use work::{CommandFault, CommandOutcome, HostCommand, LateOutcome, SlotWork};
 
@@ -164,6 +166,15 @@ impl<A: Application> AnyHost for Host<A> {
         self.0.queue().result(slot, which)
     }
 
+    fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
+        self.0.queue().take_end(slot)
+    }
+
+    fn root_of(&self, place: &Place) -> Option<Root> {
+        let root = self.0.queue().root_of(place)?;
+        Some(end::root(root.pending()))
+    }
+
     fn reads_at_rest(&self, command: &[u8]) -> bool {
         let application = &self.0.application;
         let reads = || application.read_at_rest(command).is_some() && application.only_reads(command);
@@ -274,7 +285,15 @@ impl<A: Application> Inner<A> {
                 };
                 self.scheduler.suspend(reached).expect(ROOM);
             }
-            Act::Resume => self.scheduler.resume(Resume::Recall).expect("it is suspended"),
+            Act::Resume(how) => self.scheduler.resume(how).expect("it is suspended"),
+            Act::Journals(journal) => {
+                self.timers.set_journals(journal);
+                // It panics after a command has leaked a guard. The end of the slot reports that.
+                let set =
+                    || self.application.state().into_iter().for_each(|state| state.set_journals(journal));
+                drop(catch_unwind(AssertUnwindSafe(set)));
+            }
+            Act::End { ending, restores } => self.end(*ending, restores),
             Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant } => {
                 let take = || self.take_state(strategy, trace, waiting, dormant.map(|stored| *stored));
                 let taken = catch_unwind(AssertUnwindSafe(take));
@@ -296,6 +315,15 @@ impl<A: Application> Inner<A> {
                 self.rested(restores, event, waiting);
             }
             Act::Report(event) => (self.sink)(event),
+        }
+    }
+
+    fn end(&self, ending: Ending, restores: u64) {
+        let failed = HostEvent::CheckpointFailed { slot: ending.slot, why: CheckpointFailure::Panicked };
+        match catch_unwind(AssertUnwindSafe(|| SlotEnd::new(ending, self.application.state(), &self.timers)))
+        {
+            Ok(end) => self.queue().keep_end(end),
+            Err(_) => self.rested(restores, Some(failed), Vec::new()),
         }
     }
 
@@ -334,7 +362,11 @@ impl<A: Application> Inner<A> {
     fn restore(self: &Arc<Self>, slot: Slot, chunks: &[Chunk], restores: u64) {
         self.progress().begin();
         let before = self.queue().replace_dormant(None);
-        let restored = match HostState::read(chunks).inspect(|(kept, _)| self.queue().time = kept.time) {
+        let read = HostState::read(chunks).inspect(|(kept, _)| {
+            let mut queue = self.queue();
+            (queue.time, queue.compares) = (kept.time, kept.trace == 0);
+        });
+        let restored = match read {
             Ok((kept, chunks))
                 if self.application.state().is_some_and(|state| state.must_migrate(chunks)) =>
             {

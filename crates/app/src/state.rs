@@ -96,6 +96,7 @@ mod cut;
 mod differing;
 mod entry;
 mod held;
+mod journal;
 mod key;
 mod key_range;
 mod many;
@@ -130,6 +131,7 @@ pub use chunk::{Chunk, PIECE_BYTES, RestoreError};
 pub use contents::{Contents, PageReader, contents, is_differing};
 pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use entry::{Entries, Entry};
+pub(crate) use journal::Journal;
 pub use key::{Key, KeyBytes, Prefix};
 pub use many::Many;
 pub use migration::{Batch, Converted, Converter, Migration, Unconverted};
@@ -232,6 +234,11 @@ impl State {
     /// From now on, commands use the containers only through their transactions.
     pub(crate) fn make_atomic(&self) {
         self.tables.values().for_each(|table| table.make_atomic());
+    }
+
+    /// Replaces the journals of all stripes, while no command runs.
+    pub(crate) fn set_journals(&self, journal: Journal) {
+        self.tables.values().for_each(|table| table.set_journals(journal));
     }
 
     /// The tables for whose locks commands wait, each with their number. `keys` are those for which atomic

@@ -23,11 +23,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_crypto::Digest;
 use smr_uds::Mutex;
 use smr_wire::Timestamp;
 
 use crate::place::Place;
-use crate::state::{KeyedTimer, TIMER_COMMAND_BYTES_MAX, Timer, TimerChanges, TimerPages, lock_timer_names};
+use crate::state::{
+    Journal, KeyedTimer, TIMER_COMMAND_BYTES_MAX, Timer, TimerChanges, TimerPages, lock_timer_names,
+};
 pub use change::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
 use summary::Hint;
 pub use summary::{HeldTimer, TimerSummary};
@@ -117,6 +120,7 @@ impl Timers {
         }
         table.listed_bytes = bytes;
         for Unnamed { place, timer: Timer { due, caller, command, .. }, .. } in listed {
+            table.listed_journal.note(&(due, &place, caller, &command));
             Arc::make_mut(&mut table.listed).insert((due, place), (caller, command.into()));
         }
         paged.iter().for_each(|new| table.pages.add(&new.place, &new.timer));
@@ -185,9 +189,18 @@ impl Timers {
         self.table.at_rest(|table| (Arc::clone(&table.listed), table.pages.clone())).expect(AT_REST)
     }
 
+    /// Replaces all journals, while no command runs.
+    pub(crate) fn set_journals(&self, journal: Journal) {
+        self.table.at_rest(|table| table.journals().for_each(|own| *own = journal)).expect(AT_REST);
+    }
+
+    pub(crate) fn journals(&self) -> Vec<Option<Digest>> {
+        self.table.at_rest(|table| table.journals().map(|journal| journal.digest()).collect()).expect(AT_REST)
+    }
+
     pub(crate) fn replace(&self, listed: Arc<Listed>, pages: TimerPages) {
         let listed_bytes = listed.values().map(|(_, command)| command.len()).sum();
-        let new = Table { listed, listed_bytes, pages };
+        let new = Table { listed, listed_bytes, listed_journal: Journal::Off, pages };
         self.hint(&new);
         self.table.at_rest(|table| *table = new).expect(AT_REST);
     }

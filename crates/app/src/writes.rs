@@ -1,10 +1,11 @@
 //! The writes of commands, so that replicas can compare them, and name what differs.
 
 use std::cell::RefCell;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_wire::Timestamp;
 use smr_wire::stream::Appended;
 
 use crate::behaviour::Behaviour;
@@ -29,6 +30,8 @@ struct Inner {
     behaviour: Behaviour,
     writes: Mutex<Vec<Write>>,
     appended: Mutex<ByStream>,
+    /// A hash of its changes of timers.
+    timers: AtomicU64,
     /// Whether the command tried to read an entry on which replicas differ.
     met_differing: AtomicBool,
     /// Whether its reply stands for an exception.
@@ -64,6 +67,17 @@ impl Writes {
 
     pub(crate) fn appended(&self) -> MutexGuard<'_, ByStream> {
         self.0.appended.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes the time and the command of a timer that the command has set. `None` if it has cancelled one.
+    pub(crate) fn note_timer(&self, name: &str, timer: Option<(Timestamp, &[u8])>) {
+        let hash = hashed(self.timers_hash(), name.as_bytes());
+        let hash = timer.map_or(hash, |(due, command)| hashed(hashed(hash, &due.0.to_le_bytes()), command));
+        self.0.timers.store(hash, Ordering::Relaxed);
+    }
+
+    pub(crate) fn timers_hash(&self) -> u64 {
+        self.0.timers.load(Ordering::Relaxed)
     }
 
     pub(crate) fn failure(&self) -> Option<&str> {
@@ -106,6 +120,11 @@ pub(crate) fn note(table: &Arc<str>, key: &[u8], value: Option<Vec<u8>>) {
             writes.all().push(Write { table: Arc::clone(table), key: key.to_vec(), value });
         }
     });
+}
+
+/// [`Writes::note_timer`] for the running command.
+pub(crate) fn note_timer(name: &str, timer: Option<(Timestamp, &[u8])>) {
+    RUNNING.with_borrow(|writes| writes.iter().for_each(|writes| writes.note_timer(name, timer)));
 }
 
 /// The behaviour of the command that this thread executes.

@@ -3,11 +3,12 @@
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 
 use smr_app::host::release::Report;
+use smr_app::host::tentative::{Root, SlotEnd};
 use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
 use smr_app::state::{Chunk, State};
 use smr_app::{
-    AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, SlotRules, SlotWork, Strategy,
-    WhichCommand,
+    AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, Place, SlotRules, SlotWork,
+    Strategy, WhichCommand,
 };
 use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
@@ -175,6 +176,14 @@ impl AnyHost for RemoteHost {
 
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
         self.host.result(slot, which)
+    }
+
+    fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
+        self.host.take_end(slot)
+    }
+
+    fn root_of(&self, place: &Place) -> Option<Root> {
+        self.host.root_of(place)
     }
 
     fn is_atomic(&self) -> bool {

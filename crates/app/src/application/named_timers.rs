@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::Context;
 use crate::state::{TIMER_COMMAND_BYTES_MAX, Timer, TimerChanges, TimerPages, Transaction};
 use crate::timers::{TIMER_NAME_BYTES_MAX, Timers};
+use crate::writes::note_timer;
 
 impl Context {
     /// Like [`Context::after`], under a name that all commands of the service share. Replaces the timer with
@@ -24,7 +25,10 @@ impl Context {
         let timer = Timer::scheduled(name, due, self.caller, command);
         match Transaction::current() {
             Some(transaction) => _ = transaction.change_timer(name, Some(timer)).await,
-            None => _ = timers.change(name, Some(&timer)).await,
+            None => {
+                note_timer(name, Some((due, &timer.command)));
+                timers.change(name, Some(&timer)).await;
+            }
         }
         Ok(())
     }
@@ -38,7 +42,10 @@ impl Context {
     /// [`TimerError`]; nothing has changed then.
     pub async fn cancel_timer(&self, name: &str) -> Result<bool, TimerError> {
         let timers = self.timers_for(name)?;
-        let Some(transaction) = Transaction::current() else { return Ok(timers.change(name, None).await) };
+        let Some(transaction) = Transaction::current() else {
+            note_timer(name, None);
+            return Ok(timers.change(name, None).await);
+        };
         Ok(match transaction.change_timer(name, None).await {
             Some(own) => own.is_some(),
             None => timers.pages().await.contains(name),

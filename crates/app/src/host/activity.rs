@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_wire::Slot;
+use smr_wire::{Slot, Timestamp};
 
 use super::meter::{Failed, Measured, Meter};
 use super::pending::PendingCommand;
@@ -66,12 +66,12 @@ pub(super) struct Activity {
     /// The command is ended before it is polled more often.
     polls_max: u64,
     writes: Writes,
-    /// Hash of its outcome.
+    /// Hash of its outcome, or of its wait.
     outcome: AtomicU64,
     /// By the clock of a [`Meter`].
     started_us: AtomicU64,
     repeats: AtomicU32,
-    /// What becomes of a further command whose commit was refused. Boxed, because few have one.
+    /// What becomes of a further command that could not run. Boxed, because few have one.
     obstacle: OnceLock<Box<TimerState>>,
 }
 
@@ -161,6 +161,14 @@ impl Activity {
         self.outcome.store(hash, Ordering::Relaxed);
     }
 
+    /// An atomic command waits at `key`. A further command gets a fault instead.
+    pub(super) fn note_wait(&self, key: &[u8], until: Option<Timestamp>) {
+        if self.place().path.is_empty() {
+            let until = until.map_or(u64::MAX, |until| until.0);
+            self.outcome.store(hashed(hashed(3, key), &until.to_le_bytes()), Ordering::Relaxed);
+        }
+    }
+
     pub(super) fn note_start(&self, meter: &dyn Meter) {
         self.started_us.store(meter.now_us(), Ordering::Relaxed);
     }
@@ -188,11 +196,30 @@ impl Activity {
 
     /// A hash of the outcome and the writes.
     pub(super) fn hash(&self) -> u64 {
+        self.with_writes(self.reply_hash())
+    }
+
+    /// A hash of the place, and the outcome or the wait.
+    pub(super) fn reply_hash(&self) -> u64 {
+        self.with_place(self.outcome.load(Ordering::Relaxed))
+    }
+
+    /// Adds the place and all effects to `hash`. A further command is itself an effect.
+    pub(super) fn with_changes(&self, hash: u64) -> u64 {
+        let mut hash = hashed(self.with_place(hash), &self.writes.timers_hash().to_le_bytes());
+        if !self.place().path.is_empty() {
+            hash = hashed(hashed(hash, &self.pending.command), &smr_wire::encode(&self.obstacle()));
+        }
+        self.with_writes(hash)
+    }
+
+    fn with_place(&self, hash: u64) -> u64 {
         let Place { slot, position, path, .. } = self.place();
-        let hash = hashed(self.outcome.load(Ordering::Relaxed), &slot.0.to_le_bytes());
-        let hash = path
-            .iter()
-            .fold(hashed(hash, &position.to_le_bytes()), |hash, part| hashed(hash, &part.to_le_bytes()));
+        let hash = hashed(hashed(hash, &slot.0.to_le_bytes()), &position.to_le_bytes());
+        path.iter().fold(hash, |hash, part| hashed(hash, &part.to_le_bytes()))
+    }
+
+    fn with_writes(&self, hash: u64) -> u64 {
         self.writes.all().iter().fold(hash, |hash, Write { table, key, value }| {
             let hash = hashed(hashed(hash, table.as_bytes()), key);
             value.as_ref().map_or(hash, |value| hashed(hash, value))

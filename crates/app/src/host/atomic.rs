@@ -105,7 +105,10 @@ impl Atomic {
                         return self.finish(context, activity, access, reply, effects).await;
                     }
                     Some((_, Err(Interrupt::Undone))) => activity.note_repeat(),
-                    Some((_, Err(Interrupt::Waits(key, until)))) => self.wait(key, until).await,
+                    Some((_, Err(Interrupt::Waits(key, until)))) => {
+                        activity.note_wait(&key, until);
+                        self.wait(key, until).await;
+                    }
                 }
                 context.rewind();
             }
@@ -213,6 +216,10 @@ impl Atomic {
         }
         if !delayed.is_empty() || effects.timers.is_some() {
             let timers = effects.timers.take().unwrap_or_default();
+            let named = timers.iter().map(|(name, timer)| (name.as_str(), timer.as_ref()));
+            for (name, timer) in delayed.iter().map(|new| ("", Some(&new.timer))).chain(named) {
+                activity.writes().note_timer(name, timer.map(|timer| (timer.due, &timer.command[..])));
+            }
             self.timers.apply(delayed, &timers).await.map_err(Unavailable::from)?;
         }
         let commits = match events {

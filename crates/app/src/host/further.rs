@@ -10,12 +10,12 @@ use smr_wire::client::is_error;
 use super::activity::{Activity, watched};
 use super::pending::{Allowed, PendingCommand};
 use super::queue::Ticket;
-use super::{Around, Inner, ROOM, Reply};
+use super::{Around, Inner, ROOM, Reply, SlotRules};
 use crate::application::declared::{self, Origin};
 use crate::application::{Application, Committed, Context, Place};
 use crate::behaviour::Behaviour;
 use crate::state::{KeyedTimer, Timer, TimerState};
-use crate::timers::{TimerRules, Timers};
+use crate::timers::Timers;
 
 /// The text of the refusal itself may differ between the builds of a program.
 const NOT_TAKEN: &str = "the program does not take its verb or its arguments";
@@ -29,7 +29,7 @@ pub(super) enum Starter {
 
 impl<A: Application> Inner<A> {
     /// Admits a task that starts the due timers.
-    pub(super) fn admit_timers(self: &Arc<Self>, ticket: Ticket, rules: Arc<TimerRules>) {
+    pub(super) fn admit_timers(self: &Arc<Self>, ticket: Ticket, rules: Arc<SlotRules>) {
         let host = Arc::downgrade(self);
         let make = move || start_timers(host.clone(), ticket, Arc::clone(&rules));
         let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
@@ -84,7 +84,7 @@ impl<A: Application> Inner<A> {
     }
 }
 
-async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rules: Arc<TimerRules>) -> Reply {
+async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rules: Arc<SlotRules>) -> Reply {
     // Until this task ends, it keeps a dropped host in memory. It never waits for anything but locks.
     let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
     let Some((own, now, behaviour)) = host.queue().begins(ticket) else { return Ok(Vec::new()) };
@@ -93,12 +93,13 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
         times.begin(now)?;
         smr_uds::wake_due().await;
     }
+    let SlotRules { timers: rules, supervision, .. } = &*rules;
     let is_kept = behaviour >= Behaviour::V0_4_0;
     let commits = host.atomic.as_ref().filter(|_| is_kept).map(|atomic| &atomic.commits);
     let has_room = |stream: Option<&str>, bytes| {
         is_kept && stream.map_or(!rules.is_state_full, |stream| host.has_room(stream, bytes))
     };
-    let taken = host.timers.take_due(now, &rules, commits, &has_room).await;
+    let taken = host.timers.take_due(now, rules, commits, &has_room).await;
     let places = (0..).map(|index| Place { path: vec![index], ..own.place().clone() });
     let due = Arc::new(Due { all: places.zip(taken.into_iter().map(Arc::new)).collect(), started: 0.into() });
     if is_kept {
@@ -107,8 +108,17 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
     }
     let allowed = if rules.is_state_full { Allowed::ReadingOrFreeing } else { Allowed::All };
     for (place, keyed) in &due.all {
-        let pending = PendingCommand::child(place.clone(), keyed.timer.caller, keyed.timer.command.clone());
-        host.spawn(&around, PendingCommand { allowed, ..pending }, Starter::Timer(Arc::clone(keyed))).await;
+        if let Some(parked) = supervision.parked.iter().find(|it| it.is(place.path[0], &keyed.timer.command))
+        {
+            let mut keyed = KeyedTimer::clone(keyed);
+            keyed.timer.state = TimerState::parked(&parked.reason);
+            host.timers.hold(keyed, place).await;
+        } else {
+            let pending =
+                PendingCommand::child(place.clone(), keyed.timer.caller, keyed.timer.command.clone());
+            host.spawn(&around, PendingCommand { allowed, ..pending }, Starter::Timer(Arc::clone(keyed)))
+                .await;
+        }
         due.started.fetch_add(1, Ordering::Relaxed);
     }
     Ok(Vec::new())
@@ -148,6 +158,7 @@ impl<A: Application> Child<A> {
                 KeyedTimer::at(place, Timer::scheduled("", self.now, *caller, command.clone()))
             }
         };
+        self.activity.note_obstacle(state.clone());
         keyed.timer.state = state;
         timers.hold(keyed, place).await;
     }

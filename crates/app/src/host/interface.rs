@@ -74,7 +74,8 @@ pub trait AnyHost: Send + Sync {
     /// What a command did in the block of `slot`. `None` if the host does not know it any more.
     fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult>;
 
-    /// Takes the end of a tentative slot, once that was reported.
+    /// Takes the end of a tentative slot, once that was reported, and drops earlier ones. A restore drops
+    /// all. The host keeps the last [`queue_slots_max`](super::HostConfig::queue_slots_max).
     #[doc(hidden)]
     fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
         let _ = slot;

@@ -24,7 +24,7 @@ use crate::timers::{Listed, Timers, by_time};
 pub struct HostState {
     /// Digest of all lock grants since the previous checkpoint, so that checkpoint votes detect replicas with
     /// different schedules. 0 from release 0.2.0 on, which compares results instead.
-    trace: u64,
+    pub(super) trace: u64,
     /// Commands that wait on a condition, in the order in which they run again.
     waiting: Vec<Arc<PendingCommand>>,
     listed: Arc<Listed>,
@@ -118,7 +118,7 @@ impl HostState {
     }
 
     /// The chunks of a whole checkpoint.
-    fn before(&self, application: &[Chunk]) -> Vec<Chunk> {
+    pub(super) fn before(&self, application: &[Chunk]) -> Vec<Chunk> {
         self.header().into_iter().chain(self.pages.chunks()).chain(application.iter().cloned()).collect()
     }
 

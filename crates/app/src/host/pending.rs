@@ -6,6 +6,9 @@ use smr_wire::ClientId;
 use super::times::Times;
 use crate::application::{Application, Context, Place, declared};
 
+/// The position of the task that starts the timers of a slot.
+pub(super) const TIMERS_POSITION: u32 = u32::MAX;
+
 /// A pending command with its client and position.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub(super) struct PendingCommand {

@@ -15,21 +15,24 @@
 //! before the commands of the next slot.
 
 mod dormancy;
+mod ends;
 mod open;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use smr_uds::{Suspension, WokenBy};
+use smr_uds::{Resume, Suspension, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::activity::{Activity, CommandResult, Computing, May};
 use super::meter::Meter;
 use super::migrations::{Dormant, Migrated};
-use super::pending::{Allowed, PendingCommand};
+use super::pending::{Allowed, PendingCommand, TIMERS_POSITION};
 use super::recent::Recent;
 use super::streams::pushes;
+use super::tentative::SlotMode;
+use super::tentative::end::{Ending, SlotEnd};
 use super::times::Times;
 use super::{
     CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, Rulings, SlotRules, SlotWork,
@@ -37,8 +40,7 @@ use super::{
 };
 use crate::application::{Place, declared};
 use crate::behaviour::Behaviour;
-use crate::state::{Chunk, Stored};
-use crate::timers::TimerRules;
+use crate::state::{Chunk, Journal, Stored};
 use crate::writes::last;
 use open::{OpenSlot, Part};
 
@@ -80,13 +82,19 @@ pub(super) struct ExecutionQueue {
     /// Number of restores. Outcomes from before the last one are ignored.
     restores: u64,
     rest: Rest,
+    /// Only a checkpoint, a restore or a reversal makes the waiting commands rerun.
+    resumption: Resume,
+    /// Whether the last slot that ran was tentative.
+    has_journals: bool,
+    /// The ends of tentative slots that were not taken yet, in order.
+    ends: VecDeque<(Slot, SlotEnd)>,
     /// Snapshots that have not been dropped yet.
     cuts: u32,
     /// What commands did in the last slots.
     recent: Recent,
     /// Whether replicas compare that, from release 0.2.0 on. Then their schedules may differ, as
     /// long as the results are equal, and a checkpoint does not cover them.
-    compares: bool,
+    pub(super) compares: bool,
     /// Whether the host executes an action. This keeps admissions and reports in order, without a locked
     /// mutex during them.
     acting: bool,
@@ -118,6 +126,9 @@ impl ExecutionQueue {
             filled: true,
             restores: 0,
             rest: Rest::None,
+            resumption: Resume::GoOn,
+            has_journals: false,
+            ends: VecDeque::new(),
             cuts: 0,
             recent: Recent::default(),
             compares: false,
@@ -162,6 +173,7 @@ impl ExecutionQueue {
         self.open.clear();
         self.carried.clear();
         self.recent.clear();
+        self.ends.clear();
         self.is_state_full = false;
         self.next_slot = Some(slot.next());
         self.waiting.push_back(Operation::Restore(slot, chunks));
@@ -312,8 +324,8 @@ impl ExecutionQueue {
         event: Option<&HostEvent>,
         carried: Vec<Arc<PendingCommand>>,
     ) -> bool {
-        if let Rest::Busy(suspension) = std::mem::replace(&mut self.rest, Rest::None) {
-            self.rest = Rest::Suspended(suspension);
+        if let Rest::Busy(suspension) = &self.rest {
+            self.rest = Rest::Suspended(suspension.clone());
         }
         if restores != self.restores {
             return false;
@@ -324,6 +336,7 @@ impl ExecutionQueue {
             Some(HostEvent::Restored { result: Err(_), .. } | HostEvent::CheckpointFailed { .. })
         ) {
             self.next_slot = None;
+            self.open.clear();
             self.waiting.clear();
         }
         true
@@ -369,7 +382,11 @@ impl ExecutionQueue {
                     }
                     let pushes =
                         if self.has_streams { pushes(slot.slot, &slot.activities) } else { Vec::new() };
-                    let results = self.recent.add(slot.slot, std::mem::take(&mut slot.activities));
+                    if slot.mode == SlotMode::Final {
+                        slot.sort_activities();
+                        self.recent.add(slot.slot, &slot.activities);
+                    }
+                    let results = slot.activities.iter().map(|activity| activity.hash()).collect();
                     Act::Report(slot.report(results, pushes))
                 });
             }
@@ -380,14 +397,33 @@ impl ExecutionQueue {
                     Entered::Crowded => return None,
                 }
             }
-            if matches!(self.waiting.front()?, Operation::Execute(..)) {
-                if let Some(Operation::Execute(work, rules)) = self.waiting.pop_front() {
-                    self.begin(work, rules);
-                }
-                continue;
+            let reverses = matches!(self.waiting.front(), Some(Operation::Reverse(..)));
+            if !reverses && self.open.back().is_some_and(|open| open.awaited_end.is_some()) {
+                return self.come_to_end();
             }
-            return self.come_to_rest();
+            let Operation::Execute(_, rules) = self.waiting.front()? else { return self.come_to_rest() };
+            let rests = matches!(self.rest, Rest::Suspended(_)) && self.busy == 0;
+            if rules.supervision.mode == SlotMode::Tentative && !rests {
+                return self.suspend();
+            }
+            if let Some(Operation::Execute(work, rules)) = self.waiting.pop_front() {
+                self.begin(work, rules);
+            }
         }
+    }
+
+    /// `None` if the scheduler is suspended already, but the sinks of its last tasks have yet to run.
+    fn suspend(&mut self) -> Option<Act> {
+        matches!(self.rest, Rest::None).then(|| {
+            self.rest = Rest::Coming;
+            Act::Suspend
+        })
+    }
+
+    /// The waiting commands of a checkpoint.
+    fn waiting_commands(&self, suspension: &Suspension) -> Vec<Arc<PendingCommand>> {
+        let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
+        suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect()
     }
 
     /// The next action for the checkpoint or restore at the front of the queue.
@@ -395,14 +431,8 @@ impl ExecutionQueue {
         if self.cuts > 0 && matches!(self.waiting.front(), Some(Operation::Checkpoint(..))) {
             return None;
         }
-        let Rest::Suspended(suspension) = &self.rest else {
-            self.rest = Rest::Coming;
-            return Some(Act::Suspend);
-        };
-        // The scheduler may be suspended before the sinks of the last tasks have run.
-        if self.busy > 0 {
-            return None;
-        }
+        let (Rest::Suspended(suspension), 0) = (&self.rest, self.busy) else { return self.suspend() };
+        self.resumption = Resume::Recall;
         let suspension = suspension.clone();
         if !matches!(self.waiting.front(), Some(Operation::Checkpoint(..))) && !suspension.waiting.is_empty()
         {
@@ -410,16 +440,14 @@ impl ExecutionQueue {
                 self.carry(&suspension.waiting);
             }
             // Commands that waited before the restore continue until they end; their outcomes are ignored.
-            self.resume();
-            return Some(Act::Resume);
+            return Some(self.resume());
         }
         let restores = self.restores;
         self.rest = Rest::Busy(suspension.clone());
         match self.waiting.pop_front()? {
             Operation::Execute(..) => unreachable!("slots start without a pause"),
             Operation::Checkpoint(slot, strategy) => {
-                let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
-                let waiting = suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect();
+                let waiting = self.waiting_commands(&suspension);
                 let trace = if self.compares { 0 } else { suspension.trace };
                 let dormant = self.dormant.as_ref().map(|dormant| Box::new(dormant.stored.clone()));
                 Some(Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant })
@@ -429,17 +457,20 @@ impl ExecutionQueue {
         }
     }
 
-    /// Resumes the scheduler with a new round. The waiting commands rerun first, in the block of the last
+    /// Resumes the scheduler with a new round. Recalled commands rerun first, in the block of the last
     /// open slot. They join it here, because the scheduler reports them later, when the block might seem
     /// complete.
-    fn resume(&mut self) {
+    fn resume(&mut self) -> Act {
+        let how = std::mem::replace(&mut self.resumption, Resume::GoOn);
         let rest = std::mem::replace(&mut self.rest, Rest::None);
-        let Rest::Suspended(Suspension { waiting, .. }) = rest else { return };
-        let block = self.open.back().map(|open| open.slot);
-        for ticket in waiting.into_iter().map(Ticket) {
-            self.runs_again(ticket, block);
+        if let (Rest::Suspended(Suspension { waiting, .. }), Resume::Recall) = (rest, how) {
+            let block = self.open.back().map(|open| open.slot);
+            for ticket in waiting.into_iter().map(Ticket) {
+                self.runs_again(ticket, block);
+            }
         }
         self.filled = false;
+        Act::Resume(how)
     }
 
     /// A waiting command runs again, in this block.
@@ -459,27 +490,35 @@ impl ExecutionQueue {
         Ok(())
     }
 
-    fn begin(&mut self, work: SlotWork, rules: SlotRules) {
-        let skips = self.stays_dormant(&work, &rules);
+    fn begin(&mut self, work: SlotWork, mut rules: SlotRules) {
+        let mode = rules.supervision.mode;
+        let is_tentative = mode == SlotMode::Tentative;
+        let coverage = self.coverage(&rules);
+        let skips = mode == SlotMode::Idle || self.stays_dormant(&work, &rules);
         let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
         let Rulings { stops, corrections, deadlines, readers } = rulings;
-        let (behaviour, over_limit) = (rules.behaviour(), rules.over_limit);
-        self.compares = deadlines.is_some();
+        let (behaviour, over_limit) = (rules.behaviour(), std::mem::take(&mut rules.over_limit));
+        self.compares = deadlines.is_some() || mode != SlotMode::Final;
         let times = |position| {
             deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })
         };
         let place = |position| Place { slot, position, path: Vec::new(), history: seed };
         let reply_bytes_max = self.slot_reply_bytes_max.into();
-        self.open.push_back(OpenSlot::new(
-            slot,
-            time,
-            commands.len(),
-            reply_bytes_max,
-            (stops, self.compares),
-            behaviour,
-        ));
+        let limits = (stops, deadlines.is_some());
+        let mut open = OpenSlot::new(slot, time, commands.len(), reply_bytes_max, limits, behaviour);
+        (open.mode, open.awaited_end) = (mode, is_tentative.then_some(coverage));
+        self.open.push_back(open);
         if skips {
+            // The commands of earlier final slots may still need the marker.
+            self.entering.extend((fill && matches!(self.rest, Rest::None)).then_some(Entry::Fill));
             return;
+        }
+        if std::mem::replace(&mut self.has_journals, is_tentative) || is_tentative {
+            self.entering.push_back(Entry::Journals(if is_tentative {
+                Journal::Empty
+            } else {
+                Journal::Off
+            }));
         }
         if matches!(self.rest, Rest::Suspended(_)) {
             self.entering.push_back(Entry::Resume);
@@ -500,7 +539,7 @@ impl ExecutionQueue {
             self.entering.push_back(Entry::Corrections(own(u32::MAX - 1), corrections.into()));
         }
         if timers {
-            self.entering.push_back(Entry::Timers(own(u32::MAX), Arc::new(rules.timers)));
+            self.entering.push_back(Entry::Timers(own(TIMERS_POSITION), Arc::new(rules)));
         }
         for (position, command) in commands.into_iter().enumerate() {
             let index = u32::try_from(position).expect("a batch has fewer commands");
@@ -509,7 +548,7 @@ impl ExecutionQueue {
             let pending = PendingCommand { place, caller, command, times, allowed };
             self.entering.push_back(Entry::Command(Arc::new(pending), Part::Own(position)));
         }
-        if fill {
+        if fill && !is_tentative {
             self.entering.push_back(Entry::Fill);
         }
     }
@@ -523,10 +562,8 @@ impl ExecutionQueue {
         }
         match self.entering.pop_front() {
             None => Entered::Nothing,
-            Some(Entry::Resume) => {
-                self.resume();
-                Entered::Act(Act::Resume)
-            }
+            Some(Entry::Resume) => Entered::Act(self.resume()),
+            Some(Entry::Journals(journal)) => Entered::Act(Act::Journals(journal)),
             Some(Entry::Fill) => {
                 let last = std::mem::replace(&mut self.filled, true);
                 if last { Entered::Nothing } else { Entered::Act(Act::Fill) }
@@ -619,15 +656,19 @@ pub(super) enum Act {
     Admit { tickets: Range<u64> },
     /// Admit a task that starts the due delayed commands, and call [`ExecutionQueue::ended`] when it has
     /// ended.
-    Timers { ticket: Ticket, rules: Arc<TimerRules> },
+    Timers { ticket: Ticket, rules: Arc<SlotRules> },
     /// Admit a task that makes these entries equal on all replicas.
     Correct { ticket: Ticket, corrections: Arc<[Correction]> },
     /// Admit a fill marker, which ends the round.
     Fill,
     /// Suspend the scheduler, and call [`ExecutionQueue::suspended`].
     Suspend,
-    /// Resume the scheduler with a new round, and rerun the waiting commands first.
-    Resume,
+    /// Resume the scheduler with a new round.
+    Resume(Resume),
+    /// Replace the journals of the containers and the timers.
+    Journals(Journal),
+    /// Make the end of a tentative slot, and call [`ExecutionQueue::keep_end`].
+    End { ending: Box<Ending>, restores: u64 },
     /// Take a snapshot with the commands in `waiting`, and call [`ExecutionQueue::rested`].
     Checkpoint {
         slot: Slot,
@@ -664,9 +705,10 @@ enum Operation {
 /// An entry into the scheduler.
 #[derive(Debug)]
 enum Entry {
+    Journals(Journal),
     Resume,
     Command(Arc<PendingCommand>, Part),
-    Timers(Arc<PendingCommand>, Arc<TimerRules>),
+    Timers(Arc<PendingCommand>, Arc<SlotRules>),
     Corrections(Arc<PendingCommand>, Arc<[Correction]>),
     Fill,
 }
@@ -678,7 +720,7 @@ enum Entered {
     Crowded,
 }
 
-/// The state of the scheduler around a checkpoint or a restore.
+/// The state of the scheduler around a checkpoint, a restore or a tentative slot.
 #[derive(Debug)]
 enum Rest {
     /// Commands may run.

@@ -24,9 +24,8 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    /// Adds the commands of a block, and returns the hashes of their results.
-    pub(super) fn add(&mut self, block: Slot, mut all: Vec<Arc<Activity>>) -> Vec<u64> {
-        all.sort_unstable_by(|one, other| one.place().cmp(other.place()));
+    /// Adds the commands of a block, which are sorted by place.
+    pub(super) fn add(&mut self, block: Slot, all: &[Arc<Activity>]) {
         let mut results = Vec::with_capacity(all.iter().map(|activity| activity.result_bytes()).sum());
         all.iter().for_each(|activity| activity.encode_result(&mut results));
         self.bytes += weight(&results);
@@ -37,7 +36,6 @@ impl Recent {
         {
             self.bytes -= weight(&results);
         }
-        all.iter().map(|activity| activity.hash()).collect()
     }
 
     pub(super) fn of(&self, block: Slot) -> impl Iterator<Item = CommandResult> {

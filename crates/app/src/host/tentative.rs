@@ -1,12 +1,14 @@
 //! Slots that the log may still abort, from release 0.4.0 on. The host runs one at a time, and reports what
 //! replicas need to compare it, and to return to its end.
 
+pub(super) mod end;
+
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 use smr_wire::{ClientId, Timestamp};
 
 use crate::application::{Place, declared};
-use crate::state::Chunk;
+pub use end::{RootHash, SlotEnd};
 
 /// Maximum length of a verb.
 pub const VERB_BYTES_MAX: usize = 64;
@@ -43,6 +45,12 @@ pub struct ParkedTimer {
     pub command: Option<Digest>,
     /// For the operator.
     pub reason: String,
+}
+
+impl ParkedTimer {
+    pub(crate) fn is(&self, index: u32, command: &[u8]) -> bool {
+        self.index == index && self.command.is_none_or(|only| only == digest_of(command))
+    }
 }
 
 /// A command without its arguments, which may be confidential.
@@ -92,39 +100,6 @@ pub struct Root {
     pub place: Place,
     /// What it calls.
     pub call: Call,
-}
-
-/// Hashes of what a [`Root`] did in a slot. They only name suspects, so they are short.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
-pub struct RootHash {
-    /// Of its place, and its outcome or its wait.
-    pub reply: u32,
-    /// Of its place, and its writes, events, timers and spawned commands.
-    pub changes: u32,
-}
-
-/// The end of a [tentative](SlotMode::Tentative) slot.
-#[derive(Clone, Debug, Default)]
-pub struct SlotEnd {
-    /// Covers all that the slot has changed in a checkpoint, except an application's own snapshot.
-    pub changes: Digest,
-    /// One for each root that ran in the slot, sorted by place.
-    pub hashes: Vec<RootHash>,
-}
-
-impl SlotEnd {
-    /// The root with this index in `hashes`, and the first entries that it wrote: collection and key.
-    #[must_use]
-    pub fn root(&self, index: usize) -> Option<(Root, Vec<(String, Vec<u8>)>)> {
-        let _ = index;
-        None
-    }
-
-    /// The chunks of a checkpoint after the slot. `None` if the application has its own snapshot.
-    #[must_use]
-    pub fn chunks(&self) -> Option<Vec<Chunk>> {
-        None
-    }
 }
 
 /// The first word of a command in either form. Empty if the command is no text.

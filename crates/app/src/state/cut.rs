@@ -45,13 +45,8 @@ pub struct Cut {
 }
 
 enum Parts {
-    Tables { tables: Vec<TableCut>, record: Vec<String>, number: u64 },
+    Tables { stored: Stored, number: u64 },
     Own(Vec<u8>),
-}
-
-struct TableCut {
-    name: Arc<str>,
-    trees: Vec<Tree>,
 }
 
 /// The state of the host. Its chunks precede those of the application.
@@ -78,9 +73,8 @@ impl Cut {
         Cut { before: None, parts: Arc::new(Parts::Own(bytes)), _held: None }
     }
 
-    pub(super) fn of_tables(Stored { tables, record }: Stored, number: u64) -> Cut {
-        let tables = tables.into_iter().map(|(name, trees)| TableCut { name, trees }).collect();
-        let parts = Parts::Tables { tables, record, number };
+    pub(super) fn of_tables(stored: Stored, number: u64) -> Cut {
+        let parts = Parts::Tables { stored, number };
         Cut { before: None, parts: Arc::new(parts), _held: None }
     }
 
@@ -120,10 +114,10 @@ impl Cut {
         let mut left = VecDeque::new();
         match &*self.parts {
             Parts::Own(bytes) => sections.extend(Section::of_all(&Chunk::pieces(bytes))),
-            Parts::Tables { tables, record, .. } => {
-                sections.extend(Section::of_all(&head(tables, record)));
-                for (place, table) in tables.iter().enumerate() {
-                    let blocks = table.trees.iter().flat_map(Tree::shared_blocks);
+            Parts::Tables { stored, .. } => {
+                sections.extend(Section::of_all(&head(stored)));
+                for (place, trees) in stored.tables.values().enumerate() {
+                    let blocks = trees.iter().flat_map(Tree::shared_blocks);
                     left.extend(blocks.map(|block| (place, Arc::clone(block))));
                 }
             }
@@ -165,14 +159,9 @@ impl Taken {
                 cut.before.as_ref().map_or(0, |before| before.timers.page_bytes())
                     + match &*cut.parts {
                         Parts::Own(bytes) => bytes.len() as u64,
-                        Parts::Tables { tables, record, .. } => {
-                            let pages: u64 =
-                                tables.iter().flat_map(|table| &table.trees).map(Tree::page_bytes).sum();
-                            pages
-                                + head(tables, record)
-                                    .iter()
-                                    .map(|chunk| chunk.bytes().len() as u64)
-                                    .sum::<u64>()
+                        Parts::Tables { stored, .. } => {
+                            let pages: u64 = stored.tables.values().flatten().map(Tree::page_bytes).sum();
+                            pages + head(stored).iter().map(|chunk| chunk.bytes().len() as u64).sum::<u64>()
                         }
                     }
             }
@@ -258,7 +247,9 @@ impl Cut {
 
     fn name_of(&self, table: usize) -> String {
         match &*self.parts {
-            Parts::Tables { tables, .. } => tables[table].name.to_string(),
+            Parts::Tables { stored, .. } => {
+                stored.tables.keys().nth(table).expect("it has a block").to_string()
+            }
             Parts::Own(_) => String::new(),
         }
     }
@@ -291,10 +282,10 @@ pub(super) struct Head {
     chunks: usize,
 }
 
-fn head(tables: &[TableCut], record: &[String]) -> Vec<Chunk> {
-    let heads = tables.iter().map(|table| TableHead {
-        name: table.name.to_string(),
-        blocks: table.trees.iter().map(Tree::blocks).collect(),
+pub(super) fn head(Stored { tables, record }: &Stored) -> Vec<Chunk> {
+    let heads = tables.iter().map(|(name, trees)| TableHead {
+        name: name.to_string(),
+        blocks: trees.iter().map(Tree::blocks).collect(),
     });
     let heads: Vec<TableHead> = heads.collect();
     let mut bytes = smr_wire::encode(&heads);

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use smr_crypto::Digest;
+
 use super::chunk::{Chunk, RestoreError};
 use super::cut::{self, TableHead};
 use super::stripes::{STRIPES_MAX, Stripes};
@@ -48,6 +50,20 @@ impl Stored {
             return Err(RestoreError::new("it has too many chunks"));
         }
         Ok(Stored { tables, record: cut::read_head(chunks)?.record })
+    }
+
+    /// The chunks of a checkpoint. It hashes nothing.
+    pub(crate) fn chunks(&self) -> Vec<Chunk> {
+        let blocks = self.tables.values().flatten().flat_map(Tree::shared_blocks);
+        let pages = blocks.flat_map(|block| block.pages()).map(Chunk::of_page);
+        cut::head(self).into_iter().chain(pages).collect()
+    }
+
+    /// The journal of each changed stripe, with its container. The keys in a journal determine its stripe.
+    pub(crate) fn journals(&self) -> Vec<(&str, Digest)> {
+        let trees =
+            self.tables.iter().flat_map(|(name, trees)| trees.iter().map(move |tree| (&**name, tree)));
+        trees.filter_map(|(name, tree)| Some((name, tree.journal.digest()?))).collect()
     }
 
     pub(super) fn has_entries(&self, container: &str) -> bool {

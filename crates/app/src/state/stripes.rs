@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use smr_uds::{Condvar, Mutex, MutexGuard};
 
 use super::chunk::RestoreError;
+use super::journal::Journal;
 use super::page::Page;
 use super::stored::entry_name;
 use super::transaction::Transaction;
@@ -206,6 +207,13 @@ impl Stripes {
         for (stripe, new) in self.stripes.iter().zip(trees) {
             let _outside = stripe.outside();
             stripe.tree.at_rest(|tree| tree.assign(new)).expect(AT_REST);
+        }
+    }
+
+    pub(super) fn set_journals(&self, journal: Journal) {
+        for stripe in &self.stripes {
+            let _outside = stripe.outside();
+            stripe.tree.at_rest(|tree| tree.journal = journal).expect(AT_REST);
         }
     }
 

@@ -21,6 +21,7 @@ use smr_crypto::PublicKey;
 use smr_wire::{ClientId, Timestamp};
 
 use super::chunk::{Chunk, RestoreError};
+use super::journal::Journal;
 use super::page::Page;
 use super::stripes::VALUE_BYTES_MAX;
 use super::timer::Timer;
@@ -210,6 +211,10 @@ impl TimerPages {
 
     pub(super) fn shared_blocks(&self) -> impl Iterator<Item = &Arc<Block>> {
         self.trees().into_iter().flat_map(Tree::shared_blocks)
+    }
+
+    pub(crate) fn journals(&mut self) -> [&mut Journal; 3] {
+        [&mut self.by_time.journal, &mut self.by_name.journal, &mut self.held.tree.journal]
     }
 
     fn trees(&self) -> [&Tree; 3] {

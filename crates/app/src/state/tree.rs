@@ -14,6 +14,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use super::journal::Journal;
 use super::page::{Page, Put};
 use super::run::{First, Run};
 use super::section::{SECTION_CHUNKS_MAX, Section};
@@ -62,6 +63,7 @@ pub(super) struct Tree {
     page_bytes: u64,
     /// Follows `page_bytes`, for threads that do not hold the lock of the stripe.
     gauge: Arc<AtomicU64>,
+    pub(super) journal: Journal,
 }
 
 /// Adjacent pages. A block has at least one page, and a page at least one entry.
@@ -136,7 +138,7 @@ impl Tree {
             return Err("no such blocks");
         }
         let page_bytes = pages.iter().map(|page| page.bytes().len() as u64).sum();
-        Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, gauge: Arc::default() })
+        Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, ..Tree::default() })
     }
 
     /// An empty tree that stores its bytes in `gauge` after each change.
@@ -144,9 +146,9 @@ impl Tree {
         Tree { gauge, ..Tree::default() }
     }
 
-    /// Takes the entries of `other`, and keeps its own gauge.
+    /// Takes the entries of `other`, and keeps its own gauge and journal.
     pub(super) fn assign(&mut self, other: Tree) {
-        *self = Tree { gauge: Arc::clone(&self.gauge), ..other };
+        *self = Tree { gauge: Arc::clone(&self.gauge), journal: self.journal, ..other };
         self.gauge.store(self.page_bytes, Ordering::Relaxed);
     }
 
@@ -182,6 +184,7 @@ impl Tree {
     /// Sets the value of `key`. Writes nothing if the value is equal.
     pub(super) fn set(&mut self, key: &[u8], value: &[u8]) {
         let Some(at) = self.find(key) else {
+            self.journal.note(&(key, Some(value)));
             let page = Page::new(key, value);
             self.resize(0, page.bytes().len());
             let block = Block::new(Run::new(vec![Arc::new(page)]));
@@ -199,6 +202,7 @@ impl Tree {
         self.load.entries += u64::from(old.is_none());
         self.load.bytes += bytes_of(key, value);
         self.load.bytes -= before;
+        self.journal.note(&(key, Some(value)));
         match Page::put(self.page_mut(at), found, key, value) {
             Put::InPlace => {
                 self.resize(len, self.page(at).bytes().len());
@@ -226,6 +230,7 @@ impl Tree {
         let Ok(index) = page.search(key) else { return false };
         let (bytes, alone) = (bytes_of(key, page.entry(index).1), page.count() == 1);
         self.load = Load { entries: self.load.entries - 1, bytes: self.load.bytes - bytes };
+        self.journal.note(&(key, None::<&[u8]>));
         if !alone {
             let len = self.page(at).bytes().len();
             Page::remove(self.page_mut(at), index);

@@ -13,7 +13,7 @@ use super::change::TimerChange;
 use super::summary::Hint;
 use super::sweep::{BATCH_COST, Sweep};
 use crate::place::Place;
-use crate::state::{KeyedTimer, QueueHead, Timer, TimerPages, TimerState};
+use crate::state::{Journal, KeyedTimer, QueueHead, Timer, TimerPages, TimerState};
 
 /// The allowance of a verb that has not run lately.
 const ALLOWANCE_MIN: u32 = 4;
@@ -23,6 +23,7 @@ pub(super) struct Table {
     /// Shared with snapshots. The first write after a snapshot copies the list, but not the commands.
     pub(super) listed: Arc<Listed>,
     pub(super) listed_bytes: usize,
+    pub(super) listed_journal: Journal,
     pub(super) pages: TimerPages,
 }
 
@@ -92,6 +93,10 @@ impl Table {
         true
     }
 
+    pub(super) fn journals(&mut self) -> impl Iterator<Item = &mut Journal> {
+        self.pages.journals().into_iter().chain([&mut self.listed_journal])
+    }
+
     pub(super) fn hint(&self) -> Hint {
         Hint {
             count: self.listed.len() as u64 + self.pages.count(),
@@ -128,6 +133,7 @@ impl Table {
         match source {
             Source::Pages => self.pages.remove(keyed),
             Source::List(key) => {
+                self.listed_journal.note(key);
                 Arc::make_mut(&mut self.listed).remove(key);
                 self.listed_bytes -= keyed.timer.command.len();
             }

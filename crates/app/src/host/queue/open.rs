@@ -8,6 +8,8 @@ use smr_wire::{Slot, Timestamp};
 use crate::application::Place;
 use crate::behaviour::Behaviour;
 use crate::host::activity::{Activity, May};
+use crate::host::tentative::SlotMode;
+use crate::host::tentative::end::Coverage;
 use crate::host::{CommandFault, CommandOutcome, HostEvent, LateOutcome};
 use crate::reply_room::ReplyRoom;
 
@@ -17,6 +19,9 @@ pub(super) struct OpenSlot {
     /// The agreed time for all commands in the block.
     pub(super) time: Timestamp,
     pub(super) behaviour: Behaviour,
+    pub(super) mode: SlotMode,
+    /// `Some` until a tentative slot has its end.
+    pub(super) awaited_end: Option<Coverage>,
     outcomes: Vec<Option<CommandOutcome>>,
     late: BTreeMap<Place, CommandOutcome>,
     /// Limits the replies in `outcomes` and `late`. Faults are small and do not count.
@@ -73,6 +78,8 @@ impl OpenSlot {
             slot,
             time,
             behaviour,
+            mode: SlotMode::Final,
+            awaited_end: None,
             outcomes: vec![None; commands],
             late: BTreeMap::new(),
             room: ReplyRoom::new(reply_bytes_max),
@@ -94,7 +101,11 @@ impl OpenSlot {
 
     /// Whether the block is complete: no command runs in it, so none can join it.
     pub(super) fn is_over(&self) -> bool {
-        self.running == 0
+        self.running == 0 && self.awaited_end.is_none()
+    }
+
+    pub(super) fn sort_activities(&mut self) {
+        self.activities.sort_unstable_by(|one, other| one.place().cmp(other.place()));
     }
 
     /// Adds the outcome of a command in the block.

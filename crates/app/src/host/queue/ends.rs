@@ -1,0 +1,70 @@
+//! The execution queue around [tentative](crate::host::tentative) slots.
+//!
+//! ```text
+//!   suspend --> empty the journals --> resume --> commands --> suspend --> a reversal --> the end --> report
+//! ```
+
+use std::sync::Arc;
+
+use smr_wire::Slot;
+
+use super::{Act, ExecutionQueue, Operation, Rest, Ticket};
+use crate::application::Place;
+use crate::host::SlotRules;
+use crate::host::activity::Activity;
+use crate::host::tentative::end::{Coverage, Ending, SlotEnd, root_depth};
+
+impl ExecutionQueue {
+    /// Lets the open slot be reported, unless a restore has dropped it.
+    pub(in crate::host) fn keep_end(&mut self, end: SlotEnd) {
+        let Some(open) = self.open.back_mut() else { return };
+        open.awaited_end = None;
+        // A caller may have passed this many slots before it handles the first report.
+        if self.ends.len() >= self.queue_slots_max as usize {
+            self.ends.pop_front();
+        }
+        self.ends.push_back((open.slot, end));
+    }
+
+    /// Also drops the ends of earlier slots.
+    pub(in crate::host) fn take_end(&mut self, slot: Slot) -> Option<SlotEnd> {
+        let count = self.ends.partition_point(|(own, _)| *own <= slot);
+        self.ends.drain(..count).find_map(|(own, end)| (own == slot).then_some(end))
+    }
+
+    pub(in crate::host) fn root_of(&self, place: &Place) -> Option<Arc<Activity>> {
+        let root = Place { path: place.path.get(..root_depth(place))?.to_vec(), ..*place };
+        self.activities().find(|activity| *activity.place() == root).cloned()
+    }
+
+    /// For the slot that begins now. A replica is dormant in the same slots, whichever checkpoint it restored.
+    pub(super) fn coverage(&self, rules: &SlotRules) -> Coverage {
+        let reverses = matches!(self.waiting.front(), Some(Operation::Reverse(..)));
+        if rules.begins_release || reverses || self.dormant.is_some() {
+            Coverage::WholeState
+        } else {
+            Coverage::Changes
+        }
+    }
+
+    /// The next action for the open tentative slot, whose entries have all entered.
+    pub(super) fn come_to_end(&mut self) -> Option<Act> {
+        let (Rest::Suspended(suspension), 0) = (&self.rest, self.busy) else { return self.suspend() };
+        let waiting = self.waiting_commands(suspension);
+        let open = self.open.back_mut()?;
+        open.sort_activities();
+        let ran = |number: &u64| {
+            self.running[&Ticket(*number)].activity.clone().filter(|it| it.block() == open.slot)
+        };
+        let ending = Ending {
+            slot: open.slot,
+            coverage: open.awaited_end?,
+            time: self.time,
+            ended: open.activities.clone(),
+            waited: suspension.waiting.iter().rev().map_while(ran).collect(),
+            waiting,
+            dormant: self.dormant.as_ref().map(|dormant| dormant.stored.clone()),
+        };
+        Some(Act::End { ending: Box::new(ending), restores: self.restores })
+    }
+}
