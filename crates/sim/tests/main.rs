@@ -8,6 +8,7 @@ mod healing;
 mod idempotency;
 mod members;
 mod model;
+mod model_confirmation;
 mod model_lanes;
 mod outage;
 mod predictions;
