@@ -55,6 +55,11 @@ impl Group {
         usize::from(self.faults) + 1
     }
 
+    /// Fewest replicas that contain one that does not lie.
+    pub fn believed(&self) -> usize {
+        if self.model == FaultModel::Crash { 1 } else { self.one_correct() }
+    }
+
     /// Number of replicas that one may wait for: n-f.
     pub fn available(&self) -> usize {
         self.size() - usize::from(self.faults)

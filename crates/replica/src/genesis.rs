@@ -157,6 +157,9 @@ impl Genesis {
         }
         self.ceremony(0).validate()?;
         self.scheduling.config()?;
+        let confirm_max = (self.version >= Version::V0_4_0).into();
+        BadConfig::within("confirm", self.config.confirm.into(), 0, confirm_max)
+            .map_err(BadGenesis::Config)?;
         self.config.validate().map_err(BadGenesis::Config)
     }
 

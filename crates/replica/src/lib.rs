@@ -77,8 +77,8 @@ pub use membership::{
 pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::{
-    configuration, erasure, idempotency, parked, programs, resharing, rights, sessions, settling, snapshot,
-    state_size, system, timers,
+    configuration, confirmation, erasure, idempotency, parked, programs, resharing, rights, sessions,
+    settling, snapshot, state_size, system, timers,
 };
 
 pub use config::Config;

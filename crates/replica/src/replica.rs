@@ -6,6 +6,7 @@ mod checkpoint_on_demand;
 mod checkpoints;
 mod client;
 mod configuration;
+mod confirming;
 pub mod early_messages;
 mod endpoints;
 mod execution;
@@ -60,6 +61,7 @@ use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, Servi
 use self::cases::Cases;
 use self::checkpoint_on_demand::CheckpointOnDemand;
 use self::configuration::Transition;
+use self::confirming::{Confirming, Report};
 use self::idle_checkpoint::Idling;
 use self::keys::Keys;
 use self::orders::PendingOrder;
@@ -97,6 +99,7 @@ use crate::replies::signers::Signers;
 use crate::replies::waiting::ConnectionId;
 use crate::replies::waiting::Waiting;
 use crate::replies::{Blocks, Member, Shares, Statement};
+use crate::state::confirmation::Stop;
 use crate::state::sessions::Key;
 use crate::state::settling::Settled;
 use crate::state::system::{SystemCommand, SystemState};
@@ -185,6 +188,7 @@ pub struct Replica {
     finishing: Finishing,
     on_demand: CheckpointOnDemand,
     orders: Vec<PendingOrder>,
+    confirming: Confirming,
     cases: Cases,
     comparing: Comparing,
     releasing: Releasing,
@@ -213,6 +217,8 @@ struct Executing {
     history: Digest,
     /// What the slot decides on earlier commands.
     settled: Vec<Settled>,
+    /// The waiting commands that it stops.
+    stops: Vec<Stop>,
     /// The agreed time of the slot.
     time: Timestamp,
     lookups: Vec<idempotency::Lookup>,
@@ -324,6 +330,7 @@ impl Replica {
             finishing: Finishing::default(),
             on_demand: CheckpointOnDemand::default(),
             orders: Vec::new(),
+            confirming: Confirming::default(),
             cases: Cases::at(genesis.version()),
             comparing: Comparing::default(),
             releasing: Releasing::default(),
@@ -345,10 +352,10 @@ impl Replica {
         std::mem::swap(&mut self.effects, effects);
         self.clock = clock;
         self.on_event(clock, event);
-        self.run_consensus(clock);
+        self.run_log(clock);
         self.continue_reading();
         if self.takes_postponed() || !self.inbox.is_empty() {
-            self.run_consensus(clock);
+            self.run_log(clock);
         }
         std::mem::swap(&mut self.effects, effects);
     }
@@ -399,9 +406,10 @@ impl Replica {
             Event::Secrets(secrets) => self.on_secrets(secrets),
             Event::Dealt(answer) => self.on_dealt(answer),
             Event::Timer(timer) => self.on_timer(timer, clock),
-            Event::Executed { slot, outcomes, late, results } => {
-                self.on_executed(slot, outcomes, late, results);
+            Event::Executed { slot, outcomes, late, results, end } => {
+                self.on_executed(slot, Report { outcomes, late, results }, end);
             }
+            Event::Stuck { slot, observed } => self.on_stuck(slot, observed),
             Event::Slow(computing) => self.on_computing(computing, false),
             Event::Endless(computing) => self.on_computing(computing, true),
             Event::Result { slot, which, result } => self.on_result(slot, &which, result),
@@ -432,7 +440,7 @@ impl Replica {
         let finds_key = self.returns && (self.keys.present().is_some() || self.executed < ordering.decided);
         let phase = if self.halted.is_some() {
             Phase::Halted
-        } else if self.healing.is_some() || self.replaying.differs() {
+        } else if self.healing.is_some() || self.replaying.differs() || self.confirming.is_outvoted() {
             Phase::Healing
         } else if behind || self.replaying.is_under_way() {
             Phase::CatchingUp
@@ -480,10 +488,16 @@ impl Replica {
             ceremony: self.system.last_ceremony().progress(),
             healing: self.healing.as_ref().map(|healing| healing.flaw.clone()),
             heals: self.healed.all,
-            replay_differs: self.replaying.difference().cloned(),
+            replay_differs: self.replaying.difference().or(self.confirming.difference()).cloned(),
             fetched: self.transfer.progress(),
             halted: self.halted.clone(),
-            program_faults: self.system.settling.faults().cloned().collect(),
+            program_faults: self
+                .system
+                .settling
+                .faults()
+                .chain(self.system.confirmation.faults())
+                .cloned()
+                .collect(),
             compares: self.compares(),
             tuned: self.tuned(),
         }
@@ -544,6 +558,17 @@ impl Replica {
 
     fn window(&self) -> u64 {
         self.config.consensus.window_slots
+    }
+
+    /// Runs ordering and confirmation until neither has work for the other.
+    fn run_log(&mut self, clock: Timestamp) {
+        loop {
+            self.run_consensus(clock);
+            self.continue_confirming();
+            if self.inbox.is_empty() || self.pauses_ordering() {
+                return;
+            }
+        }
     }
 
     /// Hands the waiting events to the ordering, until there are none left.

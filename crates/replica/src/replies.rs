@@ -59,7 +59,21 @@ pub enum MemberState {
     Expired,
     /// The client has no rights.
     Unlisted,
+    /// The command runs in a later slot.
+    Carried,
+    /// The command was admitted, and gets this fault without running.
+    Stopped(String),
     Ended(Outcome),
+}
+
+impl MemberState {
+    /// The position among the commands of the slot, if it runs there.
+    pub(crate) fn position(&self) -> Option<usize> {
+        match self {
+            MemberState::Running(position) | MemberState::RunningOverLimit(position) => Some(*position),
+            _ => None,
+        }
+    }
 }
 
 /// Bytes that a reply takes in memory besides its outcome: ids, leaf, path and map entries.
@@ -153,6 +167,8 @@ impl Member {
             | MemberState::Repeat
             | MemberState::TooLarge
             | MemberState::Expired
+            | MemberState::Carried
+            | MemberState::Stopped(_)
             | MemberState::Unlisted => unreachable!("a closed block's members ended"),
         }
     }

@@ -1,6 +1,7 @@
 //! The replicated state besides that of the application, and its snapshots. Only the log changes it.
 
 pub mod configuration;
+pub mod confirmation;
 pub mod erasure;
 pub mod idempotency;
 pub mod parked;

@@ -74,7 +74,7 @@ impl Bench {
     fn executed(&self, work: &SlotWork) -> Event {
         let answer = |mark: &[u8]| CommandOutcome::Answer(mark.repeat(self.reply_bytes));
         let outcomes = work.commands.iter().map(|command| Some(answer(&command.command))).collect();
-        Event::Executed { slot: work.slot, outcomes, late: Vec::new(), results: vec![] }
+        Event::Executed { slot: work.slot, outcomes, late: Vec::new(), results: vec![], end: None }
     }
 
     /// Whether a new client trusts the contact.
@@ -219,7 +219,7 @@ fn a_reply_without_room_stays_a_fault_when_the_command_is_repeated() {
     let outcomes = vec![Some(crowded_out), Some(CommandOutcome::Answer(b"2".to_vec()))];
     let next = |bench: &mut Bench| bench.held.as_mut().expect("held").pop_front().expect("a slot");
     let slot = next(&mut bench).slot;
-    bench.handle(Event::Executed { slot, outcomes, late: Vec::new(), results: vec![] });
+    bench.handle(Event::Executed { slot, outcomes, late: Vec::new(), results: vec![], end: None });
     let first = bench.answered();
     assert!(matches!(&first[0].2, Outcome::Fault(why) if why.contains("has had its effect")), "{first:?}");
     // Later blocks push out the first one, so that the repeated request is ordered.
@@ -234,7 +234,13 @@ fn a_reply_without_room_stays_a_fault_when_the_command_is_repeated() {
     bench.command(session, 1..=2);
     let SlotWork { slot, commands, .. } = next(&mut bench);
     assert_eq!(commands, [], "they are not executed again");
-    bench.handle(Event::Executed { slot, outcomes: Vec::new(), late: Vec::new(), results: vec![] });
+    bench.handle(Event::Executed {
+        slot,
+        outcomes: Vec::new(),
+        late: Vec::new(),
+        results: vec![],
+        end: None,
+    });
     let outcomes = |answers: Vec<(u64, Slot, Outcome)>| answers.into_iter().map(|answer| answer.2);
     assert!(outcomes(bench.answered()).eq(outcomes(first)));
 }
@@ -294,12 +300,14 @@ fn a_command_that_waited_and_was_woken_is_answered_whichever_slot_ends_first() {
         outcomes: vec![None, Some(answer("2"))],
         late: woken,
         results: vec![],
+        end: None,
     });
     bench.handle(Event::Executed {
         slot: second,
         outcomes: vec![None, Some(answer("4"))],
         late: vec![],
         results: vec![],
+        end: None,
     });
     assert_eq!(bench.answered().len(), 4);
     assert!(bench.replica.system().parked.is_empty());
@@ -411,12 +419,19 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
     let mut next = || bench.held.as_mut().expect("held").pop_front().expect("two slots").slot;
     let (first, second) = (next(), next());
     let answer = |text: &str| CommandOutcome::Answer(text.into());
-    bench.handle(Event::Executed { slot: first, outcomes: vec![None], late: vec![], results: vec![] });
+    bench.handle(Event::Executed {
+        slot: first,
+        outcomes: vec![None],
+        late: vec![],
+        results: vec![],
+        end: None,
+    });
     bench.handle(Event::Executed {
         slot: second,
         outcomes: vec![Some(answer("2"))],
         late: vec![],
         results: vec![],
+        end: None,
     });
     let outcome = |text: &str| Outcome::Answer(text.into());
     assert_eq!(bench.answered(), [(2, second, outcome("2"))], "1 waits");
@@ -428,6 +443,7 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
         outcomes: vec![Some(answer("3"))],
         late: woken,
         results: vec![],
+        end: None,
     });
     let mut answers = bench.answered();
     answers.sort_by_key(|(number, ..)| *number);

@@ -181,6 +181,8 @@ impl Words {
             Observation::Settled(run) => {
                 format!("settles {}/{} of s{}", run.place.slot, run.place.position, run.block)
             }
+            Observation::Aborted(slot) => format!("aborts the open slots in s{slot}"),
+            Observation::Outvoted(slot) => format!("is outvoted in s{slot}"),
             Observation::ExecutesAgain(slot) => format!("executes again from s{slot} on"),
             Observation::ReplayDiffers(slot) => format!("finds that its replay of s{slot} differs"),
             Observation::ReplayAccepted(slot) => format!("accepts its replay from s{slot} on"),
@@ -338,6 +340,7 @@ impl Words {
             PeerMessage::HistoryQuery { first, .. } => format!("HistoryQuery s{first}"),
             PeerMessage::History { first, confirmed } => format!("History s{first} up to s{confirmed}"),
             PeerMessage::Probe { .. } => "Probe".to_owned(),
+            PeerMessage::SlotResult(result) => format!("Result s{}", result.slot),
             PeerMessage::Echo { .. } => "Echo".to_owned(),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),
             PeerMessage::CheckpointVote { checkpoint, .. } => {
@@ -542,6 +545,9 @@ fn system(command: &SystemCommand) -> String {
         }
         SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
+        SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
+        SystemCommand::Doubt(doubt) => format!("doubts s{}", doubt.slot),
+        SystemCommand::Repair { last } => format!("asks for a later checkpoint than s{last}"),
         SystemCommand::Resized { last } => format!("finds the size of the state after s{last} outdated"),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),
     }

@@ -48,6 +48,9 @@ pub const NO_RIGHTS: &str =
 /// Like [`NO_RIGHTS`], for a command that may write, of a client that may only read.
 pub const READS_ONLY: &str = "this client may only read, and the command may write; it was not executed";
 
+/// The beginning of the fault of a command that may succeed if it is called again. The reason follows.
+pub const TRY_LATER: &str = "the command was not executed, and may be repeated later: ";
+
 /// Like [`NO_RIGHTS`], for a command that may need space while the state exceeds `state_bytes_max`.
 pub const STATE_FULL: &str =
     "the state exceeds `state_bytes_max`, and the command may need more space; it was not executed";

@@ -64,9 +64,9 @@ impl Liar {
     /// The event that the replica gets instead of `event`.
     pub(crate) fn bend(&mut self, event: Event) -> Event {
         match (self.how, event) {
-            (Misbehaviour::WrongOutcomes, Event::Executed { slot, outcomes, late, results }) => {
+            (Misbehaviour::WrongOutcomes, Event::Executed { slot, outcomes, late, results, end }) => {
                 let outcomes = outcomes.into_iter().map(|outcome| outcome.map(falsified)).collect();
-                Event::Executed { slot, outcomes, late, results }
+                Event::Executed { slot, outcomes, late, results, end }
             }
             (_, event) => event,
         }

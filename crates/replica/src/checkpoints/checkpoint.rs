@@ -3,6 +3,7 @@
 //! replica which state to fetch.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
@@ -84,10 +85,27 @@ impl Checkpoints {
         self.prune();
     }
 
-    /// Votes for the snapshot after `slot`, if it is stored. After a vote for another state, there is none:
-    /// two states after one slot might get certificates.
+    /// Votes for the snapshot after `slot`, if it is stored.
     pub fn vote(&mut self, slot: Slot, local: &LocalReplica) -> Option<PeerMessage> {
-        let checkpoint = Checkpoint { slot, digest: self.own_digest(slot)? };
+        self.sign(Checkpoint { slot, digest: self.own_digest(slot)? }, local)
+    }
+
+    /// The last checkpoint among `slots` for which a correct peer has voted, and this replica has not.
+    pub fn believed(&self, slots: RangeInclusive<Slot>, local: &LocalReplica) -> Option<Checkpoint> {
+        let votes =
+            || self.votes.values().flat_map(|votes| votes.values().map(|(checkpoint, _)| *checkpoint));
+        let is_new = |vote: &Checkpoint| {
+            slots.contains(&vote.slot) && self.own.is_none_or(|(own, _)| own.slot < vote.slot)
+        };
+        let is_believed =
+            |vote: &Checkpoint| votes().filter(|other| other == vote).count() >= local.group.believed();
+        votes().filter(is_new).filter(is_believed).max()
+    }
+
+    /// Votes for a state. After a vote for another one, there is none: two states after one slot might get
+    /// certificates.
+    pub fn sign(&mut self, checkpoint: Checkpoint, local: &LocalReplica) -> Option<PeerMessage> {
+        let slot = checkpoint.slot;
         let before = self.votes.get(&local.me).and_then(|votes| votes.get(&slot));
         if before.is_some_and(|(before, _)| *before != checkpoint) {
             return None;

@@ -4,6 +4,8 @@
 //!   0xfe 0xff 0xff 0xff | version | digest of the initial state, if any | the first configuration, in form 1
 //! ```
 //!
+//! From release 0.4.0 on, the setting `confirm` follows if it is set.
+//!
 //! Releases 0.1.0 and 0.2.0 take the mark for the length of a name, and refuse it.
 
 use borsh::BorshDeserialize;
@@ -17,7 +19,11 @@ const MARK: [u8; 4] = [0xfe, 0xff, 0xff, 0xff];
 type Fields = (Version, Option<Digest>, FirstConfiguration);
 
 pub(super) fn write(first: &FirstConfiguration, version: Version, initial: Option<Digest>) -> Vec<u8> {
-    smr_wire::encode(&(MARK, version, initial, first))
+    let mut bytes = smr_wire::encode(&(MARK, version, initial, first));
+    if first.config.confirm > 0 {
+        smr_wire::encode_onto(&mut bytes, &first.config.confirm);
+    }
+    bytes
 }
 
 /// `None` if the bytes have another form.
@@ -26,6 +32,11 @@ pub(super) fn read(bytes: &[u8]) -> Result<Option<Fields>, UnreadableGenesis> {
     // The version stands first, so that it is found whatever else a later one has changed.
     if let Ok(version) = Version::deserialize(&mut &rest[..]) {
         version.followed()?;
+    }
+    if let Ok(((version, initial, mut first), confirm)) = smr_wire::decode::<(Fields, u32)>(rest, rest.len())
+    {
+        first.config.confirm = confirm;
+        return Ok(Some((version, initial, first)));
     }
     Ok(Some(smr_wire::decode(rest, rest.len())?))
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use smr_app::host::tentative::SlotEnd;
 use smr_app::state::{Chunk, Taken};
 use smr_app::{
     AnyHost, CommandOutcome, CommandResult, Computing, HostCommand, LateOutcome, SlotRules, SlotWork,
@@ -31,6 +32,7 @@ use crate::parameters::settings::Settings;
 use crate::parameters::version::Version;
 use crate::replies::Statement;
 use crate::replies::waiting::ConnectionId;
+use crate::state::confirmation::Observed;
 use crate::state::settling::CommandRun;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemState;
@@ -112,6 +114,13 @@ pub enum Event {
         late: Vec<LateOutcome>,
         /// Hashes of what the commands did; see [`smr_app::HostEvent::Executed`].
         results: Vec<u64>,
+        /// Of a tentative slot; see [`Event::with_end`].
+        end: Option<SlotEnd>,
+    },
+    /// The host does not finish a tentative slot: a command has exceeded its time, or kills its process.
+    Stuck {
+        slot: Slot,
+        observed: Observed,
     },
     /// A command has computed for [`crate::config::COMMAND_MS`] since its last operation on a lock.
     Slow(Computing),
@@ -180,6 +189,15 @@ pub enum Event {
 }
 
 impl Event {
+    /// Adds to the report of a slot what `host` has kept of it.
+    #[must_use]
+    pub fn with_end(mut self, host: &dyn AnyHost) -> Event {
+        if let Event::Executed { slot, end, .. } = &mut self {
+            *end = host.take_end(*slot);
+        }
+        self
+    }
+
     /// The event for a request that [`Entry::check`] accepted. `host` is that of the application.
     pub fn of_request(connection: ConnectionId, entry: Entry, host: &dyn AnyHost) -> Event {
         let only_reads = match entry.body() {
@@ -341,7 +359,7 @@ impl KnownReplicas {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WhichHost {
     Same,
-    /// A command in the current host does not end. Its events do not count from now on.
+    /// A command in the current host may never end. Its events do not count from now on.
     New,
     /// The current host has another scheduler, and no command in progress. Later hosts have this one, too.
     Scheduled(Scheduling),
@@ -403,6 +421,10 @@ pub enum Observation {
     Settled(CommandRun),
     /// The slots above this one are executed again, without a command that does not end.
     ExecutesAgain(Slot),
+    /// This slot has aborted those that were not confirmed.
+    Aborted(Slot),
+    /// The log has confirmed a result of this slot that the replica does not reach. It falls silent.
+    Outvoted(Slot),
     /// The replay of this slot is not what the replica executed before. It falls silent.
     ReplayDiffers(Slot),
     /// The replica continues with the results of its replay from this slot on.

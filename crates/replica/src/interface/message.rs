@@ -3,6 +3,7 @@
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::host::tentative::RootHash;
 use smr_app::state::Chunk;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::verified::{Rules, Verified, Verify};
@@ -13,6 +14,7 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot, Timestamp};
 
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::replies::Statement;
+use crate::state::confirmation::Confirm;
 use crate::state::snapshot;
 
 /// Most sections or chunks in a question.
@@ -153,6 +155,24 @@ pub enum PeerMessage {
         /// That of the probe.
         sent: Timestamp,
     },
+    /// Known since [`crate::Version::V0_4_0`].
+    SlotResult(SlotResult),
+}
+
+/// Most roots of a slot that can become suspects at once.
+pub const HASHES_MAX: usize = 4096;
+
+/// What the sender's host has reported of an open slot; see [`crate::confirmation`].
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct SlotResult {
+    pub slot: Slot,
+    /// The digest of the results on which this one rests.
+    pub previous: Digest,
+    /// The digest of the outcomes and all changes.
+    pub result: Digest,
+    pub hashes: Vec<RootHash>,
+    /// `None` if machines only crash.
+    pub signature: Option<Signature>,
 }
 
 /// Reads a list of at most [`ASKED_MAX`] items. Longer lists are refused before they are read, since they
@@ -192,6 +212,11 @@ impl Verify for PeerMessage {
             }
             PeerMessage::Stable(certificate) | PeerMessage::Moved(certificate) => certificate.check(rules),
             PeerMessage::StateOffer(offer) => offer.verify(rules),
+            PeerMessage::SlotResult(SlotResult { hashes, .. }) if hashes.len() > HASHES_MAX => Err(Refused::Shape),
+            PeerMessage::SlotResult(SlotResult { slot, previous, result, signature, .. }) => {
+                let statement = || Confirm::statement(*slot, &Confirm::chained(*previous, result), rules.group);
+                signature.map_or(Ok(()), |signature| rules.signed(from, &statement(), &signature))
+            }
             // Only hashes the chunks here. The transfer compares the digests with the expected ones.
             PeerMessage::Chunks { chunks, .. } => {
                 chunks.iter().for_each(|(_, chunk)| _ = chunk.digest());

@@ -13,6 +13,9 @@ impl Kind for Release {
     }
 
     fn apply(&self, state: &mut SystemState, _: &Genesis) -> Option<Applied> {
-        state.programs.release(self, state.slot).then_some(Applied::Released)
+        state.programs.release(self, state.slot).then(|| {
+            state.confirmation.quarantines.lift();
+            Applied::Released
+        })
     }
 }

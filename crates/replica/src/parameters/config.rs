@@ -100,6 +100,9 @@ pub struct Config {
     /// 1 if clients need the signature of the service for each reply, even if the protocol assumes that
     /// machines only crash. 0 if they then believe each replica.
     pub certified_replies: u32,
+    /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round of
+    /// ordering, and a mistake of the program then has no effect. 0 if they answer at once.
+    pub confirm: u32,
 }
 
 impl Default for Config {
@@ -131,6 +134,7 @@ impl Default for Config {
             ceremony_ms: 2000,
             endpoints_valid_ms: 90 * 24 * 3_600_000,
             certified_replies: 0,
+            confirm: 0,
         }
     }
 }
@@ -199,6 +203,7 @@ impl Config {
         within("repeat_ms", self.repeat_ms, 1, 3_600_000)?;
         within("ceremony_ms", self.ceremony_ms, 1, 3_600_000)?;
         within("endpoints_valid_ms", self.endpoints_valid_ms, 3_600_000, u64::MAX / 4)?;
+        within("confirm", self.confirm.into(), 0, 1)?;
         within("certified_replies", self.certified_replies.into(), 0, 1)
     }
 }

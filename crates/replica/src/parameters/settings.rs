@@ -45,8 +45,14 @@ pub const CERTIFIED_REPLIES: &str = "certified_replies";
 /// The agreed setting that limits the state; see [`crate::state_size`].
 pub const STATE_BYTES_MAX: &str = "state_bytes_max";
 
+/// The agreed setting under which slots need a [confirmation](crate::confirmation).
+pub const CONFIRM: &str = "confirm";
+
 /// The earliest version whose replicas all accept these agreed settings.
 pub fn version_needed(settings: &Settings) -> Version {
+    if settings.contains_key(CONFIRM) {
+        return Version::V0_4_0;
+    }
     let later = [STATE_BYTES_MAX, "idempotency_ms", "idempotency_bytes_max"];
     if later.iter().any(|name| settings.contains_key(*name)) { Version::V0_3_0 } else { Version::V0_2_0 }
 }
@@ -168,7 +174,8 @@ settings! {
             idempotency_bytes_max
             // The replicas sign the same certificate.
             endpoints_valid_ms
-            certified_replies;
+            certified_replies
+            confirm;
     }
     local {
         consensus:

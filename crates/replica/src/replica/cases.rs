@@ -73,6 +73,11 @@ impl Cases {
         self.stops.get(&slot).cloned().unwrap_or_default()
     }
 
+    /// Keeps these commands from beginning when `slot` is executed again.
+    pub(super) fn stop(&mut self, slot: Slot, places: impl IntoIterator<Item = Place>) {
+        self.stops.entry(slot).or_default().extend(places);
+    }
+
     /// Whether the replies of `slot` may rest on a command that the log has not settled, or on a replay that
     /// differs.
     pub(super) fn holds_back(&self, slot: Slot) -> bool {
@@ -102,7 +107,7 @@ impl Cases {
 
 impl Replica {
     pub(super) fn settles(&self) -> bool {
-        self.system.version >= Version::V0_2_0
+        self.system.version >= Version::V0_2_0 && !self.confirms()
     }
 
     /// Handles a command that has computed for long since its last operation, or that is `endless`.
@@ -113,6 +118,9 @@ impl Replica {
             Some(Restoring::Application { .. }) if endless => return self.restore_in_new_host(),
             Some(Restoring::Keeping { .. }) => self.cases.is_stuck = true,
             _ => {}
+        }
+        if self.confirms() || self.confirming.is_tentative(block) {
+            return;
         }
         if self.restoring.is_some() || (endless && self.stalls_replay(block, &word)) {
             return;
@@ -134,6 +142,9 @@ impl Replica {
 
     /// Repeats what may have been lost. Called every `repeat_ms`.
     pub(super) fn tick_cases(&mut self) {
+        if self.confirms() {
+            return;
+        }
         let oldest = self.executed.minus(RESULTS_KEPT);
         self.cases.wanted.retain(|run| run.block > oldest);
         let (me, foreseen) = (self.local.me, &self.cases.foreseen);
@@ -178,6 +189,7 @@ impl Replica {
     /// Handles the answer to [`Effect::Result`].
     pub(super) fn on_result(&mut self, block: Slot, which: &WhichCommand, result: CommandResult) {
         let CommandResult { place, word, writes } = result;
+        self.confirming.name_difference(block, &word);
         if self.names_difference(block, which, &word) {
             return;
         }
@@ -220,6 +232,9 @@ impl Replica {
 
     /// Reads the reports of a decided slot ahead of its admission.
     pub(super) fn foresee(&mut self, slot: Slot, batch: &Batch) {
+        if self.confirms() {
+            return;
+        }
         let mut executes_again = false;
         let position = &mut self.cases.position;
         (position.slot, position.now) = (slot, position.now.max(batch.time()));
@@ -297,7 +312,7 @@ impl Replica {
                 // A certified state after the command shows that it ended.
                 let is_new = run.block > self.checkpoints.stable();
                 if is_new {
-                    self.cases.stops.entry(run.block).or_default().push(run.place.clone());
+                    self.cases.stop(run.block, [run.place.clone()]);
                 }
                 if is_new && run.block <= self.system.slot {
                     // What it has held back here is executed again, and signed then.
@@ -390,7 +405,7 @@ impl Replica {
 
     /// Executes the slots above the last stable checkpoint again, in a new host. Some command in the old one
     /// will never end.
-    fn execute_again(&mut self) {
+    pub(super) fn execute_again(&mut self) {
         if self.restoring.is_some() || self.lacks_state() {
             return;
         }
@@ -417,9 +432,14 @@ impl Replica {
     }
 
     /// Continues after the new host has restored the state after `slot`.
-    pub(super) fn install_again(&mut self, slot: Slot, system: SystemState) {
+    pub(super) fn install_again(&mut self, slot: Slot, mut system: SystemState) {
+        // The state with which a configuration begins does not contain the statement about itself.
+        if system.version >= Version::V0_4_0 {
+            system.resharing.opening = self.system.resharing.opening;
+        }
         self.system = system;
         self.executing.clear();
+        self.confirming.begin_again();
         self.since_checkpoint = 0;
         self.executed = slot;
         self.unsettled.clear();

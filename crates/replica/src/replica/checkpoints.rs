@@ -33,9 +33,16 @@ impl Replica {
         self.draining = Some(slot);
         self.since_checkpoint = 0;
         self.system.programs.note_checkpoint(slot);
+        self.finishing.note_cut(slot);
+        // Otherwise the replica may still have to go back.
+        if !self.confirming.has_pending() {
+            self.take_snapshot(slot);
+        }
+    }
+
+    pub(super) fn take_snapshot(&mut self, slot: Slot) {
         self.bring_up_to(slot);
         self.effects.push(Effect::Checkpoint { slot, strategy: self.config.checkpoints });
-        self.finishing.note_cut(slot);
     }
 
     /// Continues with the application's state after `slot`. All slots up to it are executed, and no later one
@@ -97,6 +104,7 @@ impl Replica {
         if self.weighs_certificate(&certificate) {
             return;
         }
+        self.repair_from(&certificate);
         if self.healing.is_some() || self.executes_again() {
             self.inbox.push_back(EngineEvent::Stable(certificate));
             return;

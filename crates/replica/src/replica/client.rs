@@ -423,6 +423,7 @@ impl Replica {
             }
         }
         self.checkpoints.period_passed();
+        self.tick_confirming();
         self.tick_results();
         self.tick_cases();
         self.tick_configurations();

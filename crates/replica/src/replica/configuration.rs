@@ -330,7 +330,7 @@ impl Replica {
     fn is_at_a_loss(&self) -> bool {
         let decided = self.engine.status().decided;
         let starves = self.transition.starved == Some(self.system.slot);
-        let waits = starves || self.cases.are_urgent();
+        let waits = starves || self.cases.are_urgent() || self.confirming.awaits_others();
         decided <= self.executed || (waits && decided == self.system.slot)
     }
 
@@ -461,6 +461,7 @@ impl Replica {
         // These slots belong to the old configuration. The state with which the new one begins does not
         // include them.
         self.decided.clear();
+        self.forget_results();
         self.foresee_again();
         // The new engine has nothing to vote for yet, so the state comes first. Otherwise its primary would
         // fill the slots from 1 on.

@@ -8,18 +8,21 @@ use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, Slot
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
+use smr_crypto::Digest;
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TimedCommand};
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
+use super::confirming::{Admitted, Report};
 use super::idempotency::Lookup;
 use super::program_end::has_commands;
 use super::pushes::take_pushes;
-use super::timer_budget::Ended;
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
 use crate::orders::Order;
 use crate::parameters::version::Version;
 use crate::replies::{Block, Member, MemberState};
+use crate::state::confirmation::{Stop, Work};
+use crate::state::programs::Begins;
 use crate::state::rights::Right;
 use crate::state::sessions::Key;
 use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
@@ -53,14 +56,15 @@ impl Replica {
         let (mut fill, mut timers) = (self.system.configurations.barrier().is_some(), false);
         fill |= self.system.configurations.current().scheduling.fills_each_slot();
         let begins_release = self.system.programs.last().is_some_and(|released| released.from == slot);
-        let mut reverses = None;
+        let (mut reverses, mut migrates) = (None, false);
+        let is_full = self.system.confirmation.is_full();
         let (mut budget, mut changes) = (0_u16, Vec::new());
         let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
         for (index, entry) in batch.entries().iter().enumerate() {
             let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
             match entry.body() {
-                // Only a faulty primary orders such a request. Its client repeats it.
-                EntryBody::Client(_) if is_reserved => {}
+                // Its client repeats it. Only a faulty primary orders a request in a reserved slot.
+                EntryBody::Client(_) if is_reserved || is_full => {}
                 EntryBody::Client(request) => {
                     self.admit_request(slot, index, request, &mut members, &mut commands);
                 }
@@ -85,8 +89,13 @@ impl Replica {
                             is_ordered = true;
                             if let Some(Order::Reversal(reversal)) = Order::read(payload) {
                                 reverses = Some(reversal.migration.into());
-                                self.finishing.reversal = slot;
                             }
+                        }
+                        Some(Applied::Confirmed(results)) => self.on_confirmed(results),
+                        Some(Applied::Aborted) => self.on_aborted(),
+                        Some(Applied::Released) => {
+                            migrates |= self.confirms_release(payload);
+                            self.on_applied(Applied::Released);
                         }
                         Some(Applied::Fill) | None => {}
                         Some(applied) => self.on_applied(applied),
@@ -112,18 +121,27 @@ impl Replica {
             timers |= !changes.is_empty();
             (rules.timers.budget, rules.timers.changes) = (Some(budget), changes);
             rules.timers.is_state_full = self.system.size.exceeds(&self.config);
-            self.on_timers_admitted(slot, &rules.timers);
         }
         let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
         // The next checkpoint shows whether the states are equal again.
         let is_corrected = settled.iter().any(Settled::changes_state);
         let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
-        let version = self.system.version;
-        self.executing.insert(
-            slot,
-            Executing { batch: batch.digest(), members, history: seed, settled, time, lookups, version },
-        );
-        self.execute(work, rules);
+        let mut admitted = Admitted { work, rules, members, stops: Vec::new() };
+        if self.supervises() || (admitted.rules.reverses.is_some() && self.system.version >= Version::V0_4_0)
+        {
+            self.supervise(&mut admitted, self.is_last_with_room(slot));
+        }
+        if migrates {
+            self.system.confirmation.push(Work::Release);
+            self.note_tasks(slot.next());
+        }
+        if admitted.rules.reverses.is_some() {
+            (self.finishing.reversal, is_ordered) = (slot, true);
+        }
+        if self.system.version >= Version::V0_4_0 {
+            self.on_timers_admitted(slot, &admitted.rules.timers);
+        }
+        self.begin_execution(admitted, batch.digest(), settled, lookups);
         let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
         let ends_configuration = self.system.end_configuration(slot, &self.genesis);
         self.since_checkpoint += batch.bytes() as u64;
@@ -133,7 +151,8 @@ impl Replica {
             || self.since_checkpoint >= config.checkpoint_bytes;
         // Members erase their earlier keys once this state is on disk.
         let is_reshared = self.system.resharing.since == slot;
-        if ends_configuration || is_last || is_due || is_corrected || is_ordered || is_reshared {
+        let is_due = ends_configuration || is_last || is_due || is_corrected || is_ordered || is_reshared;
+        if self.system.confirmation.takes_checkpoint(is_due) {
             self.begin_checkpoint(slot);
         }
         if self.cases.are_urgent() {
@@ -142,6 +161,33 @@ impl Replica {
             self.inbox.push_back(EngineEvent::Executed(slot));
         }
         self.continue_finishing();
+    }
+
+    /// Whether the migrations of the release in `payload` are a task, so that the log confirms them.
+    fn confirms_release(&self, payload: &[u8]) -> bool {
+        let is_other =
+            matches!(Order::read(payload), Some(Order::Release(it)) if it.begins != Begins::AtOnce);
+        self.confirms() || (is_other && self.system.version >= Version::V0_4_0)
+    }
+
+    /// Whether no slot can follow `slot` without a checkpoint.
+    fn is_last_with_room(&self, slot: Slot) -> bool {
+        self.system.configurations.barrier().is_some_and(|barrier| barrier.slot == slot)
+            || slot.since(self.system.size.slot()) >= self.config.consensus.log_slots_max
+    }
+
+    pub(super) fn begin_execution(
+        &mut self,
+        admitted: Admitted,
+        batch: Digest,
+        settled: Vec<Settled>,
+        lookups: Vec<Lookup>,
+    ) {
+        let Admitted { work, rules, members, stops } = admitted;
+        let (history, time, version) = (work.seed, work.time, self.system.version);
+        self.executing
+            .insert(work.slot, Executing { batch, members, history, settled, stops, time, lookups, version });
+        self.execute(work, rules);
     }
 
     /// Checks each command of a request. These checks are the decisive ones, since a faulty primary can put
@@ -247,6 +293,8 @@ impl Replica {
             | Applied::TimerChange(_)
             | Applied::Rights
             | Applied::Settled(_)
+            | Applied::Confirmed(_)
+            | Applied::Aborted
             | Applied::Checkpoint => {}
             Applied::Configures => {
                 self.show_barrier();
@@ -276,30 +324,14 @@ impl Replica {
         self.speak(false);
     }
 
-    /// Handles the outcomes of `slot`, and closes its block of replies.
-    pub(super) fn on_executed(
-        &mut self,
-        slot: Slot,
-        outcomes: Vec<Option<CommandOutcome>>,
-        mut late: Vec<LateOutcome>,
-        results: Vec<u64>,
-    ) {
-        // The slot may belong to a state that was replaced meanwhile.
-        let Some(Executing { batch, members, history, settled, time, lookups, version }) =
-            self.executing.remove(&slot)
-        else {
-            return;
-        };
+    /// Applies the final outcomes of `slot`, and closes its block of replies.
+    pub(super) fn end_slot(&mut self, slot: Slot, Report { outcomes, mut late, results }: Report) {
+        let Executing { batch, members, history, settled, stops, time, lookups, version } =
+            self.executing.remove(&slot).expect("a slot ends once");
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
         let pushes = take_pushes(&mut late);
-        let commands = outcomes.iter().flatten().count() + late.len();
-        self.pace.executed(
-            slot,
-            Ended { commands, further: results.len().saturating_sub(commands) },
-            self.clock,
-        );
-        let mut members = self.end_members(slot, version, members, outcomes, late);
+        let mut members = self.end_members(slot, version, members, outcomes, late, &stops);
         let copies = self.end_keys(time, lookups, &mut members);
         self.system.sessions.end_slot(slot);
         if !members.is_empty() {
@@ -312,7 +344,7 @@ impl Replica {
         self.close_block(slot, block);
         self.end_cases(settled, history);
         // Peers would open a case, and its verdict would void the digests.
-        if !self.replaying.differs() {
+        if !self.replaying.differs() && !self.confirms() {
             self.note_results(slot, results);
         }
         self.erase_shares();
@@ -329,13 +361,17 @@ impl Replica {
         members: Vec<Member>,
         outcomes: Vec<Option<CommandOutcome>>,
         late: Vec<LateOutcome>,
+        stops: &[Stop],
     ) -> Vec<Member> {
         let waits: Vec<bool> = outcomes.iter().map(Option::is_none).collect();
         let mut own = outcomes.into_iter().flatten().map(|outcome| outcome_of(outcome, version));
         let mut woken = Vec::new();
         for late in late {
             let (client, about) = self.key_of(slot, &members, &late);
-            let outcome = outcome_of(late.outcome, version);
+            let stop =
+                stops.iter().find(|it| (it.place.slot, it.place.position) == (late.slot, late.position));
+            let outcome =
+                stop.map_or_else(|| outcome_of(late.outcome, version), |it| Outcome::Fault(it.why.clone()));
             self.system.sessions.ended(about.session, about.number, &outcome, &self.config);
             let ran = Some((late.slot, late.position));
             woken.push(Member { client, about, state: MemberState::Ended(outcome), ran });
@@ -345,6 +381,9 @@ impl Replica {
         for Member { client, about, state, .. } in members {
             let CommandId { session, number } = about;
             let mut ran = None;
+            if state.position().is_some() || matches!(state, MemberState::Stopped(_)) {
+                self.system.parked.start(&(client, about));
+            }
             let outcome = match state {
                 MemberState::Ended(_) => {
                     kept.push(Member { client, about, state, ran });
@@ -365,6 +404,15 @@ impl Replica {
                         }
                         (outcome, _) => outcome,
                     }
+                }
+                MemberState::Carried => {
+                    self.system.parked.carry((client, about));
+                    continue;
+                }
+                // It has begun an attempt of its idempotency key, like a command that has run.
+                MemberState::Stopped(why) => {
+                    ran = Some((slot, u32::MAX));
+                    Outcome::Fault(why)
                 }
                 MemberState::TooLarge => Outcome::Refused(Refusal::TooLarge),
                 MemberState::Expired => Outcome::Fault(EXPIRED.into()),

@@ -73,6 +73,11 @@ impl Replica {
         self.orders = orders;
     }
 
+    /// Whether an order waits that must pass a slot which does not finish.
+    pub(super) fn has_urgent_order(&self) -> bool {
+        self.orders.iter().any(|pending| matches!(pending.order, Order::Timers(_)))
+    }
+
     fn is_due(&self, PendingOrder { order, periods, .. }: &PendingOrder) -> bool {
         match order {
             // It only permits a checkpoint. `open_slots` offers it when one is needed.

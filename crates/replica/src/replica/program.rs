@@ -13,11 +13,12 @@ use smr_consensus::batch::{Batch, EntryBody};
 use smr_wire::Slot;
 
 use super::Replica;
+use super::confirming::Report;
 use super::program_end::has_commands;
 use crate::interface::effect::{Effect, WhichHost};
 use crate::interface::status::Halt;
 use crate::orders::Order;
-use crate::state::programs::{OtherProgram, Running};
+use crate::state::programs::{OtherProgram, Right, Running};
 use crate::state::system::SystemState;
 
 /// The program of this replica, and its part in the service.
@@ -45,6 +46,13 @@ impl Replica {
         self.other_program_in(&self.system)
     }
 
+    /// Whether this replica executes the next slot in the place of the program that the log names.
+    pub(super) fn replaces_program(&self) -> bool {
+        let running = self.releasing.running;
+        running.right == Right::All
+            && self.system.programs.allow(Running { right: Right::Released, ..running }).is_err()
+    }
+
     fn other_program_in(&self, system: &SystemState) -> Option<OtherProgram> {
         system.programs.allow(self.releasing.running).err()
     }
@@ -52,12 +60,13 @@ impl Replica {
     /// Whether this replica takes no commands: it has to finish, or another program executes them, or it does
     /// not know that yet, or its replay is not confirmed.
     pub(super) fn takes_no_commands(&self) -> bool {
-        let replays = self.replaying.withholds_votes();
+        let replays = self.replaying.withholds_votes() || self.confirming.is_outvoted();
         self.finishing.is_asked() || self.restoring.is_some() || self.other_program().is_some() || replays
     }
 
     /// Notes the state that the application restores. It rests if another program is named there.
     pub(super) fn note_restored(&mut self, system: &SystemState, state: &[Chunk]) {
+        self.confirming.note_restored(state);
         self.releasing.resting = self.other_program_in(system).map(|_| state.to_vec());
     }
 
@@ -66,14 +75,13 @@ impl Replica {
     pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) {
         let slot = work.slot;
         if self.releasing.resting.is_none() {
-            self.effects.push(Effect::Execute(work, rules));
-            return;
+            return self.give(work, rules);
         }
         if self.other_program().is_none() {
             self.bring_up_to(slot);
             self.releasing.resting = None;
         }
-        self.on_executed(slot, Vec::new(), Vec::new(), Vec::new());
+        self.on_executed(slot, Report::default(), None);
     }
 
     /// Lets a resting application have its state after `slot`, which no command has changed.
@@ -86,7 +94,11 @@ impl Replica {
     /// Whether another program has to execute the next decided slot.
     pub(super) fn is_barred(&self) -> bool {
         let next = self.decided.front().filter(|_| self.other_program().is_some());
-        next.is_some_and(|(_, batch)| has_commands(batch, self.system.version) || self.reverses(batch))
+        next.is_some_and(|(_, batch)| {
+            self.system.confirmation.has_carried()
+                || has_commands(batch, self.system.version)
+                || self.reverses(batch)
+        })
     }
 
     /// Whether the batch may reverse migrations, which only the named program can do.

@@ -140,7 +140,8 @@ impl Replica {
     /// Whether the administrator waits for a checkpoint after a later slot.
     fn needs_checkpoint(&self) -> bool {
         let Finishing { commands, cut, .. } = self.finishing;
-        (self.finishing.is_asked() && commands > cut) || self.on_demand.needs_slots(cut)
+        let is_wanted = (self.finishing.is_asked() && commands > cut) || self.on_demand.needs_slots(cut);
+        is_wanted && !self.system.confirmation.is_checkpoint_due()
     }
 
     /// The order for a checkpoint, if the service would follow it now, and if it is known what the checkpoint
@@ -162,7 +163,8 @@ impl Replica {
         }
         if let Some(order) = self.checkpoint_order() {
             // A command that is ordered later would need another checkpoint.
-            if !self.finishing.is_asked() || self.engine.status().waiting == 0 {
+            let is_drained = self.engine.status().waiting == 0 && !self.system.confirmation.has_carried();
+            if !self.finishing.is_asked() || is_drained {
                 self.offer_system(&order);
             }
             return;
@@ -178,6 +180,6 @@ impl Replica {
     /// no later state is being installed.
     pub fn finished(&self) -> Option<Slot> {
         let ((_, kept), last) = (self.keeping.kept, self.finishing.commands.max(self.finishing.cut));
-        (self.restoring.is_none() && last <= kept).then_some(kept)
+        (self.restoring.is_none() && last <= kept && self.system.confirmation.is_idle()).then_some(kept)
     }
 }

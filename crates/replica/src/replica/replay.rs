@@ -99,7 +99,7 @@ impl Replica {
     pub(super) fn pauses_ordering(&mut self) -> bool {
         if let Some(until) = self.replaying.until {
             let rests = self.restoring.is_none() && self.draining.is_none() && self.executing.is_empty();
-            if self.executed >= until || rests {
+            if self.executed >= until || rests || self.confirming.awaits_others() {
                 self.end_replay();
             }
         }
@@ -251,8 +251,7 @@ impl Replica {
         let (slot, group) = (certificate.checkpoint.slot, &self.local.group);
         let signers = || certificate.votes.iter().map(|(signer, _)| *signer);
         let confirming = signers().filter(|signer| differing.confirmed.get(signer) >= Some(&slot)).count();
-        let needed = if group.model == FaultModel::Crash { 1 } else { group.one_correct() };
-        let is_confirmed = confirming >= needed || signers().any(|signer| signer == self.local.me);
+        let is_confirmed = confirming >= group.believed() || signers().any(|signer| signer == self.local.me);
         slot >= differing.difference.slot && (is_confirmed || differing.takes_any_state)
     }
 
@@ -275,6 +274,9 @@ impl Replica {
 
     /// Handles the operator's order to give up the witnessed history from `slot` on.
     pub(super) fn on_replay_accepted(&mut self, slot: Slot, accepted: Accepted) {
+        if accepted == Accepted::Replay {
+            self.accept_own_results(slot);
+        }
         let Some(differing) = self.replaying.differing.as_mut().filter(|known| known.difference.slot == slot)
         else {
             return;
@@ -349,7 +351,13 @@ mod tests {
     }
 
     fn executed(results: [u64; 2]) -> Event {
-        Event::Executed { slot: SLOT, outcomes: Vec::new(), late: Vec::new(), results: results.to_vec() }
+        Event::Executed {
+            slot: SLOT,
+            outcomes: Vec::new(),
+            late: Vec::new(),
+            results: results.to_vec(),
+            end: None,
+        }
     }
 
     #[test]

@@ -15,7 +15,8 @@ use smr_app::{Deadlines, Rulings, SlotRules, SlotWork};
 use smr_consensus::{EngineEvent, Protocol, Record, record};
 use smr_wire::{ConfigurationNumber, Slot};
 
-use super::{Executing, Replica};
+use super::Replica;
+use super::confirming::Admitted;
 use crate::interface::effect::Observation;
 use crate::interface::status::NotRestarted;
 use crate::membership::restart_certificate::RestartCertificate;
@@ -109,19 +110,13 @@ impl Replica {
             fill: true,
             rulings: Rulings { deadlines, ..Rulings::default() },
         };
-        self.executing.insert(
-            slot,
-            Executing {
-                batch: digest,
-                members: Vec::new(),
-                history: seed,
-                settled: Vec::new(),
-                time,
-                lookups: Vec::new(),
-                version: self.system.version,
-            },
-        );
-        self.execute(work, SlotRules::of(self.system.version.behaviour()));
+        let rules = SlotRules::of(self.system.version.behaviour());
+        let mut admitted = Admitted { work, rules, members: Vec::new(), stops: Vec::new() };
+        if self.supervises() {
+            self.supervise(&mut admitted, true);
+        }
+        self.begin_execution(admitted, digest, Vec::new(), Vec::new());
+        assert!(self.system.confirmation.takes_checkpoint(true), "the last slot leaves none open");
         self.begin_checkpoint(slot);
     }
 

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::WhichCommand;
 use smr_consensus::Group;
-use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
@@ -97,7 +96,7 @@ impl Comparing {
                 disputed.entry(*slot).or_default().insert(*peer);
             }
         }
-        let needed = if group.model == FaultModel::Crash { 1 } else { group.one_correct() };
+        let needed = group.believed();
         disputed.range(stable.next()..).find(|(_, peers)| peers.len() >= needed).map(|(slot, _)| *slot)
     }
 

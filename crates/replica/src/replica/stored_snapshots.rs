@@ -300,7 +300,11 @@ impl Replica {
     fn restore(&mut self, certificate: CheckpointCertificate, system: Box<SystemState>, chunks: Vec<Chunk>) {
         let slot = certificate.checkpoint.slot;
         self.note_restored(&system, &chunks);
-        let usual = if self.cases.take_stuck() { WhichHost::New } else { WhichHost::Same };
+        let usual = if self.cases.take_stuck() || self.confirming.has_pending() {
+            WhichHost::New
+        } else {
+            WhichHost::Same
+        };
         let host = self.host_for(&system, usual);
         self.restoring = Some(Restoring::Application { certificate, system });
         self.effects.push(Effect::Restore { slot, chunks, host });

@@ -7,6 +7,7 @@ use smr_app::host::timers::{DUE_MAX, TimerRules};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::Replica;
+use super::confirming::Report;
 use crate::parameters::version::Version;
 use crate::state::system::SystemCommand;
 
@@ -33,6 +34,7 @@ impl Replica {
     /// Whether the timers of an admitted slot have not executed yet. Further ones get no credit meanwhile.
     pub fn runs_timers(&self) -> bool {
         self.pace.open.iter().any(|open| open.budget > 0 && self.executing.contains_key(&open.slot))
+            || self.system.confirmation.carried().any(|work| work.is_timers())
     }
 
     pub(super) fn on_timers_due(&mut self) {
@@ -113,6 +115,13 @@ pub(super) struct Ended {
     pub(super) commands: usize,
     /// Timers and spawned commands.
     pub(super) further: usize,
+}
+
+impl From<&Report> for Ended {
+    fn from(Report { outcomes, late, results }: &Report) -> Ended {
+        let commands = outcomes.iter().flatten().count() + late.iter().filter(|late| !late.is_push()).count();
+        Ended { commands, further: results.len().saturating_sub(commands) }
+    }
 }
 
 impl Pace {

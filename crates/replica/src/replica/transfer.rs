@@ -179,6 +179,7 @@ impl Replica {
     pub(super) fn install(&mut self, slot: Slot, certificate: CheckpointCertificate, system: SystemState) {
         self.system = system;
         self.executing.clear();
+        self.confirming.install();
         self.decided.retain(|(decided, _)| *decided > slot);
         self.draining = None;
         self.since_checkpoint = 0;

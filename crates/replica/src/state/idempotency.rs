@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, VecDeque};
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::{Chunk, Section};
 use smr_crypto::Digest;
-use smr_wire::client::{CommandId, EXPIRED, READS_ONLY, STATE_FULL};
+use smr_wire::client::{CommandId, EXPIRED, READS_ONLY, STATE_FULL, TRY_LATER};
 use smr_wire::idempotency::{IdempotencyKey, KEPT_MS_MAX, KEY_REUSED, KEYS_FULL, KeyHeader, freed};
 use smr_wire::{ClientId, Outcome, Refusal, Slot, Timestamp};
 
@@ -157,7 +157,9 @@ impl IdempotencyKeys {
     ) -> Vec<Keyed> {
         let Some(attempt) = self.attempts.get_mut(&about) else { return Vec::new() };
         let Attempt { name, command, .. } = *attempt;
-        if matches!(outcome, Outcome::Fault(why) if [EXPIRED, READS_ONLY, STATE_FULL].contains(&&**why)) {
+        let did_not_run =
+            |why: &str| [EXPIRED, READS_ONLY, STATE_FULL].contains(&why) || why.starts_with(TRY_LATER);
+        if matches!(outcome, Outcome::Fault(why) if did_not_run(why)) {
             attempt.until = Some(now);
         } else {
             attempt.until = Some(now.plus_ms(attempt.kept_ms));

@@ -41,6 +41,16 @@ impl Parked {
         Some(key)
     }
 
+    /// Notes that the command of `key` waits in the [queue](crate::confirmation) for a later slot.
+    pub fn carry(&mut self, key: Key) {
+        self.keys.insert(key);
+    }
+
+    /// Notes that a command has left that queue.
+    pub fn start(&mut self, key: &Key) {
+        self.keys.remove(key);
+    }
+
     pub fn contains(&self, key: &Key) -> bool {
         self.keys.contains(key)
     }

@@ -19,6 +19,7 @@ use crate::membership::reconfiguration::{Misfit, Reconfiguration};
 use crate::membership::zone::ZoneReadmission;
 use crate::parameters::version::Version;
 use crate::state::configuration::{Configuration, Configurations};
+use crate::state::confirmation::{Confirm, Confirmation, Doubt};
 use crate::state::erasure::{Erasure, NextKey};
 use crate::state::idempotency::IdempotencyKeys;
 use crate::state::parked::Parked;
@@ -64,6 +65,7 @@ pub struct SystemState {
     /// Commands of clients that were admitted for execution, since the rules of release 0.3.0.
     pub commands: u64,
     pub timers: TimerControl,
+    pub confirmation: Confirmation,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -73,21 +75,30 @@ pub struct SystemState {
 #[repr(u8)]
 pub enum SystemCommand {
     /// A message of key generation. Boxed, because dealings are large.
-    Ceremony { attempt: u32, command: Box<dkg::Command> } = 0,
+    Ceremony {
+        attempt: u32,
+        command: Box<dkg::Command>,
+    } = 0,
     /// A fill marker: admitted commands no longer wait for later ones; see [`smr_app::SlotWork::fill`]. A
     /// replica offers it when its application stands still. So a primary cannot delay admitted commands by
     /// withholding others. `end` is the last slot that the author has admitted. It makes each marker
     /// different.
-    Fill { end: Slot } = 1,
+    Fill {
+        end: Slot,
+    } = 1,
     /// Commands begin whose agreed time has come; see [`smr_app::SlotWork::timers`]. Up to release 0.3.0.
-    Timers { end: Slot } = 2,
+    Timers {
+        end: Slot,
+    } = 2,
     /// The author has a new incarnation.
     Rejoin(ReadmissionCertificate) = 3,
     /// The dealing of the author's trusted core.
     Attested(Box<AttestedDealing>) = 4,
     /// By the author's clock, the endpoint certificate issued at this time is to be renewed; see
     /// [`SystemState::is_renewal_due`].
-    Renew { issued: Timestamp } = 5,
+    Renew {
+        issued: Timestamp,
+    } = 5,
     /// The author's result of a command that differs between replicas, or does not end.
     Report(Box<Report>) = 7,
     /// The author has a new incarnation, according to the supervisor of its zone.
@@ -97,10 +108,25 @@ pub enum SystemCommand {
     /// Cases are to be decided without their last reports.
     Overdue(Overdue) = 17,
     /// The size of the checkpoint after slot `last` is outdated at the author; see [`crate::state_size`].
-    Resized { last: Slot } = 18,
+    Resized {
+        last: Slot,
+    } = 18,
     /// Timers are due at the author; see [`crate::timers`]. `end` is as in a fill marker.
-    TimerCredit { end: Slot, total: u64 } = 19,
+    TimerCredit {
+        end: Slot,
+        total: u64,
+    } = 19,
+    /// n-f replicas have equal results; see [`crate::confirmation`].
+    Confirm(Confirm) = 20,
+    Doubt(Doubt) = 21,
+    /// The author cannot reach a confirmed result, and needs a later checkpoint than that after slot `last`.
+    Repair {
+        last: Slot,
+    } = 22,
 }
+
+/// Shortest time between a checkpoint and one that a single replica asks for, in ms of agreed time.
+const REPAIR_MS: u64 = 2000;
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
 pub const SYSTEM_COMMAND_BYTES_MAX: usize = SYSTEM_ENTRY_BYTES_MAX - 128;
@@ -133,6 +159,7 @@ impl SystemState {
             erasure: Erasure::default(),
             commands: 0,
             timers: TimerControl::default(),
+            confirmation: Confirmation::default(),
         }
     }
 
@@ -208,6 +235,24 @@ impl SystemState {
                     Applied::EndpointsRenewed
                 });
             }
+            SystemCommand::Confirm(confirm) => {
+                return self.confirmation.confirm(&confirm, rules).map(Applied::Confirmed);
+            }
+            SystemCommand::Doubt(doubt) => {
+                return self
+                    .confirmation
+                    .doubt(author, doubt, self.time, rules.group)
+                    .then_some(Applied::Aborted);
+            }
+            SystemCommand::Repair { last } => {
+                return (last == self.size.slot() && self.may_repair(self.time))
+                    .then_some(Applied::Checkpoint);
+            }
+            SystemCommand::Report(_) | SystemCommand::Overdue(_)
+                if self.configurations.current().config(genesis).confirm > 0 =>
+            {
+                return None;
+            }
             SystemCommand::Report(_) if self.version < Version::V0_2_0 => return None,
             SystemCommand::Report(report) => {
                 let settled = self.settling.report(author, *report, self.place(), rules.group);
@@ -253,6 +298,11 @@ impl SystemState {
             Progress::Broken { dealers, .. } if !dealers.is_empty() => Some(Applied::CoresBroken(dealers)),
             _ => Some(Applied::CeremonyProgressed),
         }
+    }
+
+    /// Whether a single replica gets a checkpoint at `now`.
+    pub(crate) fn may_repair(&self, now: Timestamp) -> bool {
+        self.version >= Version::V0_4_0 && now.since(self.size.time()) >= REPAIR_MS
     }
 
     /// A command in the current attempt. Replicas cannot deal themselves if trusted cores do: f+1 of 2f+1
@@ -345,6 +395,10 @@ pub enum Applied {
     Upgraded(Version),
     /// The log has settled the results of these commands.
     Settled(Vec<Settled>),
+    /// These open slots are closed, each with its result.
+    Confirmed(Vec<(Slot, Digest)>),
+    /// The open slots have no effect.
+    Aborted,
     /// Another program executes from the next slot on.
     Released,
     /// A checkpoint follows this slot.

@@ -27,7 +27,7 @@ impl Bench {
     fn end_held(&mut self, own: Option<CommandOutcome>, late: Option<LateOutcome>) -> Slot {
         let slot = self.held.take().and_then(|mut held| held.pop_front()).expect("a slot").slot;
         let (outcomes, late) = (vec![own], late.into_iter().collect());
-        self.handle(Event::Executed { slot, outcomes, late, results: vec![] });
+        self.handle(Event::Executed { slot, outcomes, late, results: vec![], end: None });
         slot
     }
 }

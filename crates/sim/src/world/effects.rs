@@ -438,7 +438,8 @@ impl World {
                     // A replica that lies about replies does so in reports too.
                     let lie = u64::from(reported != outcomes);
                     let results = results.into_iter().map(|result| result ^ lie).collect();
-                    Event::Executed { slot, outcomes: reported, late, results }
+                    let end = self.machines[machine].host.take_end(slot);
+                    Event::Executed { slot, outcomes: reported, late, results, end }
                 }
                 HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
                 HostEvent::CheckpointFailed { slot, why } => {

@@ -297,7 +297,7 @@ impl EventLoop {
             Event::Request { connection, entry } => {
                 Event::of_request(connection, entry, self.execution.host())
             }
-            other => other,
+            other => other.with_end(self.execution.host()),
         };
         let finished =
             matches!(event, Event::Executed { .. } | Event::Checkpointed { .. } | Event::Restored { .. });

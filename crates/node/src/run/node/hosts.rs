@@ -60,7 +60,7 @@ fn sink(results: Results, is_heard: Arc<Mutex<bool>>) -> EventSink {
 pub(crate) fn event_of(event: HostEvent) -> Event {
     match event {
         HostEvent::Executed { slot, outcomes, late, results } => {
-            Event::Executed { slot, outcomes, late, results }
+            Event::Executed { slot, outcomes, late, results, end: None }
         }
         HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
         HostEvent::CheckpointFailed { slot, why } => {

@@ -1,0 +1,186 @@
+//! Passes the work of an admitted slot through the replicated queue, which decides what the slot starts.
+
+use std::collections::BTreeSet;
+
+use smr_app::host::tentative::{SlotMode, Supervision};
+use smr_app::{Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
+use smr_wire::Slot;
+
+use crate::replica::Replica;
+use crate::replies::{Member, MemberState};
+use crate::state::confirmation::{Command, Started, Stop, Work};
+use crate::state::sessions::Key;
+use crate::state::system::SystemCommand;
+
+/// A slot on its way to the host.
+pub(in crate::replica) struct Admitted {
+    pub(in crate::replica) work: SlotWork,
+    pub(in crate::replica) rules: SlotRules,
+    pub(in crate::replica) members: Vec<Member>,
+    pub(in crate::replica) stops: Vec<Stop>,
+}
+
+impl Replica {
+    /// Whether the slot that is being admitted needs the queue.
+    pub(in crate::replica) fn supervises(&self) -> bool {
+        let confirmation = &self.system.confirmation;
+        self.confirms()
+            || !confirmation.is_idle()
+            || confirmation.is_checkpoint_due()
+            || confirmation.quarantines.paused(self.system.time).next().is_some()
+    }
+
+    /// Replaces the work that the batch has asked for by the tasks at the head of the queue. No slot may stay
+    /// open after one that `is_last`.
+    pub(in crate::replica) fn supervise(&mut self, slot: &mut Admitted, is_last: bool) {
+        let now = self.system.time;
+        let is_urged = self.system.confirmation.deadline().is_some_and(|deadline| deadline <= now);
+        if (is_last || is_urged) && self.system.confirmation.abort() {
+            self.on_aborted();
+        }
+        let own = self.enqueue(slot);
+        let may_start = !is_last
+            && !self.system.configurations.reserves(slot.work.slot)
+            && self.system.confirmation.may_start(self.confirms());
+        let tasks_max = own + 1 + self.config.consensus.batch_entries_max as usize;
+        let (started, refused) =
+            if may_start { self.system.confirmation.start(now, tasks_max) } else { Default::default() };
+
+        // Repeats follow the commands that they repeat.
+        let others = std::mem::take(&mut slot.members);
+        slot.members.extend(refused.into_iter().map(|(key, why)| member(key, MemberState::Stopped(why))));
+        started.works().for_each(|work| self.start(work, slot));
+        let carried = self.system.confirmation.carried().rev().filter_map(Work::key).take(own);
+        slot.members.extend(carried.map(|key| member(key, MemberState::Carried)).chain(others));
+
+        slot.work.timers |= !started.changes.is_empty();
+        slot.rules.timers.changes.clone_from(&started.changes);
+        slot.work.rulings.stops.extend(started.stops.iter().map(|stop| stop.place.clone()));
+        slot.stops.clone_from(&started.stops);
+        slot.rules.supervision.paused = self.system.confirmation.quarantines.paused(now).collect();
+        slot.rules.supervision.mode = self.mode_of(&started);
+        if self.system.confirmation.carried().any(|work| !matches!(work, Work::Reversal(_))) {
+            self.note_tasks(slot.work.slot.next());
+        } else if !started.is_empty() && slot.rules.reverses.is_none() {
+            self.note_tasks(slot.work.slot);
+        }
+        match slot.rules.supervision.mode {
+            SlotMode::Tentative => self.system.confirmation.open(slot.work.slot, started),
+            SlotMode::Idle => make_idle(&mut slot.work, &mut slot.rules),
+            SlotMode::Final => {}
+        }
+    }
+
+    /// Notes that the current program has work in `slot`, so that no other one begins with an earlier state.
+    pub(in crate::replica) fn note_tasks(&mut self, slot: Slot) {
+        self.system.programs.note_command(slot);
+        self.finishing.note_command(slot);
+    }
+
+    /// Moves the slot's work into the queue. Returns the number of its commands.
+    fn enqueue(&mut self, Admitted { work, rules, members, .. }: &mut Admitted) -> usize {
+        let confirmation = &mut self.system.confirmation;
+        // The order stays in force until its checkpoint, so the log may contain it twice.
+        if let Some(first) = rules.reverses.take().filter(|_| confirmation.is_idle()) {
+            confirmation.push(Work::Reversal(first.into()));
+        }
+        rules.timers.changes.drain(..).for_each(|change| confirmation.change_timers(change, work.time));
+        if let (true, Some(budget @ 1..)) = (std::mem::take(&mut work.timers), rules.timers.budget.replace(0))
+        {
+            confirmation.push(Work::Timers { budget, parked: Vec::new() });
+        }
+        let deadlines = work.rulings.deadlines.replace(Deadlines::new()).unwrap_or_default();
+        let readers = std::mem::take(&mut work.rulings.readers);
+        (rules.over_limit, rules.begins_release) = (BTreeSet::new(), false);
+        let count = work.commands.len();
+        let running = members.extract_if(.., |member| member.state.position().is_some());
+        for ((member, HostCommand { command, .. }), position) in running.zip(work.commands.drain(..)).zip(0..)
+        {
+            confirmation.push(Work::Command(Command {
+                key: (member.client, member.about),
+                bytes: command,
+                deadline: deadlines.get(&position).copied(),
+                is_reader: readers.contains(&position),
+            }));
+        }
+        count
+    }
+
+    fn start(&self, task: &Work, Admitted { work, rules, members, .. }: &mut Admitted) {
+        match task {
+            Work::Command(Command { key, bytes, deadline, is_reader }) => {
+                let index = work.commands.len();
+                let position = u32::try_from(index).expect("a slot has fewer commands");
+                let is_over_limit = !is_reader && self.system.size.exceeds(&self.config);
+                work.commands.push(HostCommand { caller: key.0, command: bytes.clone() });
+                work.rulings.deadlines.get_or_insert_default().extend(deadline.map(|time| (position, time)));
+                work.rulings.readers.extend(is_reader.then_some(position));
+                rules.over_limit.extend(is_over_limit.then_some(position));
+                let state = if is_over_limit { MemberState::RunningOverLimit } else { MemberState::Running };
+                members.push(member(*key, state(index)));
+            }
+            Work::Timers { budget, parked } => {
+                (work.timers, rules.timers.budget) = (true, Some(*budget));
+                rules.supervision.parked.clone_from(parked);
+            }
+            Work::Release => rules.begins_release = true,
+            Work::Reversal(first) => rules.reverses = Some(first.as_str().into()),
+            Work::Refused { .. } => unreachable!("a refused command starts in no slot"),
+        }
+    }
+
+    fn mode_of(&self, started: &Started) -> SlotMode {
+        let confirmation = &self.system.confirmation;
+        let is_careful = self.confirms()
+            || confirmation.first_open().is_some()
+            || confirmation.is_checkpoint_due()
+            || started.works().any(Work::is_migration);
+        match (is_careful, started.is_empty()) {
+            (false, _) => SlotMode::Final,
+            (true, true) => SlotMode::Idle,
+            (true, false) => SlotMode::Tentative,
+        }
+    }
+
+    /// Whether the next slot would start a carried task.
+    pub(super) fn may_start(&self) -> bool {
+        self.system.confirmation.may_start(self.confirms())
+            && self.draining.is_none()
+            && self.decided.is_empty()
+            && !self.reserves_next()
+            && !self.is_at_the_end()
+    }
+
+    /// As the proposer, opens a slot for carried tasks. An outvoted replica does not hold up the ordering.
+    pub(super) fn drive(&mut self) {
+        if self.confirming.driven == self.system.slot {
+            return;
+        }
+        if self.confirming.outvoted.is_some() {
+            self.confirming.driven = self.system.slot;
+            self.make_room();
+        }
+        // Otherwise the next confirmation brings a slot.
+        if self.system.confirmation.first_open().is_none() && self.may_start() && self.is_primary() {
+            self.confirming.driven = self.system.slot;
+            self.ask_for_slot();
+        }
+    }
+
+    pub(super) fn ask_for_slot(&mut self) {
+        self.offer_system(&SystemCommand::Fill { end: self.system.slot });
+    }
+}
+
+/// Removes all tasks from a slot.
+pub(super) fn make_idle(work: &mut SlotWork, rules: &mut SlotRules) {
+    (work.commands, work.timers) = (Vec::new(), false);
+    work.rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
+    (rules.begins_release, rules.reverses, rules.timers.changes) = (false, None, Vec::new());
+    let paused = std::mem::take(&mut rules.supervision.paused);
+    rules.supervision = Supervision { mode: SlotMode::Idle, parked: Vec::new(), paused };
+}
+
+fn member((client, about): Key, state: MemberState) -> Member {
+    Member { client, about, state, ran: None }
+}

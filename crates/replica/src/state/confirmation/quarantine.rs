@@ -1,0 +1,110 @@
+//! Pauses verbs that keep failing, since each culprit delays all other commands.
+
+use std::collections::BTreeMap;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::host::tentative::{Call, Scope, verb_of};
+use smr_wire::client::TRY_LATER;
+use smr_wire::{ClientId, Timestamp};
+
+/// Time for which a culprit or an expired quarantine counts against its verb, in ms.
+const REMEMBERED_MS: u64 = 600_000;
+
+/// The first quarantine of a verb, and the longest, in ms.
+const PAUSE_MS_MIN: u64 = 60_000;
+const PAUSE_MS_MAX: u64 = 3_600_000;
+
+/// Most verbs with recent culprits. Beyond that, the one that would expire first is dropped.
+const VERBS_MAX: usize = 64;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub struct Quarantines {
+    verbs: BTreeMap<String, Record>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+struct Record {
+    /// The narrowest one that covers the recent culprits.
+    scope: Scope,
+    /// The end of the last quarantine, or the time of the only culprit.
+    until: Timestamp,
+    /// The length of that quarantine, or 0.
+    pause_ms: u64,
+}
+
+impl Quarantines {
+    /// The commands that do not start at `now`, each until a time.
+    pub fn paused(&self, now: Timestamp) -> impl Iterator<Item = (Scope, Timestamp)> {
+        let current = self.verbs.values().filter(move |record| now < record.until);
+        current.map(|record| (record.scope.clone(), record.until))
+    }
+
+    /// The fault of a command that is paused.
+    pub(super) fn refusal(&self, caller: ClientId, command: &[u8], now: Timestamp) -> Option<String> {
+        let Record { scope, until, .. } = self.verbs.get(verb_of(command))?;
+        (now < *until && scope.covers(caller, command)).then(|| {
+            let seconds = until.since(now).div_ceil(1000);
+            format!("{TRY_LATER}it failed repeatedly, and is in quarantine for another {seconds} s")
+        })
+    }
+
+    /// Counts a culprit.
+    pub(super) fn strike(&mut self, call: &Call, now: Timestamp) {
+        self.expire(now);
+        let exact = Scope { verb: call.verb.clone(), caller: Some(call.caller), command: Some(call.command) };
+        let Some(record) = self.verbs.get_mut(&call.verb) else {
+            return self.add(Record { scope: exact, until: now, pause_ms: 0 });
+        };
+        let wider = widened(&record.scope, call);
+        // Commands that are no text have nothing else in common.
+        let is_all = wider.verb.is_empty() && wider.caller.is_none() && wider.command.is_none();
+        record.scope = if is_all { exact } else { wider };
+        record.pause(now);
+    }
+
+    /// Renews a recent quarantine that covers all `suspects`, whichever of them is the culprit.
+    pub(super) fn relapse(&mut self, suspects: &[Call], now: Timestamp) {
+        self.expire(now);
+        if let Some(record) = suspects.first().and_then(|first| self.verbs.get_mut(&first.verb))
+            && record.pause_ms > 0
+            && suspects.iter().all(|call| widened(&record.scope, call) == record.scope)
+        {
+            record.pause(now);
+        }
+    }
+
+    /// Forgets all culprits, since another program runs.
+    pub(crate) fn lift(&mut self) {
+        self.verbs.clear();
+    }
+
+    fn add(&mut self, record: Record) {
+        let first = self.verbs.values().min_by_key(|record| record.until).map(|it| it.scope.verb.clone());
+        if let Some(verb) = first.filter(|_| self.verbs.len() >= VERBS_MAX) {
+            self.verbs.remove(&verb);
+        }
+        self.verbs.insert(record.scope.verb.clone(), record);
+    }
+
+    fn expire(&mut self, now: Timestamp) {
+        self.verbs.retain(|_, record| now.since(record.until) < REMEMBERED_MS);
+    }
+}
+
+impl Record {
+    fn pause(&mut self, now: Timestamp) {
+        if now >= self.until {
+            self.pause_ms = (2 * self.pause_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
+        }
+        self.until = now.plus_ms(self.pause_ms);
+    }
+}
+
+/// The scope of the verb of `call` that keeps what it shares with `scope`.
+fn widened(scope: &Scope, call: &Call) -> Scope {
+    Scope {
+        verb: call.verb.clone(),
+        caller: scope.caller.filter(|caller| *caller == call.caller),
+        command: scope.command.filter(|command| *command == call.command),
+    }
+}

@@ -1,0 +1,137 @@
+//! Work for the program as plain data, from its admission until its slot is confirmed.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::Place;
+use smr_app::host::tentative::ParkedTimer;
+use smr_app::host::timers::TimerChange;
+use smr_wire::{Slot, Timestamp};
+
+use crate::state::sessions::Key;
+
+/// What a task counts for beside its command. A constant, since all builds must agree on it.
+const TASK_BYTES: usize = 128;
+
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub enum Work {
+    Command(Command),
+    /// A command that does not run again, with the text of its fault.
+    Refused {
+        key: Key,
+        why: String,
+    },
+    /// So many due timers start.
+    Timers {
+        budget: u16,
+        parked: Vec<ParkedTimer>,
+    },
+    /// The migrations of the last release take effect.
+    Release,
+    /// This migration and all later ones are reversed.
+    Reversal(String),
+}
+
+/// A command that its session has admitted.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Command {
+    pub key: Key,
+    pub bytes: Vec<u8>,
+    pub deadline: Option<Timestamp>,
+    /// Whether its client may only read.
+    pub is_reader: bool,
+}
+
+/// A culprit that waits on a condition, with the text of its fault.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Stop {
+    pub place: Place,
+    pub why: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub(super) struct Task {
+    pub(super) work: Work,
+    /// Whether it needs a slot of its own.
+    pub(super) is_alone: bool,
+    /// Aborts without an observed mistake, of slots that had only this task.
+    pub(super) attempts: u8,
+}
+
+/// All that a slot starts.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Started {
+    pub(super) tasks: Vec<Task>,
+    pub changes: Vec<TimerChange>,
+    pub stops: Vec<Stop>,
+}
+
+impl Work {
+    pub(super) fn bytes(&self) -> usize {
+        TASK_BYTES + if let Work::Command(command) = self { command.bytes.len() } else { 0 }
+    }
+
+    pub fn is_timers(&self) -> bool {
+        matches!(self, Work::Timers { .. })
+    }
+
+    pub fn is_migration(&self) -> bool {
+        matches!(self, Work::Release | Work::Reversal(_))
+    }
+
+    /// The command of a client that it stands for.
+    pub fn key(&self) -> Option<Key> {
+        match self {
+            Work::Command(Command { key, .. }) | Work::Refused { key, .. } => Some(*key),
+            Work::Timers { .. } | Work::Release | Work::Reversal(_) => None,
+        }
+    }
+}
+
+impl Task {
+    pub(super) fn new(work: Work) -> Task {
+        Task { is_alone: work.is_migration(), work, attempts: 0 }
+    }
+
+    /// The same work in tasks that run alone, with at most one timer each.
+    pub(super) fn isolated(self) -> Vec<Task> {
+        let Work::Timers { budget: budget @ 2.., parked } = &self.work else {
+            return vec![Task { is_alone: true, ..self }];
+        };
+        let single = |index: u16| {
+            let own = parked.iter().filter(|timer| timer.index == u32::from(index));
+            let parked = own.map(|timer| ParkedTimer { index: 0, ..timer.clone() }).collect();
+            Task { work: Work::Timers { budget: 1, parked }, is_alone: true, attempts: 0 }
+        };
+        (0..*budget).map(single).collect()
+    }
+}
+
+impl Started {
+    pub fn works(&self) -> impl Iterator<Item = &Work> {
+        self.tasks.iter().map(|task| &task.work)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.tasks.is_empty() && self.changes.is_empty() && self.stops.is_empty()
+    }
+
+    /// Whether `next` can share the slot.
+    pub(super) fn takes(&self, next: &Task) -> bool {
+        self.tasks.first().is_none_or(|first| !first.is_alone && !next.is_alone)
+            && !(next.work.is_timers() && self.works().any(Work::is_timers))
+    }
+
+    /// Whether the slot starts several commands or timers.
+    pub(super) fn has_several(&self) -> bool {
+        self.tasks.len() > 1 || self.works().any(|work| matches!(work, Work::Timers { budget: 2.., .. }))
+    }
+
+    /// The index of the task that ran at `place`, if these are the tasks of `slot`.
+    pub(super) fn index_of(&self, slot: Slot, place: &Place) -> Option<usize> {
+        let works = self.works().enumerate().filter(|_| place.slot == slot);
+        let found = match place.path[..] {
+            [] => works.filter(|(_, work)| work.key().is_some()).nth(place.position as usize),
+            _ => works.into_iter().find(|(_, work)| work.is_timers()),
+        };
+        found.map(|(index, _)| index)
+    }
+}

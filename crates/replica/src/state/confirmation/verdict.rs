@@ -1,0 +1,164 @@
+//! What an abort does to the tasks of the first open slot. Each one finds a culprit, isolates suspects, or
+//! uses up an attempt, so a task causes a bounded number of aborts.
+
+use std::collections::BTreeSet;
+
+use smr_app::host::tentative::{Call, ParkedTimer, Root};
+use smr_wire::Timestamp;
+use smr_wire::client::TRY_LATER;
+
+use super::doubt::{Finding, Mistake, Observed, Suspect};
+use super::task::{Stop, Task, Work};
+use super::{Confirmation, Open};
+use crate::state::settling::{Entry, FaultKind, ProgramFault};
+
+/// Aborts without an observed mistake after which a task is refused.
+const ATTEMPTS_MAX: u8 = 3;
+
+/// Most doublings of the timeouts.
+const FAILURES_MAX: u8 = 3;
+
+/// Most culprits that the state lists.
+const FAULTS_MAX: usize = 16;
+
+const UNCONFIRMED: &str = "too few replicas confirmed its result in time";
+
+impl Confirmation {
+    pub(super) fn judge(&mut self, finding: Finding, now: Timestamp) {
+        let open = self.open.front_mut().expect("doubts count only for an open slot");
+        let Finding::Mistake { common, is_sole, is_certain } = finding else {
+            self.failures = FAILURES_MAX.min(self.failures + 1);
+            return open.count_attempt();
+        };
+        let (mistake, slot) = (common.mistake, open.slot);
+        let calls: Vec<Call> = common.suspects.iter().map(|suspect| suspect.root.call.clone()).collect();
+        let Some((call, entries)) = open.blame(common, is_sole) else {
+            if is_certain {
+                self.quarantines.relapse(&calls, now);
+            }
+            return;
+        };
+        if let Some(call) = call.as_ref().filter(|_| is_certain) {
+            self.quarantines.strike(call, now);
+        }
+        let kind = match mistake {
+            Mistake::Hang | Mistake::Exit => FaultKind::Endless,
+            Mistake::Changes => FaultKind::State(entries),
+            Mistake::Reply => FaultKind::Reply,
+        };
+        self.faults.push_back(ProgramFault {
+            slot,
+            command: call.map(|call| call.verb).unwrap_or_default(),
+            kind,
+        });
+        if self.faults.len() > FAULTS_MAX {
+            self.faults.pop_front();
+        }
+    }
+}
+
+impl Open {
+    fn count_attempt(&mut self) {
+        if self.started.has_several() {
+            return self.isolate(|_| true);
+        }
+        let Some(task) = self.started.tasks.first_mut().filter(|task| !task.work.is_migration()) else {
+            return;
+        };
+        (task.is_alone, task.attempts) = (true, task.attempts.saturating_add(1));
+        if task.attempts == ATTEMPTS_MAX {
+            self.refuse(0, None, UNCONFIRMED, format!("{TRY_LATER}{UNCONFIRMED}"));
+        }
+    }
+
+    /// Stops the culprit, and returns its call and entries as far as they are known. `None` if suspects have
+    /// to run alone first: one of them may only have read from another, or waited for it.
+    fn blame(
+        &mut self,
+        Observed { mistake, suspects }: Observed,
+        is_sole: bool,
+    ) -> Option<(Option<Call>, Vec<Entry>)> {
+        let own =
+            suspects.iter().filter_map(|it| Some((self.started.index_of(self.slot, &it.root.place)?, it)));
+        let own: Vec<(usize, &Suspect)> = own.collect();
+        let is_unclear = self.started.has_several() && !is_sole;
+        let culprit = match (own.first(), suspects.first()) {
+            (Some(_), _) | (None, None) if is_unclear => {
+                self.isolate(|index| own.is_empty() || own.iter().any(|(own, _)| *own == index));
+                return None;
+            }
+            (Some((index, culprit)), _) => {
+                self.refuse(
+                    *index,
+                    Some(&culprit.root),
+                    &mistake.to_string(),
+                    fault(mistake, &culprit.entries),
+                );
+                *culprit
+            }
+            (None, Some(first)) => {
+                let alike = suspects.iter().filter(|it| it.root.call.verb == first.root.call.verb);
+                let stop =
+                    |it: &Suspect| Stop { place: it.root.place.clone(), why: fault(mistake, &it.entries) };
+                self.started.stops.extend(alike.map(stop));
+                first
+            }
+            (None, None) => {
+                let call = match self.started.works().next()? {
+                    Work::Command(command) => Some(Call::of(command.key.0, &command.bytes)),
+                    _ => None,
+                };
+                self.refuse(0, None, &mistake.to_string(), fault(mistake, &[]));
+                return Some((call, Vec::new()));
+            }
+        };
+        Some((Some(culprit.root.call.clone()), culprit.entries.clone()))
+    }
+
+    /// Lets the tasks with these indices run alone.
+    fn isolate(&mut self, is_suspect: impl Fn(usize) -> bool) {
+        let tasks = std::mem::take(&mut self.started.tasks).into_iter().enumerate();
+        let split =
+            |(index, task): (usize, Task)| if is_suspect(index) { task.isolated() } else { vec![task] };
+        self.started.tasks = tasks.flat_map(split).collect();
+    }
+
+    /// Keeps a task from running again. A timer is parked with `reason`, and a client gets `why`.
+    fn refuse(&mut self, index: usize, root: Option<&Root>, reason: &str, why: String) {
+        let tasks = &mut self.started.tasks;
+        match &mut tasks[index].work {
+            Work::Command(command) => tasks[index].work = Work::Refused { key: command.key, why },
+            Work::Timers { parked, .. } => {
+                parked.push(ParkedTimer {
+                    index: root.and_then(|root| root.place.path.first().copied()).unwrap_or_default(),
+                    command: root.map(|root| root.call.command),
+                    reason: reason.to_owned(),
+                });
+                // From the same state, the same timers start.
+                tasks[index].is_alone = true;
+                tasks[..=index].rotate_right(1);
+            }
+            Work::Release | Work::Reversal(_) => drop(tasks.remove(index)),
+            Work::Refused { .. } => unreachable!("a refused command starts in no slot"),
+        }
+    }
+}
+
+/// The fault of a culprit. It names no key, since its client may not be allowed to read that.
+fn fault(mistake: Mistake, entries: &[Entry]) -> String {
+    let tables: BTreeSet<String> = entries.iter().map(|entry| format!("`{}`", entry.table)).collect();
+    let wrote = match Vec::from_iter(tables).join(", ") {
+        tables if tables.is_empty() => tables,
+        tables => format!(" (it wrote to {tables})"),
+    };
+    let advice = match mistake {
+        Mistake::Hang => "Split its work into several commands, or raise the setting `command_ms`",
+        Mistake::Exit => "`smrcloud logs` shows why",
+        Mistake::Changes | Mistake::Reply => {
+            "Take time, random numbers and ids from the command's context, and keep all state in collections"
+        }
+    };
+    format!(
+        "the application failed at this command: {mistake}{wrote}; the command has had no effect. {advice}"
+    )
+}
