@@ -1,7 +1,6 @@
 //! The replica itself: one `step` over ordering, sessions, replies, checkpoints, state transfer and key
 //! generation.
 
-mod cases;
 mod checkpoint_on_demand;
 mod checkpoints;
 mod client;
@@ -16,20 +15,20 @@ mod invariants;
 pub mod key_generation;
 mod keys;
 mod orders;
-mod overdue_cases;
 mod peer;
 mod postponed_requests;
 mod program;
 mod program_end;
 mod pushes;
 mod reads;
+mod reexecution;
 mod replay;
 mod reply_expiry;
 mod restart;
-mod result_comparison;
 mod rollback_detection;
 mod scheduler;
 mod settings;
+mod settling;
 mod share_erasure;
 mod share_timeout;
 mod state_repair;
@@ -58,7 +57,6 @@ use smr_crypto::{Digest, Verifier};
 use smr_wire::client::Endpoints;
 use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
-use self::cases::Cases;
 use self::checkpoint_on_demand::CheckpointOnDemand;
 use self::configuration::Transition;
 use self::confirming::{Confirming, Report};
@@ -72,8 +70,8 @@ use self::pushes::Subscribers;
 use self::reads::Reading;
 use self::replay::Replaying;
 use self::restart::Restarting;
-use self::result_comparison::Comparing;
 use self::rollback_detection::RollbackDetection;
+use self::settling::{Cases, Comparing};
 use self::share_timeout::Awaiting;
 use self::state_repair::{Healed, Healing};
 pub use self::stored_snapshots::{CannotResume, Found};

@@ -174,6 +174,26 @@ impl Replica {
         Turn { slot, size, shares }
     }
 
+    /// Proves the replies of an executed slot, or signs them.
+    pub(super) fn certify(&mut self, slot: Slot) {
+        let Some(block) = self.blocks.get(slot) else { return };
+        if self.is_silent() || self.executes_again() || self.cases.holds_back(slot) {
+            return;
+        }
+        if self.local.group.model == FaultModel::Crash && self.config.certified_replies == 0 {
+            // Under crash faults, a reply needs no signature, unless clients ask for it.
+            self.blocks.prove(slot, BlockProof::Channel);
+            self.reply(slot);
+        } else if !block.members().is_empty() {
+            if self.keys.of(Statement::Block(slot)).is_some_and(|held| held.share.is_some()) {
+                self.unsettled.insert(slot);
+            }
+            self.sign_or_agree(slot);
+            self.try_combine(Statement::Block(slot));
+            self.await_shares(slot);
+        }
+    }
+
     /// Signs the block of `slot` if this replica's share is needed. Otherwise it only agrees on the block.
     pub(super) fn sign_or_agree(&mut self, slot: Slot) {
         let statement = Statement::Block(slot);

@@ -10,6 +10,8 @@
 mod doubt;
 mod quarantine;
 mod task;
+#[cfg(test)]
+mod tests;
 mod verdict;
 
 use std::collections::VecDeque;

@@ -1,4 +1,5 @@
-//! Settles commands whose results differ between replicas, or that compute without end.
+//! Settles commands whose results differ between replicas, or that compute without end, after their
+//! slots have taken effect. It serves releases 0.2.0 and 0.3.0, and services without the setting `confirm`.
 //!
 //! ```text
 //!   a replica sees other results than its own, or a command that computes for too long

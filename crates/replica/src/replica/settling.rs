@@ -1,5 +1,7 @@
 //! This replica's part in settling commands; see [`crate::settling`]. It reports what differs or does not
-//! end, and follows the decisions. [`super::result_comparison`] finds the differences.
+//! end, and follows the decisions. [`result_comparison`] finds the differences.
+//!
+//! Only slots without [confirmation](crate::confirmation) need it.
 //!
 //! ```text
 //!   a command computes for long --> nothing from its slot on is signed until the log settles it
@@ -7,27 +9,29 @@
 //!     the log agrees --> restore the last checkpoint into a new host, and execute again without it
 //! ```
 
+mod overdue_cases;
+mod result_comparison;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::{CommandResult, Computing, Place, WhichCommand};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::{Batch, EngineEvent};
-use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
+use self::overdue_cases::Waited;
+pub(super) use self::result_comparison::Comparing;
+use self::result_comparison::RESULTS_KEPT;
 use super::Replica;
-use super::overdue_cases::Waited;
-use super::result_comparison::RESULTS_KEPT;
 use super::stored_snapshots::Restoring;
-use crate::interface::effect::{Effect, Observation, WhichHost};
+use crate::interface::effect::{Effect, Observation};
 use crate::interface::status::Flaw;
 use crate::orders::Order;
 use crate::parameters::config::ENDLESS_MS;
 use crate::parameters::version::Version;
-use crate::replies::{BlockProof, Statement};
 use crate::state::sessions::LogPosition;
 use crate::state::settling::{Account, CommandRun, Finding, Report, Settled, Settling, Verdict};
-use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
+use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 
 /// How long a command that has ended may hold back signatures, in ms. Its case usually takes less than a
 /// second.
@@ -41,7 +45,7 @@ pub(super) struct Cases {
     pub(super) foreseen: Settling,
     /// That slot, with the agreed time and the version after it. Reports count from [`Version::V0_2_0`] on.
     pub(super) position: LogPosition,
-    pub(super) waited: Waited,
+    waited: Waited,
     /// The peer that had another result than a report of this replica.
     accusers: BTreeMap<CommandRun, ReplicaId>,
     /// Commands that have computed for long here. They hold back all signatures from their blocks on.
@@ -53,7 +57,7 @@ pub(super) struct Cases {
     /// Reports of this replica that are not in the log yet.
     pub(super) reports: BTreeMap<CommandRun, Report>,
     /// Slots of stored snapshots for which this replica has not voted, since it may have to execute again.
-    unvoted: BTreeSet<Slot>,
+    pub(super) unvoted: BTreeSet<Slot>,
     /// Commands that never end and so do not begin, by their blocks.
     stops: BTreeMap<Slot, Vec<Place>>,
     /// Whether a command does not end here, though it did on other replicas.
@@ -360,31 +364,6 @@ impl Replica {
         }
     }
 
-    /// Whether the state is about to be replaced by an earlier one.
-    pub(super) fn executes_again(&self) -> bool {
-        matches!(self.restoring, Some(Restoring::Again { .. }))
-    }
-
-    /// Proves the replies of an executed slot, or signs them.
-    pub(super) fn certify(&mut self, slot: Slot) {
-        let Some(block) = self.blocks.get(slot) else { return };
-        if self.is_silent() || self.executes_again() || self.cases.holds_back(slot) {
-            return;
-        }
-        if self.local.group.model == FaultModel::Crash && self.config.certified_replies == 0 {
-            // Under crash faults, a reply needs no signature, unless clients ask for it.
-            self.blocks.prove(slot, BlockProof::Channel);
-            self.reply(slot);
-        } else if !block.members().is_empty() {
-            if self.keys.of(Statement::Block(slot)).is_some_and(|held| held.share.is_some()) {
-                self.unsettled.insert(slot);
-            }
-            self.sign_or_agree(slot);
-            self.try_combine(Statement::Block(slot));
-            self.await_shares(slot);
-        }
-    }
-
     /// Applies the decisions of `slot`, all of whose commands have ended. `history` covers the log up to it.
     pub(super) fn end_cases(&mut self, settled: Vec<Settled>, history: smr_crypto::Digest) {
         for Settled { run, verdict } in settled {
@@ -403,58 +382,9 @@ impl Replica {
         }
     }
 
-    /// Executes the slots above the last stable checkpoint again, in a new host. Some command in the old one
-    /// will never end.
-    pub(super) fn execute_again(&mut self) {
-        if self.restoring.is_some() || self.lacks_state() {
-            return;
-        }
-        self.turn += 1;
-        self.draining = None;
-        self.cases.unvoted.clear();
-        self.checkpoints.forget_images();
-        let (slot, system, chunks) = match self.checkpoints.newest(Slot(0)) {
-            None => (Slot(0), SystemState::new(&self.genesis), self.initial.clone()),
-            Some((certificate, image)) => match image.read(&self.genesis) {
-                Ok((system, chunks)) => (certificate.checkpoint.slot, system, chunks),
-                Err(why) => return self.cannot_restore(why.to_string()),
-            },
-        };
-        // A result that differs between replicas may differ again, and its verdict is still to come.
-        if let Some(disputed) =
-            self.comparing.first_disputed(slot, &self.local.group).filter(|_| !self.replaying.differs())
-        {
-            self.retract(disputed..=self.executed);
-        }
-        self.note_restored(&system, &chunks);
-        self.restoring = Some(Restoring::Again { slot, system: Box::new(system) });
-        self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });
-    }
-
-    /// Continues after the new host has restored the state after `slot`.
-    pub(super) fn install_again(&mut self, slot: Slot, mut system: SystemState) {
-        // The state with which a configuration begins does not contain the statement about itself.
-        if system.version >= Version::V0_4_0 {
-            system.resharing.opening = self.system.resharing.opening;
-        }
-        self.system = system;
-        self.executing.clear();
-        self.confirming.begin_again();
-        self.since_checkpoint = 0;
-        self.executed = slot;
-        self.unsettled.clear();
-        self.blocks.reset(slot);
-        self.comparing.begin_again(slot);
-        self.forget_slow();
-        let again = std::mem::take(&mut self.admitted).into_iter().filter(|(admitted, _)| *admitted > slot);
-        again.rev().for_each(|admitted| self.decided.push_front(admitted));
-        self.report(Observation::ExecutesAgain(slot));
-        self.admit_decided();
-    }
-
     /// Holds nothing back, since all later slots are executed again. Commands that are slow then are noticed
     /// again.
-    fn forget_slow(&mut self) {
+    pub(super) fn forget_slow(&mut self) {
         self.cases.slow.clear();
         self.cases.unvoted.clear();
         self.inbox.push_back(EngineEvent::Hurry(false));

@@ -11,9 +11,9 @@ use smr_app::WhichCommand;
 use smr_consensus::Group;
 use smr_wire::{ReplicaId, Slot};
 
-use super::Replica;
 use crate::interface::effect::Effect;
 use crate::interface::message::PeerMessage;
+use crate::replica::Replica;
 use crate::state::settling::Settling;
 use crate::witness::hash_of;
 
@@ -21,7 +21,7 @@ use crate::witness::hash_of;
 const COMPARED_MAX: usize = 1024;
 
 /// Slots whose results are remembered.
-pub(super) const RESULTS_KEPT: u64 = 2 * COMPARED_MAX as u64;
+pub(in crate::replica) const RESULTS_KEPT: u64 = 2 * COMPARED_MAX as u64;
 
 /// Most slots of a period for which a peer is sent the hashes of all commands, and most commands on which
 /// this replica reports at a time without being asked.
@@ -34,7 +34,7 @@ const ACCUSED_MAX: usize = 4096;
 const DISTRUSTED_SLOTS: u64 = 4096;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Comparing {
+pub(in crate::replica) struct Comparing {
     /// Hashes of the results of the last slots.
     results: BTreeMap<Slot, Vec<u64>>,
     /// The last slot whose results were shown to the others.
@@ -57,36 +57,36 @@ pub(super) struct Comparing {
 
 impl Comparing {
     /// Notes the hashes of what each command of `slot` did.
-    pub(super) fn note(&mut self, slot: Slot, results: Vec<u64>) {
+    pub(in crate::replica) fn note(&mut self, slot: Slot, results: Vec<u64>) {
         self.results.insert(slot, results);
     }
 
     /// The peer that had another result of the command with this number in the slot.
-    pub(super) fn accuser(&mut self, command: (Slot, usize)) -> Option<ReplicaId> {
+    pub(in crate::replica) fn accuser(&mut self, command: (Slot, usize)) -> Option<ReplicaId> {
         self.asked.remove(&command)
     }
 
     /// Notes that results of `peer` were wrong.
-    pub(super) fn distrust(&mut self, peer: ReplicaId, now: Slot) {
+    pub(in crate::replica) fn distrust(&mut self, peer: ReplicaId, now: Slot) {
         self.distrusted.insert(peer, now.plus(DISTRUSTED_SLOTS));
     }
 
     /// Notes that the silent `peer` had this replica's results in `slots`. A verdict voids the digests, so
     /// they cannot be compared later.
-    pub(super) fn note_witness(&mut self, peer: ReplicaId, slots: Vec<Slot>) {
+    pub(in crate::replica) fn note_witness(&mut self, peer: ReplicaId, slots: Vec<Slot>) {
         for slot in slots {
             self.witnesses.entry(slot).or_default().insert(peer);
         }
     }
 
     /// The silent peers that had this replica's results in `slot`.
-    pub(super) fn witnesses(&self, slot: Slot) -> impl Iterator<Item = ReplicaId> {
+    pub(in crate::replica) fn witnesses(&self, slot: Slot) -> impl Iterator<Item = ReplicaId> {
         self.witnesses.get(&slot).into_iter().flatten().copied()
     }
 
     /// The first slot above `stable` in which a correct peer had other results, whether that was compared or
     /// not.
-    pub(super) fn first_disputed(&self, stable: Slot, group: &Group) -> Option<Slot> {
+    pub(in crate::replica) fn first_disputed(&self, stable: Slot, group: &Group) -> Option<Slot> {
         let mut disputed = self.disputed.clone();
         for (peer, hashes) in &self.heard {
             let differs = |(slot, hash): &(&Slot, &u64)| {
@@ -101,7 +101,7 @@ impl Comparing {
     }
 
     /// Forgets the results above `slot`, whose commands are executed again.
-    pub(super) fn begin_again(&mut self, slot: Slot) {
+    pub(in crate::replica) fn begin_again(&mut self, slot: Slot) {
         self.results.retain(|executed, _| *executed <= slot);
         self.witnesses.retain(|executed, _| *executed <= slot);
         self.shown = self.shown.min(slot);
@@ -118,7 +118,7 @@ impl Comparing {
 impl Replica {
     /// Shows the results of new slots to the others, and continues to compare theirs. Called every
     /// `repeat_ms`.
-    pub(super) fn tick_results(&mut self) {
+    pub(in crate::replica) fn tick_results(&mut self) {
         let (oldest, now) = (self.executed.minus(RESULTS_KEPT), self.system.slot);
         let comparing = &mut self.comparing;
         comparing.results = comparing.results.split_off(&oldest);
@@ -146,14 +146,14 @@ impl Replica {
     }
 
     /// Whether the digest of this replica's results may differ from that of others for now.
-    pub(super) fn compares(&self) -> bool {
+    pub(in crate::replica) fn compares(&self) -> bool {
         let is_new =
             self.comparing.results.last_key_value().is_some_and(|(slot, _)| *slot > self.comparing.shown);
         self.settles() && (is_new || self.cases.foreseen.has_open())
     }
 
     /// Compares hashes of a peer's results, from slot `first` on.
-    pub(super) fn on_results(&mut self, from: ReplicaId, first: Slot, hashes: &[u64]) {
+    pub(in crate::replica) fn on_results(&mut self, from: ReplicaId, first: Slot, hashes: &[u64]) {
         for (slot, hash) in (first.0..=u64::MAX).map(Slot).zip(hashes.iter().take(COMPARED_MAX)) {
             if slot > self.executed || self.cases.are_urgent() {
                 self.compare_later(from, slot, *hash);
@@ -206,7 +206,7 @@ impl Replica {
     }
 
     /// Notes the commands of `slot` that did something else at a peer.
-    pub(super) fn on_command_results(&mut self, from: ReplicaId, slot: Slot, theirs: &[u64]) {
+    pub(in crate::replica) fn on_command_results(&mut self, from: ReplicaId, slot: Slot, theirs: &[u64]) {
         let most = self.comparing.differing_max(from, &self.cases.foreseen);
         let (_, count) = self.comparing.differing.entry(from).or_default();
         // Periods of two replicas may overlap.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smr_wire::{ReplicaId, Slot};
 
-use super::Replica;
+use crate::replica::Replica;
 use crate::state::settling::waits::{Overdue, Reason, WAIT_MS};
 use crate::state::settling::{CommandRun, RANGE_SLOTS};
 use crate::state::system::SystemCommand;

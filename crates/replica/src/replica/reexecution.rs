@@ -1,0 +1,65 @@
+//! Undoes commands where no later state is at hand than the last stable checkpoint.
+
+use smr_wire::Slot;
+
+use super::Replica;
+use super::stored_snapshots::Restoring;
+use crate::interface::effect::{Effect, Observation, WhichHost};
+use crate::parameters::version::Version;
+use crate::state::system::SystemState;
+
+impl Replica {
+    /// Whether the state is about to be replaced by an earlier one.
+    pub(super) fn executes_again(&self) -> bool {
+        matches!(self.restoring, Some(Restoring::Again { .. }))
+    }
+
+    /// Executes the slots above the last stable checkpoint again, in a new host. The old one has a command
+    /// that must not count.
+    pub(super) fn execute_again(&mut self) {
+        if self.restoring.is_some() || self.lacks_state() {
+            return;
+        }
+        self.turn += 1;
+        self.draining = None;
+        self.cases.unvoted.clear();
+        self.checkpoints.forget_images();
+        let (slot, system, chunks) = match self.checkpoints.newest(Slot(0)) {
+            None => (Slot(0), SystemState::new(&self.genesis), self.initial.clone()),
+            Some((certificate, image)) => match image.read(&self.genesis) {
+                Ok((system, chunks)) => (certificate.checkpoint.slot, system, chunks),
+                Err(why) => return self.cannot_restore(why.to_string()),
+            },
+        };
+        // A result that differs between replicas may differ again, and its verdict is still to come.
+        if let Some(disputed) =
+            self.comparing.first_disputed(slot, &self.local.group).filter(|_| !self.replaying.differs())
+        {
+            self.retract(disputed..=self.executed);
+        }
+        self.note_restored(&system, &chunks);
+        self.restoring = Some(Restoring::Again { slot, system: Box::new(system) });
+        self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });
+    }
+
+    /// Continues after the new host has restored the state after `slot`.
+    pub(super) fn install_again(&mut self, slot: Slot, mut system: SystemState) {
+        // The state with which a configuration begins does not contain the statement about itself.
+        if system.version >= Version::V0_4_0 {
+            system.resharing.opening = self.system.resharing.opening;
+        }
+        self.system = system;
+        self.executing.clear();
+        self.confirming.begin_again();
+        self.since_checkpoint = 0;
+        self.executed = slot;
+        self.unsettled.clear();
+        self.blocks.reset(slot);
+        self.comparing.begin_again(slot);
+        self.forget_slow();
+        let again = std::mem::take(&mut self.admitted).into_iter().filter(|(admitted, _)| *admitted > slot);
+        again.rev().for_each(|admitted| self.decided.push_front(admitted));
+        self.report(Observation::ExecutesAgain(slot));
+        self.admit_decided();
+    }
+}

@@ -1,0 +1,208 @@
+use smr_app::Place;
+use smr_app::host::tentative::{Call, Root};
+use smr_consensus::ProtocolName;
+use smr_crypto::Verifier;
+use smr_wire::client::{CommandId, TRY_LATER};
+use smr_wire::{ClientId, RequestNumber, SessionId};
+
+use super::*;
+use crate::common::{genesis, key};
+
+/// A log whose commands are texts, each of the client named by its last byte.
+struct Log {
+    state: Confirmation,
+    group: Group,
+    slot: Slot,
+    now: Timestamp,
+    faults: Vec<String>,
+}
+
+fn caller(command: &[u8]) -> ClientId {
+    ClientId(key(*command.last().unwrap()).public())
+}
+
+impl Log {
+    fn new(protocol: ProtocolName) -> Log {
+        let group = genesis(protocol, 1).group();
+        Log { state: Confirmation::default(), group, slot: Slot(0), now: Timestamp(1), faults: Vec::new() }
+    }
+
+    /// Admits a slot with these commands, and returns those that it starts.
+    fn admit(&mut self, commands: &[&str]) -> Vec<String> {
+        self.state.takes_checkpoint(false);
+        self.slot = self.slot.next();
+        for command in commands.iter().map(|text| text.as_bytes()) {
+            let key = (caller(command), CommandId { session: SessionId(1), number: RequestNumber(1) });
+            self.state.push(Work::Command(Command {
+                key,
+                bytes: command.into(),
+                deadline: None,
+                is_reader: false,
+            }));
+        }
+        let (started, refused) = self.state.start(self.now, 9);
+        self.faults.extend(refused.into_iter().map(|(_, why)| why));
+        let text = |work: &Work| match work {
+            Work::Command(command) => String::from_utf8(command.bytes.clone()).unwrap(),
+            other => format!("{other:?}"),
+        };
+        let texts = started.works().map(text).collect();
+        if !started.is_empty() {
+            self.state.open(self.slot, started);
+        }
+        texts
+    }
+
+    /// A doubt about the first open slot, with the commands at these positions as suspects.
+    fn suspecting(&self, positions: &[u32]) -> Doubt {
+        let Open { slot, started, .. } = &self.state.open[0];
+        let suspect = |position: &u32| {
+            let Some(Work::Command(command)) = started.works().nth(*position as usize) else { panic!() };
+            let place =
+                Place { slot: *slot, position: *position, path: Vec::new(), history: Digest::default() };
+            Suspect {
+                root: Root { place, call: Call::of(command.key.0, &command.bytes) },
+                entries: Vec::new(),
+            }
+        };
+        let observed = Observed { mistake: Mistake::Hang, suspects: positions.iter().map(suspect).collect() };
+        Doubt { slot: *slot, observed: Some(observed), has_waited: false }
+    }
+
+    fn timed_out(&self) -> Doubt {
+        Doubt { observed: None, has_waited: true, ..self.suspecting(&[]) }
+    }
+
+    fn aborts(&mut self, authors: &[u16], doubt: &Doubt) -> bool {
+        authors
+            .iter()
+            .any(|author| self.state.doubt(ReplicaId(*author), doubt.clone(), self.now, &self.group))
+    }
+
+    fn fails(&mut self, command: &str) {
+        assert_eq!(self.admit(&[command]), [command]);
+        assert!(self.aborts(&[0, 1], &Doubt { has_waited: true, ..self.suspecting(&[0]) }));
+    }
+
+    fn is_paused(&self, command: &str) -> bool {
+        self.state.quarantines.refusal(caller(command.as_bytes()), command.as_bytes(), self.now).is_some()
+    }
+
+    /// `results` are those since the last checkpoint.
+    fn confirms(&mut self, slot: u64, results: &[u8], voters: &[u8]) -> bool {
+        let results: Vec<Digest> = results.iter().map(|byte| Digest([*byte; 32])).collect();
+        let digest = results.iter().fold(Digest::default(), Confirm::chained);
+        let statement = Confirm::statement(Slot(slot), &digest, &self.group);
+        let votes = voters.iter().map(|id| (ReplicaId((*id).into()), key(*id).sign(&statement))).collect();
+        let rules = Rules { group: &self.group, config: &Default::default(), verifier: &Verifier::new(8) };
+        self.state.confirm(&Confirm { slot: Slot(slot), results, digest, votes }, &rules).is_some()
+    }
+}
+
+#[test]
+fn a_confirmation_needs_n_minus_f_different_members() {
+    let mut log = Log::new(ProtocolName::Pbft);
+    log.admit(&["put a"]);
+    assert!(![&[0, 1][..], &[0, 1, 1], &[0, 1, 9]].iter().any(|voters| log.confirms(1, &[7], voters)));
+    assert!(log.confirms(1, &[7], &[0, 1, 3]) && log.state.is_idle());
+}
+
+#[test]
+fn a_confirmation_cannot_contradict_an_earlier_one() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    (0..3).for_each(|_| drop(log.admit(&["put a"])));
+    assert!(log.confirms(1, &[7], &[]));
+    assert!(!log.confirms(3, &[6, 8, 9], &[]));
+    assert!(log.confirms(3, &[7, 8, 9], &[]) && log.state.is_idle());
+}
+
+#[test]
+fn of_confirmation_and_abort_the_first_in_the_log_wins() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.admit(&["put a"]);
+    assert!(log.aborts(&[0, 1], &log.timed_out()));
+    assert_eq!(log.admit(&[]), ["put a"]);
+    assert!(!log.confirms(1, &[7], &[]));
+    let late = log.timed_out();
+    log.admit(&["put b"]);
+    assert!(log.confirms(2, &[7], &[]) && !log.aborts(&[0, 1, 2], &late));
+}
+
+#[test]
+fn only_the_culprit_gets_a_fault_and_the_others_run_again_in_order() {
+    let mut log = Log::new(ProtocolName::Pbft);
+    log.admit(&["put a", "spin b", "put c"]);
+    log.admit(&["put d"]);
+    assert!(!log.aborts(&[0, 1, 1], &log.suspecting(&[1])));
+    assert!(log.aborts(&[2], &log.suspecting(&[1])));
+    assert!(!log.state.may_start(true), "a checkpoint comes first");
+    assert_eq!(log.admit(&["put e"]), ["put a", "put c", "put d", "put e"]);
+    assert!(matches!(&log.faults[..], [why] if why.contains("no effect")));
+}
+
+#[test]
+fn several_suspects_run_alone_before_one_is_blamed() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.admit(&["get a", "spin b", "put c", "put d"]);
+    assert!(log.aborts(&[0, 1], &log.suspecting(&[0, 1])));
+    assert_eq!([(); 3].map(|()| log.admit(&[]).join(", ")), ["get a", "spin b", "put c, put d"]);
+    assert!(log.faults.is_empty());
+}
+
+#[test]
+fn a_liar_and_slow_replicas_cause_no_fault_but_a_repeatable_refusal() {
+    let mut log = Log::new(ProtocolName::Pbft);
+    log.admit(&["put a"]);
+    for is_last in [false, false, true] {
+        assert!(!log.aborts(&[3], &Doubt { has_waited: true, ..log.suspecting(&[0]) }));
+        assert!(log.aborts(&[0, 1], &log.timed_out()));
+        assert_eq!(log.admit(&[]).is_empty(), is_last);
+    }
+    assert!(log.faults[0].starts_with(TRY_LATER) && log.state.faults().next().is_none());
+}
+
+#[test]
+fn a_quarantine_is_as_narrow_as_its_culprits_allow() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    let calls = ["spin 1 a", "spin 9 a", "spin 9 c", "put 1 a"];
+    for (paused, culprit) in ["spin 1 a", "spin 1 a", "spin 2 a", "spin 3 b"].into_iter().enumerate() {
+        log.fails(culprit);
+        assert_eq!(Vec::from_iter(calls.into_iter().filter(|call| log.is_paused(call))), calls[..paused]);
+    }
+}
+
+#[test]
+fn a_quarantine_doubles_up_to_an_hour_and_is_forgotten() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.fails("spin a");
+    for minutes in [1, 2, 4, 8, 16, 32, 60, 60] {
+        log.fails("spin a");
+        log.now = log.now.plus_ms(minutes * 60_000 - 1);
+        assert!(log.is_paused("spin a"));
+        log.now = log.now.plus_ms(1);
+    }
+    log.now = log.now.plus_ms(600_000);
+    log.fails("spin a");
+    assert!(!log.is_paused("spin a"));
+}
+
+#[test]
+fn with_trusted_cores_a_quarantine_needs_all_replicas() {
+    let mut log = Log::new(ProtocolName::Minbft);
+    (0..3).for_each(|_| log.fails("spin a"));
+    for _ in 0..2 {
+        assert_eq!(log.admit(&["spin a"]).len(), 1);
+        assert!(log.aborts(&[0, 1, 2], &log.suspecting(&[0])));
+    }
+    assert!(log.is_paused("spin a"));
+}
+
+#[test]
+fn a_snapshot_restores_the_state_at_its_checkpoint() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.admit(&["put a"]);
+    log.admit(&["spin b", "put c"]);
+    assert!(log.confirms(1, &[7], &[]) && !log.state.takes_checkpoint(true));
+    assert!(log.aborts(&[0, 1], &log.suspecting(&[0])) && log.state.takes_checkpoint(false));
+    assert_eq!(borsh::from_slice::<Confirmation>(&smr_wire::encode(&log.state)).unwrap(), log.state);
+}
