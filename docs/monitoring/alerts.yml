@@ -86,7 +86,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "timers of {{ $labels.service }} wait for room in a stream or in the state"
+          summary: "timers of {{ $labels.service }} wait for room, or for a paused verb"
           description: "Make room, and they run. `smrcloud timers {{ $labels.service }} --waiting` names what is full."
 
       - alert: SmrcloudTimersParked

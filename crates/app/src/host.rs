@@ -15,6 +15,7 @@ mod recent;
 pub mod release;
 mod report;
 mod rulings;
+mod shared_list;
 mod streams;
 #[doc(hidden)]
 pub mod tentative;
@@ -145,12 +146,13 @@ impl<A: Application> AnyHost for Host<A> {
         let queue = self.0.queue();
         let (carried, is_state_full) =
             (queue.has_carried_times().then_some(Timestamp(0)), queue.is_state_full);
+        let pauses = queue.pauses.clone();
         drop(queue);
         let waits = self.0.scheduler.due().map(Timestamp);
         let timers = self
             .0
             .timers
-            .due(&|stream, bytes| stream.map_or(!is_state_full, |it| self.0.has_room(it, bytes)));
+            .due(&pauses, &|stream, bytes| stream.map_or(!is_state_full, |it| self.0.has_room(it, bytes)));
         carried.into_iter().chain(waits).chain(timers).min()
     }
 

@@ -45,6 +45,7 @@
 pub mod application;
 mod behaviour;
 pub mod builtin;
+mod call;
 pub mod host;
 mod place;
 pub mod reply_room;

@@ -13,8 +13,11 @@
 //!       |               fault
 //!       \---retry--- parked
 //! ```
+//!
+//! A due timer whose verb is in quarantine is *paused* there, and runs when the quarantine ends.
 
 mod change;
+mod restraints;
 mod summary;
 mod sweep;
 mod table;
@@ -32,9 +35,11 @@ use crate::state::{
     Journal, KeyedTimer, TIMER_COMMAND_BYTES_MAX, Timer, TimerChanges, TimerPages, lock_timer_names,
 };
 pub use change::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
+pub use restraints::ParkedTimer;
+pub(crate) use restraints::{Pauses, Restraints};
 use summary::Hint;
 pub use summary::{HeldTimer, TimerSummary};
-use table::{HasRoom, Table, is_ready};
+use table::{HasRoom, Table, ready_at};
 pub(crate) use table::{Listed, by_time};
 
 /// Maximum number of timers that slots before release 0.3.0 have set.
@@ -93,11 +98,11 @@ impl Timers {
 
     /// The time of the earliest timer that can start, as a hint for proposers. It may be outdated, so
     /// execution must not use it.
-    pub(crate) fn due(&self, has_room: HasRoom<'_>) -> Option<Timestamp> {
+    pub(crate) fn due(&self, pauses: &Pauses, has_room: HasRoom<'_>) -> Option<Timestamp> {
         let Hint { due, heads, swept, .. } = self.last_hint().clone();
         // The next batch of a change needs a slot at once.
         let due = swept.map(|_| Timestamp(0)).or(due);
-        heads.iter().filter(|head| is_ready(head, has_room)).map(|head| head.due).chain(due).min()
+        heads.iter().filter_map(|head| ready_at(head, pauses, has_room)).chain(due).min()
     }
 
     pub(crate) fn summary(&self) -> TimerSummary {
@@ -149,6 +154,7 @@ impl Timers {
         &self,
         now: Timestamp,
         rules: &TimerRules,
+        restraints: Restraints<'_>,
         commits: Option<&Mutex<()>>,
         has_room: HasRoom<'_>,
     ) -> Vec<KeyedTimer> {
@@ -163,7 +169,8 @@ impl Timers {
             table = self.table.lock().await;
         }
         rules.changes.iter().for_each(|change| table.begin_change(change));
-        let taken = if table.sweep() { table.take_due(now, rules.budget, has_room) } else { Vec::new() };
+        let taken =
+            if table.sweep() { table.take_due(now, rules.budget, restraints, has_room) } else { Vec::new() };
         self.hint(&table);
         taken
     }

@@ -73,6 +73,8 @@ pub struct Core {
     barriers: Objects<Barrier>,
     keys: KeyTable,
     limits: Limits,
+    /// The numbers of the waiting tasks that restart, by the numbers of their waits.
+    recallable: std::collections::BTreeMap<u64, u64>,
     round: Round,
     /// The scheduler stands at a suspension marker and was not resumed yet.
     suspended: bool,
@@ -133,6 +135,7 @@ impl Core {
             conditions: Objects::new(),
             barriers: Objects::new(),
             keys: KeyTable::default(),
+            recallable: std::collections::BTreeMap::new(),
             limits: Limits::new(),
             round: Round::new(config.primaries, config.order),
             suspended: false,
@@ -375,7 +378,7 @@ impl Core {
     /// Numbers of the waiting tasks that a recall restarts, in the order in which their waits began.
     #[must_use]
     pub fn recallable(&self) -> Vec<u64> {
-        self.waiting_restarters().into_iter().map(|index| self.tasks[index].number).collect()
+        self.recallable.values().copied().collect()
     }
 
     fn mark(&mut self, marker: Marker, effects: &mut Vec<Effect>) {

@@ -11,9 +11,7 @@
 use std::pin::Pin;
 
 use super::{Application, Context, Place};
-
-/// No text contains it.
-pub const MARK: &[u8] = b"\xffsmrcloud\xff";
+pub use crate::call::MARK;
 
 /// The reply to a marked command if the application declares no commands.
 pub const UNDECLARED: &[u8] = b"error: the application declares no commands";

@@ -15,7 +15,7 @@ use crate::application::declared::{self, Origin};
 use crate::application::{Application, Committed, Context, Place};
 use crate::behaviour::Behaviour;
 use crate::state::{KeyedTimer, Timer, TimerState};
-use crate::timers::Timers;
+use crate::timers::{Pauses, Restraints, Timers};
 
 /// The text of the refusal itself may differ between the builds of a program.
 const NOT_TAKEN: &str = "the program does not take its verb or its arguments";
@@ -99,7 +99,9 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
     let has_room = |stream: Option<&str>, bytes| {
         is_kept && stream.map_or(!rules.is_state_full, |stream| host.has_room(stream, bytes))
     };
-    let taken = host.timers.take_due(now, rules, commits, &has_room).await;
+    let pauses = Pauses::new(&supervision.paused);
+    let restraints = Restraints::new(&supervision.parked, &pauses);
+    let taken = host.timers.take_due(now, rules, restraints, commits, &has_room).await;
     let places = (0..).map(|index| Place { path: vec![index], ..own.place().clone() });
     let due = Arc::new(Due { all: places.zip(taken.into_iter().map(Arc::new)).collect(), started: 0.into() });
     if is_kept {
@@ -108,11 +110,8 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
     }
     let allowed = if rules.is_state_full { Allowed::ReadingOrFreeing } else { Allowed::All };
     for (place, keyed) in &due.all {
-        if let Some(parked) = supervision.parked.iter().find(|it| it.is(place.path[0], &keyed.timer.command))
-        {
-            let mut keyed = KeyedTimer::clone(keyed);
-            keyed.timer.state = TimerState::parked(&parked.reason);
-            host.timers.hold(keyed, place).await;
+        if keyed.timer.state.is_parked() {
+            host.timers.hold(KeyedTimer::clone(keyed), place).await;
         } else {
             let pending =
                 PendingCommand::child(place.clone(), keyed.timer.caller, keyed.timer.command.clone());

@@ -63,6 +63,15 @@ impl HostState {
         HostState { time, ..self }
     }
 
+    /// A copy in which `first` wait before its own commands.
+    pub(super) fn with_waiting<'a>(
+        &'a self,
+        first: impl Iterator<Item = &'a Arc<PendingCommand>>,
+    ) -> HostState {
+        let waiting = first.chain(&self.waiting).cloned().collect();
+        HostState { waiting, listed: Arc::clone(&self.listed), pages: self.pages.clone(), ..*self }
+    }
+
     /// Decodes the state of the host at the beginning of `chunks`, and returns those of the application.
     ///
     /// # Errors

@@ -30,6 +30,7 @@ use super::meter::Meter;
 use super::migrations::{Dormant, Migrated};
 use super::pending::{Allowed, PendingCommand, TIMERS_POSITION};
 use super::recent::Recent;
+use super::shared_list::SharedList;
 use super::streams::pushes;
 use super::tentative::SlotMode;
 use super::tentative::end::{Ending, SlotEnd};
@@ -41,6 +42,7 @@ use super::{
 use crate::application::{Place, declared};
 use crate::behaviour::Behaviour;
 use crate::state::{Chunk, Journal, Stored};
+use crate::timers::Pauses;
 use crate::writes::last;
 use open::{OpenSlot, Part};
 
@@ -88,6 +90,8 @@ pub(super) struct ExecutionQueue {
     has_journals: bool,
     /// The ends of tentative slots that were not taken yet, in order.
     ends: VecDeque<(Slot, SlotEnd)>,
+    /// The commands that waited in the scheduler at the last end.
+    waiting_at_end: SharedList<Arc<PendingCommand>>,
     /// Snapshots that have not been dropped yet.
     cuts: u32,
     /// What commands did in the last slots.
@@ -102,6 +106,8 @@ pub(super) struct ExecutionQueue {
     pub(super) has_streams: bool,
     /// By the rules of the last slot passed. It is only a hint.
     pub(super) is_state_full: bool,
+    /// Likewise. After a restore, paused timers seem due until the next slot.
+    pub(super) pauses: Pauses,
 }
 
 impl ExecutionQueue {
@@ -129,6 +135,7 @@ impl ExecutionQueue {
             resumption: Resume::GoOn,
             has_journals: false,
             ends: VecDeque::new(),
+            waiting_at_end: SharedList::new(),
             cuts: 0,
             recent: Recent::default(),
             compares: false,
@@ -136,6 +143,7 @@ impl ExecutionQueue {
             meter: None,
             has_streams: false,
             is_state_full: false,
+            pauses: Pauses::default(),
         }
     }
 
@@ -146,9 +154,9 @@ impl ExecutionQueue {
             return Err(HostError::NotNext { slot: work.slot, expected });
         }
         let reverses = rules.reverses.take();
-        let is_state_full = rules.timers.is_state_full;
+        let hints = (rules.timers.is_state_full, Pauses::new(&rules.supervision.paused));
         self.give(Operation::Execute(work, rules))?;
-        self.is_state_full = is_state_full;
+        (self.is_state_full, self.pauses) = hints;
         if let Some(first) = reverses {
             self.waiting.push_back(Operation::Reverse(expected, first));
         }
@@ -175,6 +183,7 @@ impl ExecutionQueue {
         self.recent.clear();
         self.ends.clear();
         self.is_state_full = false;
+        self.pauses = Pauses::default();
         self.next_slot = Some(slot.next());
         self.waiting.push_back(Operation::Restore(slot, chunks));
     }
@@ -382,7 +391,7 @@ impl ExecutionQueue {
                     }
                     let pushes =
                         if self.has_streams { pushes(slot.slot, &slot.activities) } else { Vec::new() };
-                    if slot.mode == SlotMode::Final {
+                    if slot.keeps_results {
                         slot.sort_activities();
                         self.recent.add(slot.slot, &slot.activities);
                     }
@@ -420,12 +429,6 @@ impl ExecutionQueue {
         })
     }
 
-    /// The waiting commands of a checkpoint.
-    fn waiting_commands(&self, suspension: &Suspension) -> Vec<Arc<PendingCommand>> {
-        let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
-        suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect()
-    }
-
     /// The next action for the checkpoint or restore at the front of the queue.
     fn come_to_rest(&mut self) -> Option<Act> {
         if self.cuts > 0 && matches!(self.waiting.front(), Some(Operation::Checkpoint(..))) {
@@ -447,7 +450,8 @@ impl ExecutionQueue {
         match self.waiting.pop_front()? {
             Operation::Execute(..) => unreachable!("slots start without a pause"),
             Operation::Checkpoint(slot, strategy) => {
-                let waiting = self.waiting_commands(&suspension);
+                let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
+                let waiting = suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect();
                 let trace = if self.compares { 0 } else { suspension.trace };
                 let dormant = self.dormant.as_ref().map(|dormant| Box::new(dormant.stored.clone()));
                 Some(Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant })
@@ -506,7 +510,8 @@ impl ExecutionQueue {
         let reply_bytes_max = self.slot_reply_bytes_max.into();
         let limits = (stops, deadlines.is_some());
         let mut open = OpenSlot::new(slot, time, commands.len(), reply_bytes_max, limits, behaviour);
-        (open.mode, open.awaited_end) = (mode, is_tentative.then_some(coverage));
+        open.keeps_results = !is_tentative || rules.is_replay;
+        open.awaited_end = is_tentative.then_some(coverage);
         self.open.push_back(open);
         if skips {
             // The commands of earlier final slots may still need the marker.

@@ -9,6 +9,7 @@ mod reads;
 mod rulings;
 mod slots;
 mod snapshots;
+mod tentative;
 mod timers;
 mod waits;
 

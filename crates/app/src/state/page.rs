@@ -10,9 +10,12 @@
 //! bits suffice for the starts. A single entry may have any length.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use smr_crypto::Digest;
+
+use crate::writes::hashed;
 
 /// Bytes of a page with several entries. More makes the first write after a cut, which copies the page, and
 /// every later one, which moves half of it, take longer, and a checkpoint of few changes larger; fewer makes
@@ -38,12 +41,37 @@ pub(super) struct Page {
     bytes: Vec<u8>,
     /// Empty after a write, until the digest is requested.
     digest: OnceLock<Digest>,
+    /// The [`Stamp`] of a check that the bytes are known to pass, or 0.
+    stamp: AtomicU64,
 }
+
+/// One way to check a page, within this process. A restore skips the check of a page with its stamp.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stamp(u64);
+
+impl Stamp {
+    /// For entries that pass `fits`, in this stripe of so many. Functions with one address are equal.
+    pub(super) fn of(fits: Fits, stripe: usize, stripes: usize) -> Stamp {
+        let parts = [fits as usize, stripe, stripes];
+        Stamp(parts.iter().fold(0, |hash, part| hashed(hash, &part.to_le_bytes())) | 1)
+    }
+}
+
+/// Whether a key and a value are of the expected types.
+pub(super) type Fits = fn(&[u8], &[u8]) -> bool;
 
 impl Page {
     /// A page of any bytes, for a chunk.
     pub(super) fn of_bytes(bytes: Vec<u8>) -> Page {
-        Page { bytes, digest: OnceLock::new() }
+        Page { bytes, ..Page::default() }
+    }
+
+    pub(super) fn stamp(&self, Stamp(stamp): Stamp) {
+        self.stamp.store(stamp, Ordering::Relaxed);
+    }
+
+    pub(super) fn has(&self, Stamp(stamp): Stamp) -> bool {
+        self.stamp.load(Ordering::Relaxed) == stamp
     }
 
     pub(super) fn bytes(&self) -> &[u8] {
@@ -236,11 +264,14 @@ impl Page {
     /// The page for a write that adds `more` bytes. A shared page is copied first.
     fn writable(page: &mut Arc<Page>, more: usize) -> &mut Page {
         match Arc::get_mut(page) {
-            Some(own) => own.digest = OnceLock::new(),
+            Some(own) => {
+                own.digest = OnceLock::new();
+                *own.stamp.get_mut() = 0;
+            }
             None => {
                 let mut bytes = Vec::with_capacity(page.bytes.len() + with_slack(more));
                 bytes.extend_from_slice(&page.bytes);
-                *page = Arc::new(Page { bytes, digest: OnceLock::new() });
+                *page = Arc::new(Page::of_bytes(bytes));
             }
         }
         Arc::get_mut(page).expect("nobody else has it")
@@ -376,7 +407,7 @@ impl Page {
         let mut bytes = self.bytes.clone();
         let place = (bit / 8) % bytes.len();
         bytes[place] ^= 1 << (bit % 8);
-        Page { bytes, digest: self.digest.clone() }
+        Page { digest: self.digest.clone(), ..Page::of_bytes(bytes) }
     }
 }
 

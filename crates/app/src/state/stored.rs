@@ -59,6 +59,14 @@ impl Stored {
         cut::head(self).into_iter().chain(pages).collect()
     }
 
+    /// Spares a restore into equal containers its checks. Only commands may have written since the last
+    /// restore: a migration leaves entries of any type.
+    pub(crate) fn stamp_pages(&self) {
+        for tree in self.tables.values().flatten() {
+            tree.stamp.into_iter().for_each(|stamp| tree.stamp_pages(stamp));
+        }
+    }
+
     /// The journal of each changed stripe, with its container. The keys in a journal determine its stripe.
     pub(crate) fn journals(&self) -> Vec<(&str, Digest)> {
         let trees =

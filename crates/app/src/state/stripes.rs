@@ -11,7 +11,7 @@ use smr_uds::{Condvar, Mutex, MutexGuard};
 
 use super::chunk::RestoreError;
 use super::journal::Journal;
-use super::page::Page;
+use super::page::{Fits, Page, Stamp};
 use super::stored::entry_name;
 use super::transaction::Transaction;
 use super::tree::Tree;
@@ -29,8 +29,7 @@ pub const STRIPES_MAX: u32 = 1 << 10;
 pub(super) struct Stripes {
     pub(super) name: Arc<str>,
     stripes: Box<[Stripe]>,
-    /// Whether bytes decode to a key and a value of the table's types.
-    fits: fn(&[u8], &[u8]) -> bool,
+    fits: Fits,
     /// Set before the first command of an atomic application.
     is_atomic: AtomicBool,
 }
@@ -58,12 +57,12 @@ impl Stripe {
 }
 
 impl Stripes {
-    pub(super) fn new(name: &str, count: u32, fits: fn(&[u8], &[u8]) -> bool) -> Stripes {
+    pub(super) fn new(name: &str, count: u32, fits: Fits) -> Stripes {
         assert!((1..=STRIPES_MAX).contains(&count), "table {name} has {count} stripes; 1..={STRIPES_MAX}");
-        let stripe = |_| {
+        let stripe = |place| {
             let gauge = Arc::default();
             Stripe {
-                tree: Mutex::new(Tree::with_gauge(Arc::clone(&gauge))),
+                tree: Mutex::new(Tree::of_stripe(Arc::clone(&gauge), Stamp::of(fits, place, count as usize))),
                 changed: Condvar::new(),
                 gauge,
                 outside: std::sync::Mutex::default(),
@@ -71,7 +70,7 @@ impl Stripes {
         };
         Stripes {
             name: Arc::from(name),
-            stripes: (0..count).map(stripe).collect(),
+            stripes: (0..count as usize).map(stripe).collect(),
             fits,
             is_atomic: AtomicBool::new(false),
         }
@@ -185,6 +184,9 @@ impl Stripes {
     }
 
     fn check_page(&self, place: usize, page: &Page) -> Result<(), &'static str> {
+        if page.has(Stamp::of(self.fits, place, self.stripes.len())) {
+            return Ok(());
+        }
         if !page.is_well_formed() {
             return Err("a chunk is no page");
         }
@@ -221,7 +223,10 @@ impl Stripes {
     pub(super) fn flip_bit(&self, draw: usize) -> bool {
         let (first, page, bit) = (draw % self.stripes.len(), draw / 11, draw / 13);
         let stripes = self.stripes.iter().cycle().skip(first).take(self.stripes.len());
-        stripes.into_iter().any(|stripe| stripe.tree.at_rest(|tree| tree.flip(page, bit)) == Ok(true))
+        stripes.into_iter().any(|stripe| {
+            let _outside = stripe.outside();
+            stripe.tree.at_rest(|tree| tree.flip(page, bit)) == Ok(true)
+        })
     }
 
     pub(super) fn empty(&self) -> Vec<Tree> {

@@ -1,6 +1,7 @@
 //! A timer, and the states in which it can be.
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_crypto::Digest;
 use smr_wire::{ClientId, Timestamp};
 
 /// A longer first word is no verb.
@@ -52,6 +53,11 @@ pub enum TimerState {
         /// Equal on all replicas, so it has no text of the application.
         reason: String,
     },
+    /// Its verb is in quarantine. It starts when that ends.
+    Paused {
+        /// Identifies the commands that the quarantine covers.
+        scope: Digest,
+    },
 }
 
 impl TimerState {
@@ -74,6 +80,7 @@ impl TimerState {
             TimerState::Scheduled => return None,
             TimerState::Waiting { stream: Some(stream), .. } => format!("the stream `{stream}` is full"),
             TimerState::Waiting { stream: None, .. } => "the state exceeds `state_bytes_max`".to_owned(),
+            TimerState::Paused { .. } => "its verb is paused after repeated failures".to_owned(),
             TimerState::Parked { reason } => reason.clone(),
         })
     }

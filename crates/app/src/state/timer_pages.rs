@@ -22,7 +22,7 @@ use smr_wire::{ClientId, Timestamp};
 
 use super::chunk::{Chunk, RestoreError};
 use super::journal::Journal;
-use super::page::Page;
+use super::page::{Fits, Page, Stamp};
 use super::stripes::VALUE_BYTES_MAX;
 use super::timer::Timer;
 use super::tree::{Block, Tree};
@@ -85,9 +85,9 @@ impl TimerPages {
         [by_time, by_name, held]: &TimerBlocks,
         chunks: &'a [Chunk],
     ) -> Result<(TimerPages, &'a [Chunk]), RestoreError> {
-        let (by_time, rest) = read_tree(by_time, chunks, |key, value| decode(key, value).is_some())?;
-        let (by_name, rest) = read_tree(by_name, rest, |_, due| time(due).is_some())?;
-        let (held, rest) = read_tree(held, rest, held::fits)?;
+        let (by_time, rest) = read_tree(by_time, chunks, FITS[0])?;
+        let (by_name, rest) = read_tree(by_name, rest, FITS[1])?;
+        let (held, rest) = read_tree(held, rest, FITS[2])?;
         Ok((TimerPages { by_time, by_name, held: Held::of(held) }, rest))
     }
 
@@ -213,6 +213,11 @@ impl TimerPages {
         self.trees().into_iter().flat_map(Tree::shared_blocks)
     }
 
+    /// Spares a restore its checks.
+    pub(crate) fn stamp_pages(&self) {
+        self.trees().into_iter().zip(FITS).for_each(|(tree, fits)| tree.stamp_pages(Stamp::of(fits, 0, 1)));
+    }
+
     pub(crate) fn journals(&mut self) -> [&mut Journal; 3] {
         [&mut self.by_time.journal, &mut self.by_name.journal, &mut self.held.tree.journal]
     }
@@ -221,6 +226,10 @@ impl TimerPages {
         [&self.by_time, &self.by_name, &self.held.tree]
     }
 }
+
+/// In the order of [`TimerBlocks`].
+static FITS: [Fits; 3] =
+    [|key, value| decode(key, value).is_some(), |_, due| time(due).is_some(), held::fits];
 
 const CHECKED: &str = "timers are encoded here, or checked when they come from outside";
 
@@ -262,13 +271,16 @@ fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {
 fn read_tree<'a>(
     blocks: &[u32],
     chunks: &'a [Chunk],
-    fits: fn(&[u8], &[u8]) -> bool,
+    fits: Fits,
 ) -> Result<(Tree, &'a [Chunk]), RestoreError> {
     let wrong = |why: &str| RestoreError::new(format!("its timers: {why}"));
     let count = blocks.iter().map(|count| *count as usize).sum();
     let (own, rest) = chunks.split_at_checked(count).ok_or_else(|| wrong("a chunk is missing"))?;
     let pages: Vec<_> = own.iter().map(|chunk| Arc::clone(chunk.page())).collect();
     let check = |page: &Page| {
+        if page.has(Stamp::of(fits, 0, 1)) {
+            return Ok(());
+        }
         let mut entries = page.is_well_formed().then(|| (0..page.count()).map(|index| page.entry(index)));
         let all_fit = entries.as_mut().is_some_and(|entries| entries.all(|(key, value)| fits(key, value)));
         if all_fit { Ok(()) } else { Err("a chunk is no page of timers") }

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::journal::Journal;
-use super::page::{Page, Put};
+use super::page::{Page, Put, Stamp};
 use super::run::{First, Run};
 use super::section::{SECTION_CHUNKS_MAX, Section};
 
@@ -64,6 +64,8 @@ pub(super) struct Tree {
     /// Follows `page_bytes`, for threads that do not hold the lock of the stripe.
     gauge: Arc<AtomicU64>,
     pub(super) journal: Journal,
+    /// That of its stripe, if it is or was copied from the tree of one.
+    pub(super) stamp: Option<Stamp>,
 }
 
 /// Adjacent pages. A block has at least one page, and a page at least one entry.
@@ -142,13 +144,13 @@ impl Tree {
     }
 
     /// An empty tree that stores its bytes in `gauge` after each change.
-    pub(super) fn with_gauge(gauge: Arc<AtomicU64>) -> Tree {
-        Tree { gauge, ..Tree::default() }
+    pub(super) fn of_stripe(gauge: Arc<AtomicU64>, stamp: Stamp) -> Tree {
+        Tree { gauge, stamp: Some(stamp), ..Tree::default() }
     }
 
-    /// Takes the entries of `other`, and keeps its own gauge and journal.
+    /// Takes the entries of `other`, and keeps its own gauge, journal and stamp.
     pub(super) fn assign(&mut self, other: Tree) {
-        *self = Tree { gauge: Arc::clone(&self.gauge), journal: self.journal, ..other };
+        *self = Tree { gauge: Arc::clone(&self.gauge), journal: self.journal, stamp: self.stamp, ..other };
         self.gauge.store(self.page_bytes, Ordering::Relaxed);
     }
 
@@ -174,6 +176,10 @@ impl Tree {
 
     pub(super) fn shared_blocks(&self) -> &[Arc<Block>] {
         self.blocks.items()
+    }
+
+    pub(super) fn stamp_pages(&self, stamp: Stamp) {
+        self.shared_blocks().iter().flat_map(|block| block.pages()).for_each(|page| page.stamp(stamp));
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {

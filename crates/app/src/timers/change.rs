@@ -98,7 +98,7 @@ impl TimerSelection {
 pub enum TimerStateKind {
     /// [`TimerState::Parked`].
     Parked,
-    /// [`TimerState::Waiting`].
+    /// [`TimerState::Waiting`] or [`TimerState::Paused`].
     Waiting,
     /// [`TimerState::Scheduled`].
     Scheduled,
@@ -110,7 +110,7 @@ impl TimerStateKind {
     pub fn of(state: &TimerState) -> TimerStateKind {
         match state {
             TimerState::Scheduled => TimerStateKind::Scheduled,
-            TimerState::Waiting { .. } => TimerStateKind::Waiting,
+            TimerState::Waiting { .. } | TimerState::Paused { .. } => TimerStateKind::Waiting,
             TimerState::Parked { .. } => TimerStateKind::Parked,
         }
     }

@@ -10,13 +10,13 @@ use crate::state::{QueueHead, TimerState};
 pub struct TimerSummary {
     /// The number of timers that wait only for their time.
     pub scheduled: u64,
-    /// The number of those that wait for room.
+    /// The number of those that wait for room, or for the end of a quarantine.
     pub waiting: u64,
     /// The number of parked ones.
     pub parked: u64,
-    /// The time of the earliest timer that has never waited for room, nor was parked.
+    /// The time of the earliest timer that has never waited, nor was parked.
     pub due: Option<Timestamp>,
-    /// The earliest timer that waits for room.
+    /// The earliest of the waiting timers.
     pub first_waiting: Option<HeldTimer>,
     /// The earliest parked timer.
     pub first_parked: Option<HeldTimer>,
@@ -24,7 +24,7 @@ pub struct TimerSummary {
     pub swept: Option<u64>,
 }
 
-/// A timer that waits for room, or is parked.
+/// A timer that waits or is parked.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct HeldTimer {
@@ -59,7 +59,7 @@ impl Hint {
             let first = state.reason().map(|reason| HeldTimer { verb, reason, due });
             match state {
                 TimerState::Scheduled => summary.scheduled += count,
-                TimerState::Waiting { .. } => {
+                TimerState::Waiting { .. } | TimerState::Paused { .. } => {
                     summary.waiting += count;
                     summary.first_waiting = summary.first_waiting.or(first);
                 }

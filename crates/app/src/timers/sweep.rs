@@ -4,7 +4,7 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::change::{TimerChange, TimerSelection, TimerStateKind};
-use crate::state::{TimerCursor, TimerPages};
+use crate::state::{Timer, TimerCursor, TimerPages};
 
 /// The work of one batch. Reading a timer costs 1, and 1 more for each [`COMMAND_BYTES_PER_COST`].
 pub(super) const BATCH_COST: usize = 16 << 10;
@@ -12,7 +12,7 @@ pub(super) const BATCH_COST: usize = 16 << 10;
 const COMMAND_BYTES_PER_COST: usize = 512;
 
 /// Changing a timer costs so many times as much as reading it.
-const CHANGE_FACTOR: usize = 8;
+pub(super) const CHANGE_FACTOR: usize = 8;
 
 /// A change that has not reached all timers. It is part of the state.
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
@@ -48,7 +48,7 @@ impl Sweep {
             if *budget == 0 {
                 return Some(Sweep { next: cursor, ..self });
             }
-            let mut cost = 1 + keyed.timer.command.len() / COMMAND_BYTES_PER_COST;
+            let mut cost = read_cost(&keyed.timer);
             if self.change.affects(&keyed.timer) {
                 pages.remove(&keyed);
                 self.change.action.put_back(keyed, pages);
@@ -61,12 +61,15 @@ impl Sweep {
     }
 }
 
+pub(super) fn read_cost(timer: &Timer) -> usize {
+    1 + timer.command.len() / COMMAND_BYTES_PER_COST
+}
+
 #[cfg(test)]
 mod tests {
     use smr_wire::{ClientId, Timestamp};
 
     use super::*;
-    use crate::state::Timer;
     use crate::timers::TimerAction;
 
     fn pages(names: &[&str]) -> TimerPages {

@@ -10,8 +10,9 @@ use smr_wire::{ClientId, Timestamp};
 
 use super::DUE_MAX;
 use super::change::TimerChange;
+use super::restraints::{Pauses, Restraints};
 use super::summary::Hint;
-use super::sweep::{BATCH_COST, Sweep};
+use super::sweep::{BATCH_COST, CHANGE_FACTOR, Sweep, read_cost};
 use crate::place::Place;
 use crate::state::{Journal, KeyedTimer, QueueHead, Timer, TimerPages, TimerState};
 
@@ -34,25 +35,37 @@ pub(crate) type Listed = BTreeMap<(Timestamp, Place), (ClientId, Arc<[u8]>)>;
 pub(crate) type HasRoom<'a> = &'a (dyn Fn(Option<&str>, u64) -> bool + Sync);
 
 impl Table {
-    /// Removes the timers that start at `now`, the earliest first.
+    /// Removes the timers that start at `now`, the earliest first. A culprit among them is marked as parked.
+    /// Paused ones move to the queue of their scope, a batch in each slot, and cost nothing there.
     pub(super) fn take_due(
         &mut self,
         now: Timestamp,
         budget: Option<u16>,
+        mut restraints: Restraints<'_>,
         has_room: HasRoom<'_>,
     ) -> Vec<KeyedTimer> {
         let allowances = self.pages.held.allowances();
         let (mut taken, mut verbs) = (Vec::new(), BTreeMap::<String, u32>::new());
         // Without it, room for one event would start all the timers that wait.
         let mut claimed = BTreeMap::<String, u64>::new();
-        loop {
+        let mut cost = 0;
+        while cost < BATCH_COST {
             let before = |stream: Option<&str>| stream.and_then(|it| claimed.get(it)).copied().unwrap_or(0);
-            let next =
-                self.next(now, &|stream, bytes| has_room(stream, bytes.saturating_add(before(stream))));
-            let Some((next, source)) = next else {
+            let next = self.next(now, restraints.pauses(), &|stream, bytes| {
+                has_room(stream, bytes.saturating_add(before(stream)))
+            });
+            let Some((mut next, source)) = next else {
                 self.pages.held.set_allowances(&BTreeMap::new());
                 return taken;
             };
+            let restraint = restraints.judge(&next.timer, taken.len(), now);
+            if let Some(state @ TimerState::Paused { .. }) = restraint {
+                cost += CHANGE_FACTOR * read_cost(&next.timer);
+                self.remove(&next, &source);
+                next.timer.state = state;
+                self.pages.put_back(&next);
+                continue;
+            }
             let allowance = allowances.get(next.timer.verb()).copied().unwrap_or(ALLOWANCE_MIN);
             let used = verbs.entry(next.timer.verb().to_owned()).or_default();
             let is_spent = budget.is_some_and(|budget| taken.len() >= budget.into() || *used >= allowance);
@@ -64,6 +77,7 @@ impl Table {
                 *claimed.entry(stream.clone()).or_default() += bytes;
             }
             self.remove(&next, &source);
+            next.timer.state = restraint.unwrap_or(next.timer.state);
             taken.push(next);
         }
         if budget.is_some() {
@@ -116,10 +130,10 @@ impl Table {
     }
 
     /// The earliest timer that can start at `now`.
-    fn next(&self, now: Timestamp, has_room: HasRoom<'_>) -> Option<(KeyedTimer, Source)> {
+    fn next(&self, now: Timestamp, pauses: &Pauses, has_room: HasRoom<'_>) -> Option<(KeyedTimer, Source)> {
         let due = self.first_due().filter(|due| *due <= now);
-        let heads =
-            self.pages.held.heads().filter(|it| it.due <= due.unwrap_or(now) && is_ready(it, has_room));
+        let is_ready = |head: &QueueHead| ready_at(head, pauses, has_room).is_some_and(|at| at <= now);
+        let heads = self.pages.held.heads().filter(|it| it.due <= due.unwrap_or(now) && is_ready(it));
         let paged = match heads.min_by_key(|head| head.due) {
             Some(head) => self.pages.held.queue(&head.queue).next(),
             None if due.is_none() => None,
@@ -154,12 +168,13 @@ enum Source {
     Pages,
 }
 
-/// Whether only its time keeps the first timer of a queue from starting.
-pub(super) fn is_ready(head: &QueueHead, has_room: HasRoom<'_>) -> bool {
+/// The time from which the first timer of a queue can start. `None` if time alone does not start it.
+pub(super) fn ready_at(head: &QueueHead, pauses: &Pauses, has_room: HasRoom<'_>) -> Option<Timestamp> {
     match &head.state {
-        TimerState::Scheduled => true,
-        TimerState::Waiting { stream, bytes } => has_room(stream.as_deref(), *bytes),
-        TimerState::Parked { .. } => false,
+        TimerState::Scheduled => Some(head.due),
+        TimerState::Waiting { stream, bytes } => has_room(stream.as_deref(), *bytes).then_some(head.due),
+        TimerState::Paused { scope } => pauses.end(*scope).max(Some(head.due)),
+        TimerState::Parked { .. } => None,
     }
 }
 

@@ -78,7 +78,7 @@ impl Risk {
             RiskKind::TimersOverdue => "timers are overdue",
             RiskKind::ExecutionStalled => "the program does not finish",
             RiskKind::StreamFull => "a stream is full",
-            RiskKind::TimersWaiting => "timers wait for room",
+            RiskKind::TimersWaiting => "timers are waiting",
             RiskKind::TimersParked => "timers are parked",
         }
     }
@@ -234,9 +234,9 @@ fn full_stream(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -
 fn waiting_timers(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -> Words {
     let first = first_timer(reports.listed(|vitals| vitals.timers.first_waiting.as_deref()));
     (
-        format!("Timers wait for room in a stream or in the state.{first}"),
+        format!("Timers wait for room in a stream or in the state, or for a paused verb.{first}"),
         format!(
-            "Make room there, and they run by themselves. `smrcloud timers {name} --waiting` lists them."
+            "They run once you make room, or the pause ends. `smrcloud timers {name} --waiting` lists them."
         ),
     )
 }

@@ -59,7 +59,7 @@ pub struct TimerRequest {
     pub verbs: Vec<String>,
     /// With `waiting`, timers in either state.
     pub parked: bool,
-    /// They wait for room in a stream or in the state.
+    /// They wait for room in a stream or in the state, or for a paused verb.
     pub waiting: bool,
     /// An action without any condition needs this.
     pub all: bool,

@@ -34,7 +34,7 @@ pub(crate) struct Timers {
     /// Only parked timers; with --waiting, both kinds.
     #[arg(long)]
     parked: bool,
-    /// Only timers that wait for room.
+    /// Only timers that wait for room, or for a paused verb.
     #[arg(long)]
     waiting: bool,
     /// Allow an action without any condition.

@@ -143,7 +143,7 @@ impl Core {
     }
 
     /// Waiting tasks that restart, in the order in which their waits began.
-    pub(super) fn waiting_restarters(&self) -> Vec<usize> {
+    fn waiting_restarters(&self) -> Vec<usize> {
         let restarts = |index: &usize| self.tasks[*index].phase == Phase::Waits(Then::Restart);
         let mut waiters: Vec<usize> = (0..self.tasks.len()).filter(restarts).collect();
         waiters.sort_by_key(|index| self.tasks[*index].wait);
@@ -159,6 +159,9 @@ impl Core {
         task.place = None;
         self.counts.counted -= u32::from(std::mem::take(&mut task.counted));
         task.wait = self.counts.waits;
+        if then == Then::Restart {
+            self.recallable.insert(task.wait, task.number);
+        }
         self.round.vacated.extend(task.node.take());
         self.round.progress = true;
         self.counts.waits += 1;
@@ -171,6 +174,7 @@ impl Core {
 
     fn end_wait(&mut self, index: usize) {
         self.unlimit_wait(index);
+        self.recallable.remove(&self.tasks[index].wait);
         self.tasks[index].waits_on = None;
         self.counts.waiting -= 1;
         self.counts.live += 1;

@@ -37,7 +37,7 @@ impl ExecutionQueue {
         self.activities().find(|activity| *activity.place() == root).cloned()
     }
 
-    /// For the slot that begins now. A replica is dormant in the same slots, whichever checkpoint it restored.
+    /// For the slot that begins now. Dormancy does not depend on which checkpoint a replica restored.
     pub(super) fn coverage(&self, rules: &SlotRules) -> Coverage {
         let reverses = matches!(self.waiting.front(), Some(Operation::Reverse(..)));
         if rules.begins_release || reverses || self.dormant.is_some() {
@@ -50,7 +50,8 @@ impl ExecutionQueue {
     /// The next action for the open tentative slot, whose entries have all entered.
     pub(super) fn come_to_end(&mut self) -> Option<Act> {
         let (Rest::Suspended(suspension), 0) = (&self.rest, self.busy) else { return self.suspend() };
-        let waiting = self.waiting_commands(suspension);
+        let pending = |number| Arc::clone(&self.running[&Ticket(number)].pending);
+        self.waiting_at_end = self.waiting_at_end.updated(&suspension.waiting, pending);
         let open = self.open.back_mut()?;
         open.sort_activities();
         let ran = |number: &u64| {
@@ -62,7 +63,8 @@ impl ExecutionQueue {
             time: self.time,
             ended: open.activities.clone(),
             waited: suspension.waiting.iter().rev().map_while(ran).collect(),
-            waiting,
+            waiting: self.waiting_at_end.clone(),
+            carried: self.carried.clone(),
             dormant: self.dormant.as_ref().map(|dormant| dormant.stored.clone()),
         };
         Some(Act::End { ending: Box::new(ending), restores: self.restores })

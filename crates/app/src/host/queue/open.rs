@@ -8,7 +8,6 @@ use smr_wire::{Slot, Timestamp};
 use crate::application::Place;
 use crate::behaviour::Behaviour;
 use crate::host::activity::{Activity, May};
-use crate::host::tentative::SlotMode;
 use crate::host::tentative::end::Coverage;
 use crate::host::{CommandFault, CommandOutcome, HostEvent, LateOutcome};
 use crate::reply_room::ReplyRoom;
@@ -19,7 +18,8 @@ pub(super) struct OpenSlot {
     /// The agreed time for all commands in the block.
     pub(super) time: Timestamp,
     pub(super) behaviour: Behaviour,
-    pub(super) mode: SlotMode,
+    /// Whether a replica may ask what its commands did: to settle a difference, or to name one in a replay.
+    pub(super) keeps_results: bool,
     /// `Some` until a tentative slot has its end.
     pub(super) awaited_end: Option<Coverage>,
     outcomes: Vec<Option<CommandOutcome>>,
@@ -78,7 +78,7 @@ impl OpenSlot {
             slot,
             time,
             behaviour,
-            mode: SlotMode::Final,
+            keeps_results: true,
             awaited_end: None,
             outcomes: vec![None; commands],
             late: BTreeMap::new(),

@@ -12,6 +12,7 @@ use crate::application::Place;
 use crate::host::activity::Activity;
 use crate::host::kept::HostState;
 use crate::host::pending::{PendingCommand, TIMERS_POSITION};
+use crate::host::shared_list::SharedList;
 use crate::state::{Chunk, State, Stored};
 use crate::timers::Timers;
 
@@ -30,7 +31,7 @@ pub struct SlotEnd {
     pub hashes: Vec<RootHash>,
     /// Sorted by place, so each root precedes what it has spawned.
     activities: Arc<[Arc<Activity>]>,
-    state: Option<Arc<(HostState, Stored)>>,
+    after: Option<Arc<After>>,
 }
 
 /// A collection and a key.
@@ -39,12 +40,16 @@ type EntryName = (String, Vec<u8>);
 impl SlotEnd {
     /// No command may run meanwhile.
     pub(in crate::host) fn new(ending: Ending, state: Option<&State>, timers: &Timers) -> SlotEnd {
-        let Ending { slot, coverage, time, ended, waited, waiting, dormant } = ending;
-        let host = HostState::new(0, waiting, timers).at(time);
-        let stored = dormant.or_else(|| state.map(State::stored));
+        let Ending { slot, coverage, time, ended, waited, waiting, carried, dormant } = ending;
+        let after = After {
+            host: HostState::new(0, carried, timers).at(time),
+            waiting,
+            is_dormant: dormant.is_some(),
+            stored: dormant.or_else(|| state.map(State::stored)),
+        };
         let changes = match coverage {
             Coverage::Changes => {
-                let tables = stored.as_ref().map(Stored::journals);
+                let tables = after.stored.as_ref().map(Stored::journals);
                 let woken: Vec<_> = ended
                     .iter()
                     .map(|it| it.place())
@@ -55,7 +60,7 @@ impl SlotEnd {
                 Digest::of_value("SMRCLOUD-SLOT-CHANGES-V1", &(time, tables, timers.journals(), woken, waits))
             }
             Coverage::WholeState => {
-                let chunks = host.before(&stored.as_ref().map(Stored::chunks).unwrap_or_default());
+                let chunks = after.chunks();
                 Digest::of_value("SMRCLOUD-SLOT-STATE-V1", &Vec::from_iter(chunks.iter().map(Chunk::digest)))
             }
         };
@@ -63,12 +68,7 @@ impl SlotEnd {
         activities.extend(waited);
         activities.sort_by(|one, other| one.place().cmp(other.place()));
         let hashes = by_root(&activities).map(RootHash::of).collect();
-        SlotEnd {
-            changes,
-            hashes,
-            activities: activities.into(),
-            state: stored.map(|it| Arc::new((host, it))),
-        }
+        SlotEnd { changes, hashes, activities: activities.into(), after: Some(Arc::new(after)) }
     }
 
     /// The root with this index in `hashes`, and the first entries that it wrote: collection and key.
@@ -93,7 +93,30 @@ impl SlotEnd {
     /// The chunks of a checkpoint after the slot. `None` if the application has its own snapshot.
     #[must_use]
     pub fn chunks(&self) -> Option<Vec<Chunk>> {
-        self.state.as_deref().map(|(host, stored)| host.before(&stored.chunks()))
+        let after = self.after.as_deref()?;
+        let stored = after.stored.as_ref()?;
+        after.host.pages.stamp_pages();
+        if !after.is_dormant {
+            stored.stamp_pages();
+        }
+        Some(after.chunks())
+    }
+}
+
+/// The state after a slot, by reference.
+struct After {
+    /// Without the commands in `waiting`.
+    host: HostState,
+    waiting: SharedList<Arc<PendingCommand>>,
+    /// `None` if the application has its own snapshot.
+    stored: Option<Stored>,
+    is_dormant: bool,
+}
+
+impl After {
+    fn chunks(&self) -> Vec<Chunk> {
+        let application = self.stored.as_ref().map(Stored::chunks).unwrap_or_default();
+        self.host.with_waiting(self.waiting.iter()).before(&application)
     }
 }
 
@@ -133,8 +156,10 @@ pub(in crate::host) struct Ending {
     pub(in crate::host) ended: Vec<Arc<Activity>>,
     /// The commands that ran in it and wait now, the last wait first.
     pub(in crate::host) waited: Vec<Arc<Activity>>,
-    /// All waiting commands, as a checkpoint has them.
-    pub(in crate::host) waiting: Vec<Arc<PendingCommand>>,
+    /// All commands that wait in the scheduler.
+    pub(in crate::host) waiting: SharedList<Arc<PendingCommand>>,
+    /// Those that wait outside of it, while the state is dormant or after a reversal.
+    pub(in crate::host) carried: Vec<Arc<PendingCommand>>,
     pub(in crate::host) dormant: Option<Stored>,
 }
 

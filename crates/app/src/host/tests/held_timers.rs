@@ -4,6 +4,7 @@ use smr_wire::stream::{ConsumerVerb, Cursor, Lease, Request, Start, Verb};
 
 use super::*;
 use crate::application::declared::{Origin, raised};
+use crate::host::tentative::{Call, ParkedTimer, Scope};
 use crate::host::timers::{
     TIMER_COMMAND_BYTES_MAX, TimerAction, TimerChange, TimerSelection, TimerStateKind,
 };
@@ -150,6 +151,60 @@ impl Pair {
 
 fn verb(verb: &str) -> TimerSelection {
     TimerSelection { verbs: vec![verb.into()], ..TimerSelection::default() }
+}
+
+fn scope(verb: &str) -> Scope {
+    Scope { verb: verb.into(), caller: None, command: None }
+}
+
+fn digest(command: &str) -> Option<Digest> {
+    Some(Call::of(ClientId(PublicKey([7; 32])), command.as_bytes()).command)
+}
+
+#[test]
+fn paused_timers_wait_until_their_scope_is_gone_or_its_time_has_passed() {
+    let mut pair = Pair::new(true, preset::auto());
+    pair.slot(&["set a put a", "set b put b", "set c put c", "after other", "set d count"]);
+    pair.rules.supervision.paused = vec![(scope("put"), Timestamp(5000)), (scope("other"), Timestamp(1006))];
+    assert_eq!((pair.tick(), pair.hosts[0].host.due()), (1, Some(Timestamp(1006))));
+    assert!(pair.hosts[1].host.due().unwrap() <= Timestamp(1006), "after a restore");
+    let summary = pair.hosts[0].host.timers();
+    assert_eq!((summary.waiting, summary.parked, summary.due), (4, 0, None));
+    assert!(pair.timers().contains(&"a/put: its verb is paused after repeated failures".to_owned()));
+    assert_eq!([pair.tick(), pair.tick()], [1, 2]);
+    assert_eq!(pair.slot(&["cancel c"]), b"true");
+    pair.rules.supervision.paused[0].0.command = digest("put a");
+    assert_eq!((pair.tick(), pair.hosts[0].host.due()), (3, Some(Timestamp(5000))));
+    pair.rules.supervision.paused.clear();
+    assert_eq!((pair.tick(), pair.is_idle()), (4, true));
+}
+
+#[test]
+fn many_timers_are_paused_in_batches_and_use_no_budget() {
+    let mut pair = Pair::new(false, preset::sequential());
+    pair.slot(&["after put a"; 2100]);
+    pair.slot(&["after count"]);
+    (pair.rules.supervision.paused, pair.rules.timers.budget) =
+        (vec![(scope("put"), Timestamp(5000))], Some(1));
+    assert_eq!([pair.tick(), pair.tick()], [0, 1]);
+    assert_eq!(
+        (pair.hosts[0].host.timers().waiting, pair.hosts[0].host.due()),
+        (2100, Some(Timestamp(5000)))
+    );
+}
+
+#[test]
+fn a_culprit_is_parked_also_if_its_quarantine_pauses_earlier_timers() {
+    for (paused, command, done) in
+        [("", None, 3), ("", digest("put x"), 3), ("put", digest("put x"), 1), ("", digest("put y"), 4)]
+    {
+        let mut pair = Pair::new(true, preset::auto());
+        pair.slot(&["set a put x", "set b put x", "set c put x", "set d count"]);
+        pair.rules.supervision.parked = vec![ParkedTimer { index: 1, command, reason: "it hung".into() }];
+        pair.rules.supervision.paused = vec![(scope(paused), Timestamp(5000))];
+        assert_eq!(pair.tick(), done);
+        assert_eq!(pair.timers().contains(&"b/put: it hung".to_owned()), done < 4);
+    }
 }
 
 #[test]

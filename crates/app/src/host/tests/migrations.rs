@@ -3,9 +3,11 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::tentative::under;
 use super::*;
 use crate::application::declared::Origin;
 use crate::host::release::{self, Driven, Report, StateCopy};
+use crate::host::tentative::SlotMode;
 use crate::state::{BATCH_ENTRIES_MAX, Converter, Counter, Migration, MigrationReport, Table, Unconverted};
 
 /// `set KEY NUMBER`, `get KEY`, `await KEY`, `count`, and `later COMMAND`.
@@ -132,6 +134,11 @@ impl Node {
         self.execute(commands, SlotRules::default())
     }
 
+    fn end(&mut self, commands: &[&str], reverses: Option<&str>) -> SlotEnd {
+        self.execute(commands, SlotRules { reverses: reverses.map(Box::from), ..under(SlotMode::Tentative) });
+        self.bench.host.take_end(Slot(self.slot)).unwrap()
+    }
+
     fn reverse(&mut self, first: &str) -> StateCopy {
         self.execute(&[], SlotRules { reverses: Some(first.into()), ..SlotRules::default() });
         self.state()
@@ -169,6 +176,28 @@ fn state_of(shop: Shop, commands: &[&str]) -> StateCopy {
 
 fn refusal(current: Shop, next: Shop, state: &StateCopy) -> String {
     release::trial(&mut Node::new(current, 1), &mut Node::new(next, 1), state.clone()).unwrap_err()
+}
+
+#[test]
+fn the_end_of_a_slot_with_migrations_or_their_reversal_covers_the_whole_state() {
+    let changes = |set, restores: bool| {
+        let before = state_of(first(), &[set, "await b"]);
+        let mut node = Node::restoring(second(), 1, &before).unwrap();
+        node.execute(&[], under(SlotMode::Idle));
+        assert_eq!(node.state().chunks, before.chunks);
+        [None, None, Some("offers"), None].map(|reverses| {
+            let (end, state) = (node.end(&["count"], reverses), node.state());
+            assert_eq!(end.chunks().unwrap(), state.chunks);
+            assert_eq!(Node::restoring(first(), 2, &state).is_ok(), reverses.is_some());
+            if restores {
+                node = Node::restoring(second(), 2, &state).unwrap();
+            }
+            end.changes
+        })
+    };
+    let (one, other) = (changes("set a 1", false), changes("set a 2", false));
+    assert_eq!(one, changes("set a 1", true));
+    assert_eq!([0, 1, 2, 3].map(|slot| one[slot] == other[slot]), [false, true, false, false]);
 }
 
 #[test]

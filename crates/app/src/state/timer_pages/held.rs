@@ -4,6 +4,7 @@
 //! ```text
 //!   0, key                 retried    \
 //!   1, stream, key         waiting     >  -->  state, client, command
+//!   1, 2, scope, key       paused      |
 //!   2, key                 parked     /
 //!   3, key, number                        -->  a further piece of a long command without a name
 //!   4                                     -->  the allowances of verbs
@@ -27,6 +28,9 @@ const PARKED: u8 = 2;
 const PIECE: u8 = 3;
 const ALLOWANCES: u8 = 4;
 const SWEEP: u8 = 5;
+
+/// Follows [`WAITING`]. The encoding of an optional stream begins with 0 or 1.
+const PAUSED: u8 = 2;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Held {
@@ -164,6 +168,7 @@ pub(super) fn queue_of(state: &TimerState) -> Vec<u8> {
     match state {
         TimerState::Scheduled => vec![RETRIED],
         TimerState::Waiting { stream, .. } => encode(&(WAITING, stream)),
+        TimerState::Paused { scope } => encode(&(WAITING, PAUSED, scope)),
         TimerState::Parked { .. } => vec![PARKED],
     }
 }

@@ -41,7 +41,7 @@ impl Quarantines {
 
     /// The fault of a command that is paused.
     pub(super) fn refusal(&self, caller: ClientId, command: &[u8], now: Timestamp) -> Option<String> {
-        let Record { scope, until, .. } = self.verbs.get(verb_of(command))?;
+        let Record { scope, until, .. } = self.verbs.get(&*verb_of(command))?;
         (now < *until && scope.covers(caller, command)).then(|| {
             let seconds = until.since(now).div_ceil(1000);
             format!("{TRY_LATER}it failed repeatedly, and is in quarantine for another {seconds} s")
