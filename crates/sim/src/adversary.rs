@@ -1,6 +1,7 @@
 //! Misdeeds of faulty replicas. Each one runs the correct replica and changes its messages. It signs with its
 //! own keys only, so it can do exactly what a compromised machine can do.
 
+mod confirmation;
 mod dealing;
 mod floods;
 mod lanes;
@@ -96,6 +97,10 @@ pub enum Misdeed {
     WithholdPushes,
     /// Drops and forges pushes, and repeats all that it has ever had.
     MeddleWithPushes,
+    /// Forges, echoes and withholds the results of open slots. Orders false doubts and confirmations.
+    ForgeResults,
+    /// While a slot is open, fills further ones with markers, and omits the doubts and confirmations of others.
+    WasteSlots,
 }
 
 /// The misdeeds that campaigns draw. Only the last one needs a trusted core.
@@ -155,6 +160,8 @@ impl Misdeed {
             Misdeed::ForgeReports => "forge-reports",
             Misdeed::WithholdPushes => "withhold-pushes",
             Misdeed::MeddleWithPushes => "meddle-with-pushes",
+            Misdeed::ForgeResults => "forge-results",
+            Misdeed::WasteSlots => "waste-slots",
         }
     }
 }
@@ -198,6 +205,7 @@ pub struct Adversary {
     mutation: Mutation,
     /// Whether it waits for the dealing of another trusted core, to present it as its own.
     borrows: bool,
+    heard: confirmation::Heard,
 }
 
 impl Adversary {
@@ -240,6 +248,7 @@ impl Adversary {
             signed: None,
             mutation,
             borrows: false,
+            heard: confirmation::Heard::default(),
         }
     }
 
@@ -282,6 +291,7 @@ impl Adversary {
             Misdeed::LieInReplies => vec![self.lie_in_share(message)],
             Misdeed::DealBadShares => vec![self.spoil(message)],
             Misdeed::ForgeReports => self.forge_reports(message),
+            Misdeed::ForgeResults => self.forge_result(to, message).into_iter().collect(),
             Misdeed::ReplayRequests => {
                 self.hear(&message);
                 vec![message]
@@ -290,6 +300,7 @@ impl Adversary {
             | Misdeed::FloodForwards
             | Misdeed::FollowScript
             | Misdeed::Dawdle
+            | Misdeed::WasteSlots
             | Misdeed::FailMemory
             | Misdeed::NameACore => vec![message],
             _ => match message {

@@ -8,8 +8,10 @@ use std::rc::Rc;
 use smr_consensus::ProtocolName;
 use smr_replica::{Config, Scheduling, Version};
 use smr_wire::ReplicaId;
+use smr_wire::client::FaultModel;
 
 use crate::adversary::Misdeed;
+use crate::erratic::{ERRATIC, ERRATIC_SNAPSHOT};
 use crate::network::Weather;
 use crate::observe::Violation;
 use crate::panics::caught;
@@ -61,8 +63,16 @@ pub struct Campaign {
     durable: bool,
     /// Whether many clients call an atomic application.
     is_atomic: bool,
+    /// The program, if the service has the setting `confirm`.
+    confirmed: Option<Program>,
     regions: Option<(String, Regions)>,
     rests: Rests,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Program {
+    Correct,
+    Erratic,
 }
 
 /// The prepared services by number, made at their first use.
@@ -77,6 +87,7 @@ impl fmt::Debug for Rests {
 
 /// Settings that all runs with the same prepared service share.
 struct Service {
+    number: u64,
     version: Version,
     scheduling: Scheduling,
     /// Large replies, slow execution and small limits.
@@ -101,6 +112,7 @@ impl Campaign {
             cloned,
             durable,
             is_atomic,
+            confirmed: None,
             regions: None,
             rests: Rests::default(),
         }
@@ -115,6 +127,16 @@ impl Campaign {
     /// scheduler `auto`.
     pub fn atomic(self) -> Campaign {
         Campaign { is_atomic: true, rests: Rests::default(), ..self }
+    }
+
+    /// Under the setting `confirm`, with the liars of that mechanism. Some runs switch it off and on again.
+    pub fn confirming(self) -> Campaign {
+        Campaign { confirmed: Some(Program::Correct), rests: Rests::default(), ..self }
+    }
+
+    /// For [`crate::mistakes`], which sends the commands.
+    pub(crate) fn erratic(self) -> Campaign {
+        Campaign { confirmed: Some(Program::Erratic), rests: Rests::default(), ..self }
     }
 
     /// With the latencies of `regions`, which the command line calls `table`. Limits and timeouts are those
@@ -137,7 +159,12 @@ impl Campaign {
     fn drawn(&self, seed: u64) -> (Setting, Beginning) {
         let mut rng = Rng::new(seed ^ 0x5e77_1e55);
         let size = u64::from(self.protocol.profile().replicas(self.faults));
-        let allowed = Misdeed::within(self.protocol.profile().model);
+        let allowed = match self.protocol.profile().model {
+            FaultModel::Byzantine | FaultModel::Hybrid if self.confirmed.is_some() && rng.chance(500) => {
+                &[Misdeed::ForgeResults, Misdeed::ForgeResults, Misdeed::WasteSlots]
+            }
+            model => Misdeed::within(model),
+        };
         let mut misdeeds = BTreeMap::new();
         let mut draw = || u16::try_from(rng.within(0, size - 1)).expect("a group is small");
         let twin = self.cloned.then(|| ReplicaId(draw()));
@@ -173,7 +200,11 @@ impl Campaign {
         if self.is_atomic {
             (setting.clients, setting.commands) = (ATOMIC_CLIENTS as usize, 8);
         }
-        if let Some(deadline_ms) = hurry_ms(seed) {
+        if self.confirmed == Some(Program::Erratic) {
+            (setting.clients, setting.commands) = (3, 0);
+            // No call ends without an answer before the run does.
+            setting.client_config.deadline_ms *= 10;
+        } else if let Some(deadline_ms) = hurry_ms(seed) {
             setting.client_config.deadline_ms = deadline_ms;
         }
         (setting, beginning)
@@ -205,6 +236,10 @@ impl Campaign {
             application: service.application.into(),
             ..Setting::calm(self.protocol)
         };
+        let setting = match self.confirmed {
+            Some(program) => with_confirm(setting, program, service.number),
+            None => setting,
+        };
         if self.is_atomic { with_transfers(setting) } else { setting }
     }
 
@@ -225,13 +260,27 @@ impl Campaign {
 
     /// Runs `seed` for at most `steps` events, with a trace.
     pub fn run_until(&self, seed: u64, steps: u64, trace: Trace) -> (Result<Summary, Box<Failure>>, Trace) {
+        let (mut world, heal_us) = match self.begin(seed, trace) {
+            Ok(begun) => begun,
+            Err(failure) => return (Err(failure), Trace::off()),
+        };
+        let demand = Demand { heal_us, answer_us: ANSWER_US, converge_us: CONVERGE_US, look_us: LOOK_US };
+        let result = caught(|| check(&mut world, demand, steps)).map_err(|violation| {
+            let (step, at_ms) = (world.happened(), world.now_us() / 1000);
+            Box::new(Failure { seed, step, at_ms, violation })
+        });
+        (result.map(|()| summary(&world)), std::mem::take(&mut world.trace))
+    }
+
+    /// The service of a run with all faults scheduled, and the time of their end.
+    pub(crate) fn begin(&self, seed: u64, trace: Trace) -> Result<(World, u64), Box<Failure>> {
         let (setting, beginning) = self.drawn(seed);
         let mut world = match beginning {
             Beginning::Own => World::new(setting, seed, trace),
             Beginning::Common(number) => match self.rest(number) {
                 Ok(rest) => rest.wake(Awakening { setting, seed, rounds: None }, trace),
                 Err(violation) => {
-                    return (Err(Box::new(Failure { seed, step: 0, at_ms: 0, violation })), trace);
+                    return Err(Box::new(Failure { seed, step: 0, at_ms: 0, violation }));
                 }
             },
         };
@@ -246,12 +295,10 @@ impl Campaign {
         if let Some(after_us) = renewal_after_us(seed).filter(|_| !self.cloned) {
             world.schedule_renewal(seed, world.now_us() + after_us);
         }
-        let demand = Demand { heal_us, answer_us: ANSWER_US, converge_us: CONVERGE_US, look_us: LOOK_US };
-        let result = caught(|| check(&mut world, demand, steps)).map_err(|violation| {
-            let (step, at_ms) = (world.happened(), world.now_us() / 1000);
-            Box::new(Failure { seed, step, at_ms, violation })
-        });
-        (result.map(|()| summary(&world)), std::mem::take(&mut world.trace))
+        if self.confirmed == Some(Program::Correct) {
+            world.schedule_switches(seed, heal_us);
+        }
+        Ok((world, heal_us))
     }
 
     fn rest(&self, number: u64) -> Result<Rc<Rest>, Violation> {
@@ -287,11 +334,26 @@ fn with_transfers(mut setting: Setting) -> Setting {
     Setting { application: TRANSFERS.into(), execution_us_max: 40_000, ..setting }
 }
 
+/// The same service under `confirm`. Its `number` selects the length of the log, and the kind of state.
+fn with_confirm(mut setting: Setting, program: Program, number: u64) -> Setting {
+    (setting.version, setting.config.confirm) = (Version::LATEST, 1);
+    setting.config.consensus.log_slots_max <<= 2 * (number % 3);
+    setting.config.checkpoint_slots <<= number % 3;
+    match (program, number % 4) {
+        (Program::Correct, _) => setting,
+        (Program::Erratic, 0) => {
+            Setting { application: ERRATIC_SNAPSHOT.into(), scheduling: Scheduling::sequential(), ..setting }
+        }
+        (Program::Erratic, _) => Setting { application: ERRATIC.into(), ..setting },
+    }
+}
+
 impl Service {
     fn drawn(rng: &mut Rng, seed: u64) -> Service {
         let is_heavy = rng.chance(200);
         let preset = rng.pick(&smr_uds::preset::NAMES);
         Service {
+            number: seed / OWN_KEY_EVERY,
             // Drawn by itself, so that all else in the run is as it would be without.
             version: first_version(Rng::new(seed ^ 0x6e2e_5150).within(0, SERVICES - 1)),
             scheduling: scheduling(preset, rng),
@@ -307,6 +369,7 @@ impl Service {
         let presets = smr_uds::preset::NAMES;
         let preset = presets[usize::try_from(number).expect("few") % presets.len()];
         Service {
+            number,
             version: first_version(number),
             scheduling: scheduling(preset, &mut Rng::new(number)),
             is_heavy: number % 5 == 4,

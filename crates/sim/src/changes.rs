@@ -56,6 +56,11 @@ impl Changes {
         Changes(self.0.atomic())
     }
 
+    /// Under the setting `confirm`.
+    pub fn confirming(self) -> Changes {
+        Changes(self.0.confirming())
+    }
+
     /// Executes the run with this seed until its end, or until the first violation.
     pub fn run(&self, seed: u64, trace: Trace) -> (Result<Summary, Box<Failure>>, Trace) {
         let mut rng = Rng::new(seed ^ 0xc4a2_6e55);

@@ -2,6 +2,7 @@
 //! safety proof after each step.
 
 pub mod bank;
+pub mod journal;
 pub mod kv;
 pub mod lanes;
 pub mod linear;

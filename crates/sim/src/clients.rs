@@ -205,7 +205,11 @@ impl Clients {
     }
 
     pub fn are_done(&self) -> bool {
-        self.clients.iter().all(|client| client.left == 0 && client.in_flight.is_empty())
+        (0..self.clients.len()).all(|client| self.is_done(client))
+    }
+
+    pub(crate) fn is_done(&self, client: usize) -> bool {
+        self.clients[client].left == 0 && self.clients[client].in_flight.is_empty()
     }
 
     pub fn unanswered(&self) -> Vec<String> {

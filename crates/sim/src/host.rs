@@ -19,7 +19,9 @@ use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
 use crate::adversary::Adversary;
 use crate::careless::{CARELESS, Careless};
 use crate::durable::Durable;
+use crate::erratic::{Erratic, Process, Stall, is_erratic};
 use crate::events::{EVENTS, Events};
+use crate::rng::Rng;
 use crate::transfers::{TRANSFERS, Transfers};
 
 /// A replica with the other parts of its machine.
@@ -34,7 +36,9 @@ pub(crate) struct Machine {
     /// The executor of the application's tasks.
     pub(crate) executor: Seeded,
     /// Events of the application that the simulation has not processed yet.
-    pub(crate) reported: Arc<Mutex<Vec<HostEvent>>>,
+    reported: Arc<Mutex<Reported>>,
+    /// Makes each process of a program with mistakes behave differently.
+    luck: Rng,
     /// The configuration in which it sends messages.
     pub(crate) says_in: ConfigurationNumber,
     /// Proves its connections.
@@ -74,8 +78,35 @@ pub(crate) struct Machine {
     pub(crate) is_stuck: bool,
 }
 
-fn new_host(machine: usize, genesis: &Genesis, scheduling: &Scheduling, sink: EventSink) -> Box<dyn AnyHost> {
+#[derive(Default)]
+struct Reported {
+    /// Each with the first command before it that has not ended in time.
+    events: Vec<(HostEvent, Option<Stall>)>,
+    stall: Option<Stall>,
+}
+
+fn new_host(
+    machine: usize,
+    genesis: &Genesis,
+    scheduling: &Scheduling,
+    reported: &Arc<Mutex<Reported>>,
+    luck: Rng,
+) -> Box<dyn AnyHost> {
+    let (events, stalls) = (reported.clone(), reported.clone());
+    let sink: EventSink = Arc::new(move |event| {
+        let mut reported = lock(&events);
+        let stall = reported.stall.take_if(|_| matches!(event, HostEvent::Executed { .. }));
+        reported.events.push((event, stall));
+    });
     let config = genesis.host_config_for(scheduling);
+    if is_erratic(&genesis.application) {
+        let stall = Arc::new(move |stall: Stall| {
+            let ends = stall.ends;
+            lock(&stalls).stall.get_or_insert(stall).ends &= ends;
+        });
+        let process = Process { replica: machine, luck: Mutex::new(luck), stall };
+        return Erratic::start(&genesis.application, process, config, sink);
+    }
     if genesis.application == CARELESS {
         return Careless::start(machine, config, sink);
     }
@@ -113,10 +144,8 @@ impl Machine {
         adversary: Option<Adversary>,
         seed: u64,
     ) -> Machine {
-        let reported = Arc::new(Mutex::new(Vec::new()));
-        let sink = reported.clone();
-        let sink = Arc::new(move |event| lock(&sink).push(event));
-        let host = new_host(local.me.index(), genesis, &genesis.scheduling, sink);
+        let (reported, mut luck) = (Arc::default(), Rng::new(seed));
+        let host = new_host(local.me.index(), genesis, &genesis.scheduling, &reported, luck.fork());
         let known = Arc::new(replica.known_replicas());
         let named = genesis.members.get(local.me.index());
         Machine {
@@ -134,6 +163,7 @@ impl Machine {
             scheduling: genesis.scheduling.clone(),
             executor: Seeded::new(seed),
             reported,
+            luck,
             says_in: ConfigurationNumber(0),
             timers: BTreeMap::new(),
             health: Health::Up,
@@ -153,14 +183,9 @@ impl Machine {
 
     /// Replaces the host, in which some command never ends, or which has another scheduler.
     pub(crate) fn renew_host(&mut self, genesis: &Genesis, now_us: u64) {
-        self.reported = Arc::new(Mutex::new(Vec::new()));
-        let sink = self.reported.clone();
-        self.host = new_host(
-            self.local.me.index(),
-            genesis,
-            &self.scheduling,
-            Arc::new(move |event| lock(&sink).push(event)),
-        );
+        self.reported = Arc::default();
+        self.host =
+            new_host(self.local.me.index(), genesis, &self.scheduling, &self.reported, self.luck.fork());
         (self.busy_until_us, self.is_stuck) = (now_us, false);
         self.computing.clear();
     }
@@ -188,7 +213,7 @@ impl Machine {
         }
         again.host.restore(slot, state);
         let restored = again.run_host();
-        assert!(matches!(restored[..], [HostEvent::Restored { result: Ok(()), .. }]), "{restored:?}");
+        assert!(matches!(restored[..], [(HostEvent::Restored { result: Ok(()), .. }, _)]), "{restored:?}");
         again.timers = self.timers.clone();
         again.view = self.view;
         again.says_in = self.says_in;
@@ -216,7 +241,7 @@ impl Machine {
         self.host.checkpoint(slot, Strategy::Quiescent).expect("nothing is executed");
         let mut written = self.run_host();
         match written.pop() {
-            Some(HostEvent::Checkpointed { state, .. }) => {
+            Some((HostEvent::Checkpointed { state, .. }, _)) => {
                 Section::flat(&state.sections().expect("memory is sound"))
             }
             other => panic!("expected a checkpoint, not {other:?}"),
@@ -224,12 +249,12 @@ impl Machine {
     }
 
     /// Runs the application until it waits, and returns its reports.
-    pub(crate) fn run_host(&mut self) -> Vec<HostEvent> {
+    pub(crate) fn run_host(&mut self) -> Vec<(HostEvent, Option<Stall>)> {
         self.executor.run(self.host.scheduler());
-        std::mem::take(&mut *lock(&self.reported))
+        std::mem::take(&mut lock(&self.reported).events)
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,6 +6,7 @@
 //!
 //! - [`campaign`]: many runs, each determined by its seed;
 //! - [`changes`]: runs through every kind of change, with faults in each;
+//! - [`mistakes`]: runs of a program whose commands differ between replicas, or never end;
 //! - [`run`]: the checks of a single run;
 //! - [`world`]: the simulated system of replicas, clients, network and clock;
 //! - [`network`], [`regions`]: faults and latencies of the network;
@@ -26,10 +27,12 @@ pub mod check;
 pub mod clients;
 pub mod disk;
 mod durable;
+pub mod erratic;
 pub mod event;
 pub mod events;
 pub mod history;
 mod host;
+pub mod mistakes;
 pub mod network;
 pub mod observe;
 mod panics;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use smr_app::host::tentative::SlotMode;
 use smr_app::{HostCommand, SlotWork};
 use smr_consensus::Config;
 use smr_consensus::pbft::ViewChange;
@@ -160,7 +161,10 @@ impl fmt::Display for Invariant {
 /// The observed behaviour of the correct replicas.
 #[derive(Clone, Debug, Default)]
 pub struct Observer {
-    works: BTreeMap<Slot, Digest>,
+    /// The seed of each slot, and the digest of its commands.
+    works: BTreeMap<Slot, (Digest, Option<Digest>)>,
+    aborts: BTreeSet<Slot>,
+    may_answers_change: bool,
     /// The slot in which each command was executed.
     commands: BTreeMap<(ClientId, Vec<u8>), Slot>,
     digests: BTreeMap<Slot, Digest>,
@@ -196,7 +200,7 @@ impl Observer {
     ///
     /// # Errors
     /// The violated property.
-    pub fn executes(&mut self, replica: usize, work: &SlotWork) -> Result<(), Violation> {
+    pub fn executes(&mut self, replica: usize, work: &SlotWork, mode: SlotMode) -> Result<(), Violation> {
         let slot = work.slot;
         let after = self.last.insert(replica, slot).unwrap_or_default();
         if slot != after.next() {
@@ -205,26 +209,55 @@ impl Observer {
         if work.timers || !work.commands.is_empty() {
             self.last_command = self.last_command.max(slot);
         }
+        // A replica that knows of the abort of a slot executes it without its commands.
         let commands: Vec<_> = work.commands.iter().map(|c| (c.caller, &c.command)).collect();
-        let digest = Digest::of_value("SIM-WORK", &(slot, work.time, work.seed, &commands));
-        match self.works.get(&slot) {
-            Some(first) if *first != digest => Err(Violation::Agreement { replica, slot }),
-            Some(_) => Ok(()),
-            None => {
-                self.works.insert(slot, digest);
-                self.times.insert(slot, work.time);
-                let before = self.times.get(&slot.minus(1)).copied().unwrap_or_default();
-                if work.time < before {
-                    return Err(Violation::Time { slot });
-                }
-                // Equal commands mean a repeated execution.
-                work.commands.iter().filter(|c| is_unique(c)).try_for_each(|c| {
-                    let fresh = self.commands.insert((c.caller, c.command.clone()), slot).is_none();
-                    let command = String::from_utf8_lossy(&c.command).into_owned();
-                    if fresh { Ok(()) } else { Err(Violation::Twice { slot, command }) }
-                })
+        let commands = (mode != SlotMode::Idle).then(|| Digest::of_value("SIM-WORK", &commands));
+        let (seed, known) = self.works.entry(slot).or_insert((work.seed, None));
+        let time = *self.times.entry(slot).or_insert(work.time);
+        if (*seed, time) != (work.seed, work.time)
+            || commands.is_some_and(|own| *known.get_or_insert(own) != own)
+        {
+            return Err(Violation::Agreement { replica, slot });
+        }
+        if self.times.get(&slot.minus(1)).is_some_and(|before| time < *before) {
+            return Err(Violation::Time { slot });
+        }
+        let mut here = BTreeSet::new();
+        // Equal commands mean a repeated execution. Only an abort allows one.
+        for HostCommand { caller, command } in work.commands.iter().filter(|c| is_unique(c)) {
+            let last = self.commands.entry((*caller, command.clone())).or_insert(slot);
+            let between = slot.min(*last)..slot.max(*last);
+            *last = between.end;
+            let is_allowed = between.is_empty() || self.aborts.range(between).next().is_some();
+            if !(is_allowed && here.insert((caller, command))) {
+                return Err(Violation::Twice {
+                    slot,
+                    command: String::from_utf8_lossy(command).into_owned(),
+                });
             }
         }
+        Ok(())
+    }
+
+    /// Records that `slot` has aborted the open ones.
+    pub fn aborts(&mut self, slot: Slot) {
+        self.aborts.insert(slot);
+    }
+
+    /// The number of such slots.
+    pub fn aborted(&self) -> usize {
+        self.aborts.len()
+    }
+
+    /// Records that the backlog of a replica may count from `admitted`, to make room for a confirmation.
+    pub fn may_make_room(&mut self, replica: usize, admitted: Slot) {
+        let found = self.found.entry(replica).or_default();
+        *found = admitted.max(*found);
+    }
+
+    /// Records that the administrator accepts other answers than clients have had.
+    pub fn gives_up_answers(&mut self) {
+        self.may_answers_change = true;
     }
 
     /// The last slot in which a correct replica has executed a command.
@@ -244,6 +277,7 @@ impl Observer {
         let end = slot.next();
         self.works.split_off(&end);
         self.times.split_off(&end);
+        self.aborts.split_off(&end);
         self.digests.split_off(&end);
         self.commands.retain(|_, at| *at <= slot);
         self.answered = self.answered.min(slot);
@@ -366,7 +400,7 @@ impl Observer {
             (&*first, &reply.outcome),
             (Outcome::Opened(session), Outcome::Opened(_)) if self.closed.contains(session)
         );
-        if *first == reply.outcome || is_reopened {
+        if *first == reply.outcome || is_reopened || self.may_answers_change {
             Ok(())
         } else {
             Err(Violation::TwoAnswers { client, slot: reply.proof.slot() })
@@ -472,11 +506,17 @@ mod tests {
     #[test]
     fn each_violation_is_seen() {
         let mut observer = Observer::default();
-        assert_eq!(observer.executes(0, &work(1, "put k a")), Ok(()));
-        assert_eq!(observer.executes(1, &work(1, "put k a")), Ok(()));
-        assert!(matches!(observer.executes(2, &work(1, "b")), Err(Violation::Agreement { .. })));
-        assert!(matches!(observer.executes(0, &work(3, "c")), Err(Violation::Order { .. })));
-        assert!(matches!(observer.executes(1, &work(2, "put k a")), Err(Violation::Twice { .. })));
+        assert_eq!(observer.executes(0, &work(1, "put k a"), SlotMode::Final), Ok(()));
+        assert_eq!(observer.executes(1, &work(1, "put k a"), SlotMode::Final), Ok(()));
+        assert!(matches!(
+            observer.executes(2, &work(1, "b"), SlotMode::Final),
+            Err(Violation::Agreement { .. })
+        ));
+        assert!(matches!(observer.executes(0, &work(3, "c"), SlotMode::Final), Err(Violation::Order { .. })));
+        assert!(matches!(
+            observer.executes(1, &work(2, "put k a"), SlotMode::Final),
+            Err(Violation::Twice { .. })
+        ));
         assert_eq!(observer.stands(0, Slot(1), Digest::default()), Ok(()));
         let other = Digest::of("T", &[]);
         assert!(matches!(observer.stands(1, Slot(1), other), Err(Violation::State { .. })));

@@ -5,6 +5,7 @@
 //! runs, byte for byte.
 
 mod changed_code;
+mod confirmation;
 mod crash;
 mod effects;
 pub mod faults;

@@ -5,6 +5,9 @@ use super::*;
 impl Adversary {
     /// Messages that it sends in addition to the replica's own.
     pub fn invent(&mut self, now: Timestamp) -> Vec<Message> {
+        if let Some(forged) = self.heard.forged.pop() {
+            return vec![self.forward(vec![forged])];
+        }
         let floods =
             matches!(self.misdeed, Misdeed::ReplayRequests | Misdeed::FloodForwards | Misdeed::NameACore);
         if !floods || now >= self.tired_from || !self.rng.chance(200) {

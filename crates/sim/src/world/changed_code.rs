@@ -53,7 +53,7 @@ impl World {
     pub(super) fn watch_replay(&mut self, machine: usize, observation: &Observation) -> bool {
         let differs =
             matches!(observation, Observation::ReplayDiffers(_) | Observation::Flawed(Flaw::Replay(_)));
-        if differs && self.is_correct(machine) && !self.had_other_code(machine) {
+        if differs && self.is_correct(machine) && !self.had_other_code(machine) && !self.is_erratic() {
             let wrong = "finds that its replay differs, though its code is the same";
             self.fail(Err(Violation::Wronged { replica: machine, wrong }));
         }

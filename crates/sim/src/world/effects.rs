@@ -94,7 +94,7 @@ impl World {
             Effect::Execute(mut work, rules) => {
                 self.note(|words| Note::says(Party::Replica(machine), words.work(&work)));
                 if self.is_correct(machine) {
-                    let executes = self.observer.executes(machine, &work);
+                    let executes = self.observer.executes(machine, &work, rules.supervision.mode);
                     self.fail(executes);
                     self.fail(self.executes_in_time(&work));
                     let by_one_program = self.programs.executes(machine, &work);
@@ -263,6 +263,7 @@ impl World {
         self.fail(self.treats_well(machine, observation));
         if self.is_correct(machine) {
             self.watch_views(machine, observation);
+            self.watch_verdicts(machine, observation);
         }
         if let Observation::Halted(why) = observation
             && (self.notices(machine, why) || self.has_left(machine, why) || self.programs.explain(why))
@@ -273,8 +274,8 @@ impl World {
             return;
         }
         // A checkpoint may be stable before the log has settled a result that differs on one replica.
-        let is_due_to_program =
-            self.setting.application == careless::CARELESS && matches!(observation, Observation::Flawed(_));
+        let is_due_to_program = (self.setting.application == careless::CARELESS || self.is_erratic())
+            && matches!(observation, Observation::Flawed(_));
         if matches!(observation, Observation::Flawed(_) | Observation::Halted(_))
             && self.is_correct(machine)
             && !is_due_to_program
@@ -425,9 +426,12 @@ impl World {
     /// Runs the application, and schedules its reports in their order.
     fn run_host(&mut self, machine: usize) {
         let reported = self.machines[machine].run_host();
-        for event in reported {
+        for (event, stall) in reported {
             if let HostEvent::Executed { slot, .. } = &event {
                 self.compute(machine, *slot);
+                if let Some(stall) = stall.filter(|_| !self.machines[machine].is_stuck) {
+                    self.stall(machine, *slot, stall);
+                }
             }
             if self.machines[machine].is_stuck {
                 return;
@@ -493,6 +497,7 @@ impl World {
                     Event::Executed { .. }
                         | Event::Checkpointed { .. }
                         | Event::Restored { .. }
+                        | Event::Stuck { .. }
                         | Event::Slow(_)
                         | Event::Endless(_)
                 )

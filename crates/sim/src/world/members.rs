@@ -307,7 +307,7 @@ impl World {
     }
 
     /// The machine of each member of the latest configuration, by replica number.
-    pub(super) fn roster(&self) -> Vec<usize> {
+    pub(crate) fn roster(&self) -> Vec<usize> {
         let contacts = &self.machines[self.foremost()].known.contacts;
         let machine = |key: &PublicKey| self.machines.iter().position(|machine| machine.channel == *key);
         contacts.iter().map(|contact| machine(&contact.key).expect("each member has one")).collect()

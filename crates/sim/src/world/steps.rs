@@ -4,12 +4,12 @@ use smr_consensus::Protocol as _;
 use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Event, Incoming, Input, Message, Version};
 use smr_wire::client::FaultModel;
-use smr_wire::{ConfigurationNumber, Epoch, FromContact, Slot};
+use smr_wire::{ConfigurationNumber, Epoch, FromContact, ReplicaId, Slot};
 
 use super::World;
 use crate::clients::CHANNEL;
 use crate::event::{Letter, Note, Party, SimEvent};
-use crate::host::Health;
+use crate::host::{Health, Machine};
 use crate::observe::Violation;
 use crate::words::Words;
 
@@ -102,6 +102,21 @@ impl World {
             self.refused += 1;
             return;
         };
+        let (configuration, message) = said;
+        let Machine { adversary: Some(adversary), replica, .. } = &mut self.machines[to] else {
+            return self.verify((from, sender), to, (configuration, message));
+        };
+        for message in adversary.receive(sender, message, &replica.system().confirmation) {
+            self.verify((from, sender), to, (configuration, message));
+        }
+    }
+
+    fn verify(
+        &mut self,
+        (from, sender): (usize, ReplicaId),
+        to: usize,
+        said: (ConfigurationNumber, Message),
+    ) {
         let channel = self.machines[from].channel;
         match Incoming::check(sender, channel, said, &self.rules(to), &self.machines[to].known.later) {
             Ok(incoming) => self.step(to, Event::Peer(incoming)),
@@ -150,6 +165,7 @@ impl World {
             let status = self.machines[machine].replica.status();
             // Results differ on purpose until the log settles them, and execution may wait for that.
             if !self.has_mistakes {
+                self.watch_culprits(machine, &status);
                 if !self.had_other_code(machine) {
                     let stands = self.observer.stands(machine, status.executed, status.digest);
                     self.fail(stands);

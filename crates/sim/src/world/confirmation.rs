@@ -1,0 +1,77 @@
+//! The runtime's and the administrator's part in [confirmation](smr_replica::confirmation), and its checks.
+
+use smr_replica::settings::CONFIRM;
+use smr_replica::{AgreedSettings, Event, NewSettings, Observation, Status};
+use smr_wire::Slot;
+
+use super::World;
+use crate::erratic::{Stall, is_erratic};
+use crate::event::SimEvent;
+use crate::observe::Violation;
+use crate::rng::Rng;
+
+/// Time after which the fastest machine reports a command that does not end, in microseconds.
+const STUCK_US: u64 = 400_000;
+
+impl World {
+    /// In one of four runs, the administrator switches `confirm` off and on again before `until_us`.
+    pub(crate) fn schedule_switches(&mut self, seed: u64, until_us: u64) {
+        let (mut rng, mut at_us) = (Rng::new(seed ^ 0xc0f1_2a55), self.now_us);
+        if rng.chance(750) {
+            return;
+        }
+        for (order, confirm) in [(1, 0), (2, 1)] {
+            at_us = rng.within(at_us, at_us.midpoint(until_us));
+            let agreed = AgreedSettings { order, settings: [(CONFIRM.to_owned(), confirm)].into() };
+            let order = NewSettings::sign(&self.administrator, self.service(), agreed);
+            for machine in 0..self.machines.len() {
+                self.plan(at_us, SimEvent::Event { machine, event: Event::Order(order.clone().into()) });
+            }
+        }
+    }
+
+    /// The administrator asks a replica for a checkpoint, as for a backup.
+    pub(crate) fn ask_for_checkpoint(&mut self, machine: usize) {
+        self.plan(self.now_us, SimEvent::Event { machine, event: Event::TakeCheckpoint });
+    }
+
+    /// The administrator accepts that answers may change.
+    pub(crate) fn give_up_answers(&mut self) {
+        self.has_mistakes = true;
+        self.observer.gives_up_answers();
+    }
+
+    /// Reports a command of `slot` that exceeds its time, and holds the later reports of the host back.
+    pub(super) fn stall(&mut self, machine: usize, slot: Slot, Stall { observed, ends }: Stall) {
+        let host = &mut self.machines[machine];
+        let due_us = host.busy_until_us.max(self.now_us) + STUCK_US * host.speed;
+        (host.busy_until_us, host.is_stuck) = (due_us + STUCK_US, !ends);
+        self.plan(due_us, SimEvent::Event { machine, event: Event::Stuck { slot, observed } });
+    }
+
+    /// Notes an abort of a correct replica, and checks that a correct program is never outvoted.
+    pub(super) fn watch_verdicts(&mut self, machine: usize, observation: &Observation) {
+        match observation {
+            Observation::Aborted(slot) => self.observer.aborts(*slot),
+            Observation::Outvoted(_) if !self.is_erratic() && !self.has_mistakes => {
+                let wrong = "is outvoted, though its program is correct";
+                self.fail(Err(Violation::Wronged { replica: machine, wrong }));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks that a correct program has no culprit.
+    pub(super) fn watch_culprits(&mut self, machine: usize, status: &Status) {
+        if self.genesis.config.confirm > 0 || status.agreed.contains_key(CONFIRM) {
+            self.observer.may_make_room(machine, self.replica(machine).system().slot);
+        }
+        if !self.is_erratic() && self.replica(machine).system().confirmation.faults().next().is_some() {
+            self.fail(Err(Violation::Wronged { replica: machine, wrong: "blames a correct program" }));
+        }
+    }
+
+    pub(super) fn is_erratic(&self) -> bool {
+        is_erratic(&self.setting.application)
+    }
+}
