@@ -32,6 +32,9 @@ pub struct Blueprint {
     /// Whether the application runs in a sandbox. It changes with a release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_confined: bool,
+    /// Whether the description says `confirm = false`; see [`Blueprint::confirms`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unconfirmed: bool,
     /// They change with a release, whose pack has the rules that hold.
     #[serde(default, skip_serializing_if = "StatedRules::is_default")]
     pub rules: StatedRules,
@@ -371,8 +374,9 @@ enum BadBlueprint {
 const WINDOW_SLOTS_MAX: u64 = 128;
 
 /// Choices in the short form.
-const SHORT: [&str; 11] = [
+const SHORT: [&str; 12] = [
     "application",
+    "confirm",
     "protocol",
     "replicas",
     "trusted core",

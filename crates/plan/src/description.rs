@@ -87,6 +87,8 @@ pub struct Description {
     pub fuzz: Fuzzing,
     /// Whether the application runs in a sandbox.
     pub is_confined: bool,
+    /// Whether it says `confirm = false`.
+    pub is_unconfirmed: bool,
     pub rules: StatedRules,
     pub wishes: Wishes,
     /// Machines that may fail at the same time (f). 0..=[`FAULTS_MAX`]. If it is not stated, the least that
@@ -174,6 +176,7 @@ impl Description {
         let application = application::application(&mut reader, builtins);
         let fuzz = admission::fuzz(&mut reader).unwrap_or_default();
         let rules = rules::rules(&mut reader, application.as_ref().map(|(it, _)| it));
+        let is_unconfirmed = admission::is_unconfirmed(&mut reader, application.as_ref().map(|(it, _)| it));
         let is_confined = admission::is_confined(&mut reader, application.as_ref().map(|(it, _)| it));
         let (places, places_at) = match offer {
             None => (places::places(&mut reader), reader.stated(Section::Root, "place")),
@@ -220,6 +223,7 @@ impl Description {
                 programs,
                 fuzz,
                 is_confined,
+                is_unconfirmed,
                 rules,
                 wishes,
                 faults,

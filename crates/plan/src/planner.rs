@@ -13,6 +13,7 @@ mod assumptions;
 mod backups;
 mod clash;
 mod clusters;
+mod confirmation;
 mod forecast;
 mod intruder;
 mod placement;
@@ -74,6 +75,7 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         fuzz: description.fuzz,
         rules: description.rules,
         is_confined: description.is_confined,
+        is_unconfirmed: description.is_unconfirmed,
         protocol: protocol.name.to_owned(),
         against,
         faults,
@@ -99,6 +101,7 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         warnings: Vec::new(),
     };
     blueprint.choices = reasons::choices(&blueprint, &protocol, description);
+    blueprint.choices.extend(confirmation::reason(&blueprint, &protocol, description, facts));
     blueprint.warnings = reasons::warnings(&blueprint, &protocol, description, facts);
     Ok(blueprint)
 }

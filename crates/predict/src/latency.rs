@@ -2,6 +2,8 @@
 //!
 //! ```text
 //!   client --> contact --> proposer --> rounds of votes --> signature shares --> contact --> client
+//!                              ^               | once, under `confirm`
+//!                              \----results----/
 //! ```
 //!
 //! A round of votes ends at a replica with the (n-f)th arrival. `sim/tests/predictions.rs` compares the
@@ -33,6 +35,23 @@ pub struct Pace {
     pub load_per_s: f64,
     /// Processor, disks and application, for a lone command between replicas without distance.
     pub local_ms: f64,
+    pub answering: Answering,
+}
+
+/// When replicas answer from a slot that they have executed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Answering {
+    AtOnce,
+    /// After n-f results have reached a proposer, and a further slot has confirmed them.
+    Confirmed,
+}
+
+impl Answering {
+    /// The slots that a lone write needs.
+    #[must_use]
+    pub fn slots(self) -> f64 {
+        if self == Answering::Confirmed { 2.0 } else { 1.0 }
+    }
 }
 
 /// A replica opens one slot for each such part of a round trip, as in `smr_replica::tuning`.
@@ -98,7 +117,7 @@ impl Group {
         let decided_ms = self.decided_ms(0);
         let reply_ms = |contact| self.reply_ms(contact, &decided_ms);
         let slot_ms = reply_ms(0) + pace.local_ms;
-        let wait_ms = pace.busy(slot_ms) * SLOT_WAIT * slot_ms;
+        let wait_ms = pace.busy(slot_ms) * SLOT_WAIT * slot_ms + self.results_ms(0, &decided_ms, pace);
         (0..self.size()).map(|contact| self.delays_ms[contact][0] + wait_ms + reply_ms(contact)).collect()
     }
 
@@ -114,13 +133,13 @@ impl Group {
                     *executed_ms = executed_ms.max(seen_ms + decided_ms);
                 }
             }
-            self.reply_ms(contact, &executed_ms)
+            (self.reply_ms(contact, &executed_ms), self.results_ms(contact, &executed_ms, pace))
         };
-        let replies_ms: Vec<f64> = (0..self.size()).map(reply).collect();
+        let (replies_ms, results_ms): (Vec<f64>, Vec<f64>) = (0..self.size()).map(reply).unzip();
         let slot_ms = replies_ms[0] + pace.local_ms;
         let turns = count(pace.window_slots) / count(self.size() as u64);
         let wait_ms = pace.busy(slot_ms) * SLOT_WAIT * slot_ms / turns;
-        let time_ms = |own: usize| wait_ms + replies_ms[own].midpoint(decided_ms[own][own]);
+        let time_ms = |own: usize| wait_ms + results_ms[own] + replies_ms[own].midpoint(decided_ms[own][own]);
         (0..self.size()).map(time_ms).collect()
     }
 
@@ -138,14 +157,25 @@ impl Group {
         voted_ms
     }
 
+    /// When `proposer` can propose the confirmation of a slot. The walk begins again there, so this is what a
+    /// confirmation adds.
+    fn results_ms(&self, proposer: usize, executed_ms: &[f64], pace: &Pace) -> f64 {
+        if pace.answering == Answering::AtOnce { 0.0 } else { self.gathered_ms(proposer, executed_ms) }
+    }
+
     /// When `contact` can reply, if the replicas execute a slot at these times. Distant replicas all sign, so
     /// the shares are there once n-f agree.
     fn reply_ms(&self, contact: usize, executed_ms: &[f64]) -> f64 {
         if self.protocol.model == FaultModel::Crash {
             return executed_ms[contact];
         }
+        self.gathered_ms(contact, executed_ms)
+    }
+
+    /// When `receiver` has n-f of the messages that all send at `sent_ms`.
+    fn gathered_ms(&self, receiver: usize, sent_ms: &[f64]) -> f64 {
         let mut arrivals_ms = Vec::with_capacity(self.size());
-        self.arrive(executed_ms, contact, &mut arrivals_ms);
+        self.arrive(sent_ms, receiver, &mut arrivals_ms);
         earliest(self.quorum(), &mut arrivals_ms)
     }
 
@@ -226,7 +256,8 @@ mod tests {
 
     use super::*;
 
-    const LONE: Pace = Pace { window_slots: 16, load_per_s: 0.0, local_ms: 1.0 };
+    const LONE: Pace =
+        Pace { window_slots: 16, load_per_s: 0.0, local_ms: 1.0, answering: Answering::AtOnce };
 
     fn group(protocol: ProtocolName, faults: u16, delay_ms: impl Fn(usize, usize) -> f64) -> Group {
         let (protocol, faults) = (protocol.profile(), faults.min(protocol.profile().faults_max));
@@ -251,6 +282,18 @@ mod tests {
             let group = group(protocol, 2, |_, _| 10.0);
             let expected = group.median_ms(&vec![3.0; group.size()], &LONE).expected;
             assert!((expected - (10.0 * delays + 7.0)).abs() < 1e-9, "{protocol}: {expected}");
+        }
+    }
+
+    #[test]
+    fn a_confirmation_adds_one_ordering_and_the_way_of_the_results() {
+        use ProtocolName::{Minbft, Paxos, Pbft, Solo};
+        for (protocol, delays) in [(Solo, 0.0), (Paxos, 3.0), (Minbft, 3.0), (Pbft, 4.0)] {
+            let group = group(protocol, 2, |_, _| 10.0);
+            let [without, with] = [Answering::AtOnce, Answering::Confirmed].map(|answering| {
+                group.median_ms(&vec![3.0; group.size()], &Pace { answering, ..LONE }).expected
+            });
+            assert!((with - without - 10.0 * delays).abs() < 1e-9, "{protocol}: {with}, {without}");
         }
     }
 

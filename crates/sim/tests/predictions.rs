@@ -7,7 +7,7 @@ use smr_consensus::ProtocolName;
 use smr_consensus::registry::PROTOCOLS;
 use smr_predict::Estimate;
 use smr_predict::distance::{IN_REGION_MS, between_regions_ms};
-use smr_predict::latency::{Group, Pace};
+use smr_predict::latency::{Answering, Group, Pace};
 use smr_replica::{Config, Scheduling, Settings};
 use smr_sim::history::{Ask, Op};
 use smr_sim::regions::Regions;
@@ -161,8 +161,12 @@ impl Case {
         let is_close = [ProtocolName::Paxos, ProtocolName::Minbft].contains(&self.protocol);
         let (group, local_ms, factor) = (self.group(), self.local_ms(), if is_close { 1.3 } else { 1.7 });
         let check = |load_per_s: &u32| {
-            let pace =
-                Pace { window_slots: group.window_slots(), load_per_s: (*load_per_s).into(), local_ms };
+            let pace = Pace {
+                window_slots: group.window_slots(),
+                load_per_s: (*load_per_s).into(),
+                local_ms,
+                answering: Answering::AtOnce,
+            };
             let Estimate { low, expected: predicted, high } =
                 group.median_ms(&self.delays_ms(self.size()), &pace);
             let mut service = Service::start(self.setting(), 1);

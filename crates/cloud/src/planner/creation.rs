@@ -92,7 +92,7 @@ impl Round<'_> {
             administrator: self.wanted.signer.as_ref().expect("a new service gets a key").public(),
             durable: is_on_disk(blueprint),
             scheduling: Scheduling { preset, primaries, steps },
-            config: config(blueprint),
+            config: config(blueprint, version),
         };
         let genesis = match &up.options.initial {
             Some(state) => Genesis::with_state(first, version, state.digest()),
@@ -127,7 +127,7 @@ impl Round<'_> {
     }
 }
 
-fn config(blueprint: &Blueprint) -> Config {
+fn config(blueprint: &Blueprint, version: Version) -> Config {
     let mut consensus = Config::default().consensus;
     consensus.skew_max_ms = blueprint.application.skew_max_ms();
     if let Some(slots) = blueprint.window_slots {
@@ -143,6 +143,7 @@ fn config(blueprint: &Blueprint) -> Config {
         reply_bytes_max: blueprint.limits.reply_bytes_max,
         sessions_max: blueprint.limits.sessions_max,
         client_sessions_max: blueprint.limits.sessions_per_client(),
+        confirm: (blueprint.confirms() && version >= Version::V0_4_0).into(),
         ..Config::default()
     }
 }

@@ -28,6 +28,8 @@ pub(crate) enum News {
 pub enum Progress {
     /// The planner has changed a choice, now that it knows the program.
     Chosen(Choice),
+    /// The log changes a choice of an existing service.
+    Switching(Choice),
     /// These places get the agent's program.
     Preparing { places: Vec<PlaceName> },
     /// A place has the agent's program.

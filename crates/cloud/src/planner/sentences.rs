@@ -15,6 +15,7 @@ impl Progress {
     pub fn words(&self) -> String {
         match self {
         Progress::Chosen(Choice { what, value, because }) => format!("the {what} is `{value}`; {because}"),
+        Progress::Switching(Choice { what, value, because }) => format!("switching to {what} = {value}: {because}"),
         Progress::Preparing { places } => {
             format!(
                 "preparing the places {}",

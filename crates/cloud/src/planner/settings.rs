@@ -6,8 +6,9 @@
 //!     --> the next configuration has them
 //! ```
 
+use smr_plan::Application;
 use smr_plan::description::Scheduler;
-use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, Settings, of_kind};
+use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, CONFIRM, Settings, of_kind};
 use smr_replica::{AgreedSettings, Genesis, Scheduling, Version};
 use smr_wire::ConfigurationNumber;
 use smr_wire::client::ProofKind;
@@ -71,10 +72,13 @@ fn settings_standing(genesis: Option<&Genesis>, record: &Record, replicas: &[Rep
         record.change.as_ref().is_some_and(|change| distrusts(&record.blueprint, &change.blueprint));
     let reports = reports(replicas, record.blueprint.faults);
     let last = last_order(&reports).map(|last| last.settings.clone()).unwrap_or_default();
+    // Under an earlier version, the log would ignore all settings of an order that has this one.
+    let has_confirm = !matches!(record.blueprint.application, Application::Builtin(_))
+        && (last.contains_key(CONFIRM) || reports.confirm(|status| status.version >= Version::V0_4_0));
     let mut asked = match &record.blueprint.settings {
         Some(asked) => of_kind(AGREED, asked),
         // A change that was given up may have left it.
-        None if distrusts || last.contains_key(CERTIFIED_REPLIES) => {
+        None if has_confirm || distrusts || last.contains_key(CERTIFIED_REPLIES) => {
             let others = last.iter().filter(|(name, _)| *name != CERTIFIED_REPLIES);
             others.map(|(name, value)| (name.clone(), *value)).collect()
         }
@@ -83,9 +87,17 @@ fn settings_standing(genesis: Option<&Genesis>, record: &Record, replicas: &[Rep
     if distrusts || (last.contains_key(CERTIFIED_REPLIES) && clients_ask_for_signatures(record)) {
         asked.insert(CERTIFIED_REPLIES.to_owned(), 1);
     }
+    if has_confirm {
+        asked.insert(CONFIRM.to_owned(), record.blueprint.confirms().into());
+    }
     let Some(genesis) = genesis else { return Standing::Unknown };
     let asked = genesis.config.differing(&asked);
     compare(&asked, &reports)
+}
+
+/// Whether the settings that are `due` switch the confirmation on or off.
+pub(super) fn switches_confirm(due: &AgreedSettings, reports: &Reports<'_>) -> bool {
+    last_order(reports).is_some_and(|last| last.settings.get(CONFIRM) != due.settings.get(CONFIRM))
 }
 
 /// Whether clients have a descriptor that asks for the signature of the service. They do so also if machines
@@ -119,6 +131,8 @@ fn compare(asked: &Settings, reports: &Reports<'_>) -> Standing {
 
 #[cfg(test)]
 mod tests {
+    use smr_replica::{Config, FirstConfiguration};
+
     use super::*;
     use crate::inventory::diagnosis::tests::{four_with, up};
     use crate::inventory::replica_health::ReplicaState;
@@ -171,6 +185,40 @@ mod tests {
         assert_eq!(under(Version::V0_2_0, Version::V0_3_0), Standing::Unknown);
         let due = Due::Scheduler(ConfigurationNumber(0), Scheduling::auto());
         assert_eq!(under(Version::V0_3_0, Version::V0_3_0), Standing::Due(due));
+    }
+
+    #[test]
+    fn confirm_is_ordered_for_a_program_once_its_version_allows_and_other_settings_stay() {
+        let first = FirstConfiguration {
+            name: "a".to_owned(),
+            application: "a".to_owned(),
+            protocol: smr_consensus::ProtocolName::Pbft,
+            faults: 1,
+            members: Vec::new(),
+            administrator: smr_crypto::IdentityKey::from_seed(&[1; 32]).public(),
+            durable: true,
+            scheduling: Scheduling::sequential(),
+            config: Config::default(),
+        };
+        let genesis = Genesis::new(first, Version::V0_3_0);
+        let off = Settings::from([("checkpoint_slots".to_owned(), 70)]);
+        let on: Settings = off.clone().into_iter().chain([(CONFIRM.to_owned(), 1)]).collect();
+        let standing = |record: &Record, version, settings: &Settings| {
+            let replicas = four_with(|status| {
+                (status.version, status.follows) = (version, version);
+                (status.settings, status.agreed.settings) = (settings.clone(), settings.clone());
+            });
+            settings_standing(Some(&genesis), record, &replicas)
+        };
+        let due = |settings| Standing::Due(Due::Settings(AgreedSettings { order: 1, settings }));
+        let mut record = Record::new(blueprint("kv", 1));
+        assert_eq!(standing(&record, Version::V0_4_0, &off), Standing::InForce, "built in");
+        record.blueprint.application = Application::Program("a".to_owned());
+        assert_eq!(standing(&record, Version::V0_3_0, &off), Standing::InForce);
+        assert_eq!(standing(&record, Version::V0_4_0, &off), due(on.clone()));
+        assert_eq!(standing(&record, Version::V0_4_0, &on), Standing::InForce);
+        record.blueprint.is_unconfirmed = true;
+        assert_eq!(standing(&record, Version::V0_4_0, &on), due(off));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::Serialize;
 use smr_node::files::FileError;
 use smr_node::local::Local;
-use smr_plan::Blueprint;
+use smr_plan::{Blueprint, Choice};
 use smr_replica::Version;
 use smr_wire::ReplicaId;
 
@@ -46,6 +46,8 @@ pub(crate) struct Startup {
     pub(super) fallback: Fallback,
     /// To report once a program is selected.
     pub(super) selection: Option<Progress>,
+    /// To report if `confirm` is switched.
+    confirm: Option<Choice>,
     /// Whether the description asks for `auto`, which the record gets only after the release.
     holds_back_auto: bool,
     /// Whether the service and its stores are known to be no copies.
@@ -144,6 +146,7 @@ impl Startup {
             was_confined: None,
             fallback: Fallback::Fail,
             selection: None,
+            confirm: asked.confirm_choice().cloned(),
             holds_back_auto: false,
             is_checked: false,
             reading: Duration::ZERO,
@@ -304,8 +307,14 @@ impl Round<'_> {
         self.replace_key();
         given_up::at_most(self.record.blueprint.faults.into(), self.replicas)?;
         let is_due = self.order_program()?;
+        let settings = self.order_settings()?;
+        if let settings::Standing::Due(settings::Due::Settings(due)) = &settings
+            && let Some(choice) = up.confirm.take_if(|_| settings::switches_confirm(due, &self.reports()))
+        {
+            self.report(Progress::Switching(choice));
+        }
         // Whether to wait, and what remains otherwise.
-        let settings = match self.order_settings()? {
+        let settings = match settings {
             settings::Standing::InForce => None,
             settings::Standing::LacksAuto => Some((false, Pending::Auto)),
             _ => Some((true, Pending::Settings)),

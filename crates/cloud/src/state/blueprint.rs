@@ -98,10 +98,10 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     bare.programs.clear();
     bare.rules = smr_plan::StatedRules::default();
     (bare.fuzz, bare.is_confined) = (Fuzzing::default(), false);
-    // Replicas are configured while they run, and the log changes the scheduler.
+    // Replicas are configured while they run, and the log changes the scheduler and `confirm`.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
-    bare.is_scheduler_planned = false;
+    (bare.is_scheduler_planned, bare.is_unconfirmed) = (false, false);
     (bare.backups, bare.wishes) = (None, Wishes::default());
     // An existing service keeps the window of its genesis.
     bare.window_slots = None;

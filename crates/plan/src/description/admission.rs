@@ -1,4 +1,4 @@
-//! The keys of `[application]` that guard against the application itself: `fuzz` and `confine`.
+//! The keys of `[application]` that guard against the application itself: `fuzz`, `confine` and `confirm`.
 
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +47,15 @@ pub(super) fn is_confined(reader: &mut Reader<'_>, application: Option<&Applicat
     };
     reader.problem(found.span, message, help);
     false
+}
+
+pub(super) fn is_unconfirmed(reader: &mut Reader<'_>, application: Option<&Application>) -> bool {
+    let Some(found) = reader.flag(Section::Application, "confirm") else { return false };
+    if let Some(Application::Builtin(_)) = application {
+        let help = "leave it out: a built-in application is deterministic, and answers at once";
+        reader.problem(found.span, "`confirm` has no meaning beside `builtin`", help);
+    }
+    !found.value
 }
 
 #[cfg(test)]

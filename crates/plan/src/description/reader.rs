@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::sync::LazyLock;
 
-use smr_replica::settings::{CHANGEABLE, FIXED};
+use smr_replica::settings::{CHANGEABLE, CONFIRM, FIXED};
 use toml::de::{DeTable, DeValue};
 
 use super::Span;
@@ -15,7 +15,12 @@ use crate::words::{enumeration, nearest, quoted};
 /// The only fixed setting that a description may state.
 pub(super) const CLIENT_SESSIONS_MAX: &str = "client_sessions_max";
 
-static SETTINGS: LazyLock<Vec<&str>> = LazyLock::new(|| [CHANGEABLE, &[CLIENT_SESSIONS_MAX]].concat());
+static SETTINGS: LazyLock<Vec<&str>> = LazyLock::new(|| changeable().chain([CLIENT_SESSIONS_MAX]).collect());
+
+/// The keys of `[settings]` that may change. `confirm` is a key of `[application]`.
+pub(super) fn changeable() -> impl Iterator<Item = &'static str> {
+    CHANGEABLE.iter().copied().filter(|key| *key != CONFIRM)
+}
 
 pub(super) struct Reader<'a> {
     file: &'a str,
@@ -101,6 +106,7 @@ impl Section {
                 "fuzz",
                 "deterministic",
                 "strict",
+                "confirm",
             ],
             Section::Wish => &[
                 "survives",
@@ -637,6 +643,7 @@ fn example(section: Section, key: &str) -> &'static str {
         "env" => "env = { TZ = \"UTC\" }",
         "transport" => "transport = \"tcp\"",
         "image" => "image = \"clinic:1.4\"",
+        "confirm" => "confirm = false",
         "deterministic" => "deterministic = true",
         "strict" => "strict = true",
         "confine" => "confine = true",

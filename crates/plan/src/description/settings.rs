@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use smr_replica::settings::{BadSetting, CHANGEABLE};
+use smr_replica::settings::BadSetting;
 use smr_replica::{Config, Settings};
 
-use super::reader::{CLIENT_SESSIONS_MAX, Found, Reader, Section};
+use super::reader::{CLIENT_SESSIONS_MAX, Found, Reader, Section, changeable};
 use crate::units::{Kind, Quantity};
 
 /// Checks the settings against those of a new service. The replicas of an existing one check them again.
 pub(super) fn settings(reader: &mut Reader<'_>) -> Settings {
     let mut stated: BTreeMap<&str, Found<i128>> =
-        CHANGEABLE.iter().filter_map(|key| Some((*key, setting(reader, key)?))).collect();
+        changeable().filter_map(|key| Some((key, setting(reader, key)?))).collect();
     // No setting may be negative or as large as this.
     let value = |found: &Found<i128>| u64::try_from(found.value).unwrap_or(u64::MAX);
     loop {

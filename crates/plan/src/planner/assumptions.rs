@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smr_predict::distance::{IN_REGION_MS, IN_ZONE_MS, UNKNOWN_MS};
+use smr_predict::latency::Answering;
 
+use super::confirmation::answering;
 use super::forecast::{CORES_ASSUMED, Forecast, Model};
 use super::prediction::Assumption;
 use super::sites::Distance;
@@ -85,6 +87,11 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
             "short commands",
             "Commands take no more time than those of `kv`; `command_takes` says otherwise.".to_owned(),
         );
+    }
+    if answering(model.description) == Answering::Confirmed {
+        let text = "A confirmation takes an exchange of results, and as long as one more write. Under full load \
+                    it shares a slot with commands, and its cost is not counted.";
+        assume("the cost of confirm", text.to_owned());
     }
     let follows = lacking(&|site| places[site].container_cores().is_some_and(Cores::is_range));
     if !follows.is_empty() {

@@ -9,8 +9,8 @@ use smr_predict::distance::IN_ZONE_MS;
 use smr_predict::latency::{Group, Pace};
 use smr_predict::layout::{Level, Odds, YEAR_MS};
 
-use super::Facts;
 use super::sites::{Sites, failures_per_year, repair_ms};
+use super::{Facts, confirmation};
 use crate::description::{Description, FaultModel};
 use crate::numbers::whole;
 use crate::place::{Cores, PlaceName};
@@ -208,14 +208,17 @@ impl<'a> Model<'a> {
         let load_per_s = self.description.wishes.load_per_s.unwrap_or(0) as f64;
         let busy = load_per_s / self.throughput_per_s(shape, spread, CORES_ASSUMED).expected;
         let alone_ms = spread.iter().map(|site| shape.costs[*site].alone_ms).fold(0.0, f64::max);
+        let answering = confirmation::answering(self.description);
         // A busy processor has a queue.
-        let local_ms = (alone_ms + self.application_ms()) / (1.0 - busy.min(UTILISATION_MAX));
+        let local_ms =
+            (answering.slots() * alone_ms + self.application_ms()) / (1.0 - busy.min(UTILISATION_MAX));
         (
             group,
             Pace {
                 window_slots: window_slots.unwrap_or(super::default_window_slots()),
                 load_per_s,
                 local_ms,
+                answering,
             },
         )
     }

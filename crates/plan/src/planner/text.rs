@@ -4,7 +4,7 @@ use smr_predict::Estimate;
 
 use super::forecast::round_ppb;
 use super::prediction::{Cause, Outage, Prediction, RunnerUp};
-use crate::blueprint::{Blueprint, first_part, hang};
+use crate::blueprint::{Blueprint, Choice, first_part, hang};
 use crate::numbers::whole;
 use crate::units::MIB;
 use crate::wishes::{BILLION, Hazard};
@@ -24,6 +24,8 @@ impl Prediction {
     pub fn summary(&self, blueprint: &Blueprint) -> String {
         let mut rows = vec![("choice", self.choice(blueprint))];
         rows.extend(self.figures());
+        let costs = |choice: &Choice| format!("{}; {}", choice.value, first_part(&choice.because));
+        rows.extend(blueprint.confirm_choice().map(|choice| ("confirm", costs(choice))));
         let repeated = blueprint.choices.iter().filter(|choice| REPEATED.contains(&choice.what.as_str()));
         let repeated: Vec<String> =
             repeated.map(|choice| format!("{}: {}", choice.what, choice.value)).collect();

@@ -102,6 +102,8 @@ impl Trial {
         blueprint.application = description.application.clone();
         blueprint.rules = description.rules;
         blueprint.is_confined = description.is_confined;
+        // The prediction adds the confirmation to the time of a command.
+        blueprint.is_unconfirmed = true;
         blueprint.settings.clone_from(&description.settings);
         let text = input::unicode_text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
         let fit = Fit { clients: APPLICATION.clients, command_bytes_max: blueprint.command_bytes_max() };
