@@ -34,7 +34,7 @@ use smr_wire::{ClientId, Slot, Timestamp, delivery};
 
 pub use crate::application::JsonNumbers;
 use crate::application::{
-    Application, Asked, Committed, Context, Place, RestoreError, Surroundings, Unavailable, declared,
+    Application, Asked, Committed, Context, Place, RestoreError, Surroundings, declared,
 };
 use crate::behaviour::Behaviour;
 use crate::state::{Chunk, STREAMS_NEED_ATOMIC, State, Stored, Taken};
@@ -149,10 +149,9 @@ impl<A: Application> AnyHost for Host<A> {
         let pauses = queue.pauses.clone();
         drop(queue);
         let waits = self.0.scheduler.due().map(Timestamp);
-        let timers = self
-            .0
-            .timers
-            .due(&pauses, &|stream, bytes| stream.map_or(!is_state_full, |it| self.0.has_room(it, bytes)));
+        let timers = self.0.timers.due(&pauses, &|stream, bytes| {
+            stream.map_or(!is_state_full, |it| further::has_room(&*self.0.application, it, bytes))
+        });
         carried.into_iter().chain(waits).chain(timers).min()
     }
 
@@ -402,17 +401,20 @@ impl<A: Application> Inner<A> {
         let make = move || {
             let (host, corrections) = (host.clone(), Arc::clone(&corrections));
             async move {
-                let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
-                if host.queue().begins(ticket).is_some()
-                    && let Some(state) = host.application.state()
+                let parts = host
+                    .upgrade()
+                    .filter(|host| host.queue().begins(ticket).is_some())
+                    .map(Inner::into_parts);
+                if let Some((application, atomic, _)) = parts
+                    && let Some(state) = application.state()
                 {
-                    let _commits = match &host.atomic {
+                    let _commits = match &atomic {
                         Some(atomic) => Some(atomic.lock_entries(&corrections).await),
                         None => None,
                     };
                     for correction in &*corrections {
                         let Correction { table, key, value, .. } = correction;
-                        let own = || host.queue().own_write(correction);
+                        let own = || host.upgrade()?.queue().own_write(correction);
                         state.correct((table, key), own, value).await;
                     }
                 }
@@ -520,6 +522,12 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
 const ROOM: &str = "the execution queue keeps within the backlog of the scheduler";
 
 impl<A> Inner<A> {
+    /// What a task may keep while it waits. The host owns its tasks, so one that kept the host would leak the
+    /// whole state when a replica drops that host.
+    fn into_parts(self: Arc<Self>) -> (Arc<A>, Option<Arc<Atomic>>, Arc<Timers>) {
+        (Arc::clone(&self.application), self.atomic.clone(), Arc::clone(&self.timers))
+    }
+
     fn queue(&self) -> MutexGuard<'_, ExecutionQueue> {
         self.queue.lock().expect("no application code runs under this mutex, and the queue does not panic")
     }
@@ -575,11 +583,7 @@ impl<A: Application> Surroundings for Around<A> {
         command: Vec<u8>,
         parent: Option<Committed>,
     ) -> Asked<'_> {
-        Box::pin(async move {
-            let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
-            host.spawn(self, PendingCommand::child(place, caller, command), Starter::Command(parent)).await;
-            Ok(())
-        })
+        Box::pin(self.start(PendingCommand::child(place, caller, command), Starter::Command(parent)))
     }
 
     fn timers(&self) -> Option<Arc<Timers>> {

@@ -12,7 +12,7 @@ use super::pending::{Allowed, PendingCommand};
 use super::queue::Ticket;
 use super::{Around, Inner, ROOM, Reply, SlotRules};
 use crate::application::declared::{self, Origin};
-use crate::application::{Application, Committed, Context, Place};
+use crate::application::{Application, Committed, Context, Place, Unavailable};
 use crate::behaviour::Behaviour;
 use crate::state::{KeyedTimer, Timer, TimerState};
 use crate::timers::{Pauses, Restraints, Timers};
@@ -35,24 +35,17 @@ impl<A: Application> Inner<A> {
         let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
         assert!(admitted.expect(ROOM) == ticket.0, "scheduler and execution queue number tasks differently");
     }
+}
 
-    /// Whether a timer that waits for so many bytes in `stream` should start again.
-    pub(super) fn has_room(&self, stream: &str, bytes: u64) -> bool {
-        self.application.state().is_none_or(|state| !state.lacks_room(stream, bytes))
-    }
-
+impl<A: Application> Around<A> {
     /// Starts a command in the block of its parent.
-    pub(super) async fn spawn(
-        self: &Arc<Self>,
-        around_parent: &Around<A>,
-        pending: PendingCommand,
-        starter: Starter,
-    ) {
-        let Around { ticket: parent, now, behaviour, .. } = *around_parent;
-        let activity = self.queue().spawned(parent, pending);
-        let child = Arc::new(Child { host: Arc::downgrade(self), parent, activity, starter, now });
-        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ..*around_parent });
-        let (application, atomic) = (Arc::clone(&self.application), self.atomic.clone());
+    pub(super) async fn start(&self, pending: PendingCommand, starter: Starter) -> Result<(), Unavailable> {
+        let Around { ticket: parent, now, behaviour, .. } = *self;
+        let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
+        let activity = host.queue().spawned(parent, pending);
+        let child = Arc::new(Child { host: self.host.clone(), parent, activity, starter, now });
+        let surroundings = Arc::new(Around { host: self.host.clone(), ..*self });
+        let (application, atomic, _) = host.into_parts();
         smr_uds::spawn(async move {
             if let Starter::Command(Some(committed)) = &child.starter
                 && !*committed.lock().await
@@ -81,42 +74,50 @@ impl<A: Application> Inner<A> {
             }
         })
         .await;
+        Ok(())
     }
 }
 
+/// Whether a timer that waits for so many bytes in `stream` should start again.
+pub(super) fn has_room(application: &impl Application, stream: &str, bytes: u64) -> bool {
+    application.state().is_none_or(|state| !state.lacks_room(stream, bytes))
+}
+
 async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rules: Arc<SlotRules>) -> Reply {
-    // Until this task ends, it keeps a dropped host in memory. It never waits for anything but locks.
     let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
     let Some((own, now, behaviour)) = host.queue().begins(ticket) else { return Ok(Vec::new()) };
     let around = Around { host: Arc::downgrade(&host), ticket, now, behaviour };
+    let (application, atomic, timers) = host.into_parts();
     if let Some(times) = own.pending().times {
         times.begin(now)?;
         smr_uds::wake_due().await;
     }
     let SlotRules { timers: rules, supervision, .. } = &*rules;
     let is_kept = behaviour >= Behaviour::V0_4_0;
-    let commits = host.atomic.as_ref().filter(|_| is_kept).map(|atomic| &atomic.commits);
+    let commits = atomic.as_ref().filter(|_| is_kept).map(|atomic| &atomic.commits);
     let has_room = |stream: Option<&str>, bytes| {
-        is_kept && stream.map_or(!rules.is_state_full, |stream| host.has_room(stream, bytes))
+        is_kept && stream.map_or(!rules.is_state_full, |stream| has_room(&*application, stream, bytes))
     };
     let pauses = Pauses::new(&supervision.paused);
     let restraints = Restraints::new(&supervision.parked, &pauses);
-    let taken = host.timers.take_due(now, rules, restraints, commits, &has_room).await;
+    let taken = timers.take_due(now, rules, restraints, commits, &has_room).await;
     let places = (0..).map(|index| Place { path: vec![index], ..own.place().clone() });
     let due = Arc::new(Due { all: places.zip(taken.into_iter().map(Arc::new)).collect(), started: 0.into() });
     if is_kept {
-        let (due, timers) = (Arc::clone(&due), Arc::clone(&host.timers));
+        let (due, timers) = (Arc::clone(&due), Arc::clone(&timers));
         smr_uds::on_fault(move |_| async move { due.return_to(&timers).await });
     }
     let allowed = if rules.is_state_full { Allowed::ReadingOrFreeing } else { Allowed::All };
     for (place, keyed) in &due.all {
         if keyed.timer.state.is_parked() {
-            host.timers.hold(KeyedTimer::clone(keyed), place).await;
+            timers.hold(KeyedTimer::clone(keyed), place).await;
         } else {
             let pending =
                 PendingCommand::child(place.clone(), keyed.timer.caller, keyed.timer.command.clone());
-            host.spawn(&around, PendingCommand { allowed, ..pending }, Starter::Timer(Arc::clone(keyed)))
-                .await;
+            let starter = Starter::Timer(Arc::clone(keyed));
+            if around.start(PendingCommand { allowed, ..pending }, starter).await.is_err() {
+                break;
+            }
         }
         due.started.fetch_add(1, Ordering::Relaxed);
     }

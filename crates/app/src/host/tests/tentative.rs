@@ -216,3 +216,15 @@ fn the_pages_of_an_end_are_still_checked_against_other_types() {
     let _rows: Table<String, u8> = state.table_in_stripes("rows", 2);
     assert!(state.restore(HostState::read(&chunks).unwrap().1).is_err());
 }
+
+#[test]
+fn a_host_that_is_dropped_within_a_slot_frees_its_state() {
+    let (sink, events) = collect();
+    let host = Host::new(stock(false, 0), HostConfig::new(preset::rounds(8, 1)), sink).unwrap();
+    let application = Arc::downgrade(&host.0.application);
+    let mut bench = Bench { host: Box::new(host), events, executor: Seeded::new(1) };
+    bench.give(1, Final, &["spawn spawn add a 1"]);
+    assert_eq!(bench.run(), [], "its tasks wait for their round to fill");
+    drop(bench);
+    assert_eq!(application.strong_count(), 0);
+}
