@@ -20,6 +20,10 @@ use crate::window::Window;
 /// below it.
 const LOGS_MAX: u64 = 4;
 
+/// Slots that one extension adds to a full log. Requests of clients fill them too, so more would use up the
+/// reserve sooner.
+const EXTENSION_SLOTS: u64 = 2;
+
 /// The slots of a replica: open ones with state `P`, decided ones with certificates `C`.
 #[derive(Clone, Debug)]
 pub struct Ledger<P, C> {
@@ -34,6 +38,8 @@ pub struct Ledger<P, C> {
     stable_before: Slot,
     executed: Slot,
     settled: Slot,
+    /// The log has room up to this slot, even without a further checkpoint.
+    extended: Slot,
     /// The end of this configuration, once it is known.
     barrier: Option<Barrier>,
     /// The seal of this configuration, if its trusted cores are gone.
@@ -52,6 +58,7 @@ impl<P: Default, C> Ledger<P, C> {
             stable_before: Slot(0),
             executed: Slot(0),
             settled: Slot(0),
+            extended: Slot(0),
             barrier: None,
             sealed: None,
             window_slots: config.window_slots,
@@ -78,8 +85,14 @@ impl<P: Default, C> Ledger<P, C> {
         let in_window = self.decided().plus(self.window_slots);
         let in_window = in_window.min(self.executed.plus(self.backlog_slots_max + self.window_slots));
         let in_log = self.stable_slot().plus(self.log_slots_max);
-        let limit = in_window.min(in_log);
+        let limit = in_window.min(in_log.max(self.extended));
         self.barrier.map_or(limit, |barrier| limit.min(barrier.slot))
+    }
+
+    /// Makes room for the next slots, up to half a log beyond a full one. The store has room for two logs.
+    pub fn extend(&mut self) {
+        let last = self.stable_slot().plus(self.log_slots_max + self.log_slots_max / 2);
+        self.extended = self.decided().plus(EXTENSION_SLOTS).min(last);
     }
 
     pub fn set_barrier(&mut self, barrier: Barrier) {
@@ -243,6 +256,17 @@ mod tests {
             ledger.note_executed(decided);
         }
         ledger.decided()
+    }
+
+    #[test]
+    fn a_full_log_is_extended_in_steps_and_by_half_its_length_at_most() {
+        let (mut ledger, mut limits) = (ledger(), Vec::new());
+        for decided in [LOG, LOG + 2, LOG + 4] {
+            assert_eq!(decide(&mut ledger, decided), ledger.vote_limit());
+            (0..3).for_each(|_| ledger.extend());
+            limits.push(ledger.vote_limit().0 - LOG);
+        }
+        assert_eq!(limits, [2, 4, 4]);
     }
 
     #[test]

@@ -113,6 +113,8 @@ pub enum EngineEvent<M> {
     /// Whether execution waits for a decision of the log on a command. Then system commands may open slots of
     /// their own, however many are open.
     Hurry(bool),
+    /// An urgent entry waits. The replica may vote in a few further slots, even if its log is full.
+    ExtendLog,
     /// The trusted cores of this configuration are gone, and the administrator is about to end it. The
     /// replica seals the configuration: it sends no more votes, and decides no further slot above the one
     /// named here.

@@ -280,6 +280,7 @@ fn narrow_event<N>(
         EngineEvent::Installed(certificate) => EngineEvent::Installed(certificate),
         EngineEvent::Barrier(barrier) => EngineEvent::Barrier(barrier),
         EngineEvent::Adapt(config) => EngineEvent::Adapt(config),
+        EngineEvent::ExtendLog => EngineEvent::ExtendLog,
         EngineEvent::Hurry(hurries) => EngineEvent::Hurry(hurries),
         EngineEvent::Resign => EngineEvent::Resign,
         EngineEvent::Tune(tuning) => EngineEvent::Tune(tuning),

@@ -77,8 +77,8 @@ pub use membership::{
 pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::{
-    configuration, confirmation, erasure, idempotency, parked, programs, resharing, rights, sessions,
-    settling, snapshot, state_size, system, timers,
+    adoption, configuration, confirmation, erasure, idempotency, parked, programs, resharing, rights,
+    sessions, settling, snapshot, state_size, system, timers,
 };
 
 pub use config::Config;
@@ -91,6 +91,7 @@ pub use incarnations::Incarnations;
 pub use message::{Incoming, Message};
 pub use orders::Order;
 pub use orders::administrator::NewAdministrator;
+pub use orders::adopt::Adopt;
 pub use orders::checkpoint::CheckpointOrder;
 pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
@@ -100,7 +101,7 @@ pub use orders::timers::TimerOrder;
 pub use orders::upgrade::Upgrade;
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
-pub use replica::{CannotResume, Found, Replica};
+pub use replica::{CannotResume, Found, Offline, Replica};
 pub use replies::Statement;
 pub use replies::waiting::ConnectionId;
 pub use restart_certificate::RestartCertificate;

@@ -8,6 +8,7 @@
 //! A kind of order is a file here that implements `Kind`, and a line in the list below.
 
 pub mod administrator;
+pub mod adopt;
 pub mod checkpoint;
 mod members;
 mod release;
@@ -98,6 +99,7 @@ orders! {
     Rights(rights::NewRights) = 15,
     Reversal(reversal::Reversal) = 64,
     Timers(timers::TimerOrder) = 65,
+    Adopt(adopt::Adopt) = 68,
 }
 
 impl Order {

@@ -1,6 +1,7 @@
 //! The replica itself: one `step` over ordering, sessions, replies, checkpoints, state transfer and key
 //! generation.
 
+mod adopting;
 mod checkpoint_on_demand;
 mod checkpoints;
 mod client;
@@ -9,11 +10,13 @@ mod confirming;
 pub mod early_messages;
 mod endpoints;
 mod execution;
+mod full_log;
 mod idempotency;
 mod idle_checkpoint;
 mod invariants;
 pub mod key_generation;
 mod keys;
+mod offline;
 mod orders;
 mod peer;
 mod postponed_requests;
@@ -57,11 +60,13 @@ use smr_crypto::{Digest, Verifier};
 use smr_wire::client::Endpoints;
 use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
+use self::adopting::Adopting;
 use self::checkpoint_on_demand::CheckpointOnDemand;
 use self::configuration::Transition;
 use self::confirming::{Confirming, Report};
 use self::idle_checkpoint::Idling;
 use self::keys::Keys;
+pub use self::offline::Offline;
 use self::orders::PendingOrder;
 use self::postponed_requests::Postponed;
 use self::program::Releasing;
@@ -150,6 +155,12 @@ pub struct Replica {
     /// The flaw of this replica's state, until the certified one is installed.
     healing: Option<Healing>,
     healed: Healed,
+    /// A flaw with which this replica continues until it has fetched the certified state.
+    replacing: Option<Healing>,
+    adopting: Adopting,
+    /// Time for which this replica still votes beyond a full log.
+    extension_ms: u64,
+    offline: Option<Offline>,
     /// The state of the application before slot 1, until there is a stable checkpoint. Empty if the
     /// application begins with its own.
     initial: Vec<Chunk>,
@@ -302,6 +313,10 @@ impl Replica {
             keeping: Keeping::default(),
             healing: None,
             healed: Healed::default(),
+            replacing: None,
+            adopting: Adopting::default(),
+            extension_ms: 0,
+            offline: None,
             initial: Vec::new(),
             turn: 0,
             halted: None,
@@ -682,6 +697,8 @@ impl Replica {
             Timer::Repeat => {
                 self.arm(Timer::Repeat, self.config.repeat_ms);
                 self.repeat();
+                self.tick_adopting();
+                self.tick_full_log();
                 self.tick_endpoints(clock);
                 self.tick_timers();
             }

@@ -1,5 +1,6 @@
 //! The replicated state besides that of the application, and its snapshots. Only the log changes it.
 
+pub mod adoption;
 pub mod configuration;
 pub mod confirmation;
 pub mod erasure;

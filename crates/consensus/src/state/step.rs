@@ -124,6 +124,10 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
                 engine.vote_reached();
             }
         }
+        EngineEvent::ExtendLog => {
+            state.ledger.extend();
+            engine.vote_reached();
+        }
         EngineEvent::Barrier(barrier) => state.ledger.set_barrier(barrier),
         EngineEvent::Adapt(config) => state.adapt(config),
         EngineEvent::Tune(tuning) => state.tune(tuning),
@@ -257,6 +261,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Seal(seal) => self.seal(seal),
             EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::ExtendLog
             | EngineEvent::Tune(_)
             | EngineEvent::ProposeAhead
             | EngineEvent::Timer(EngineTimer::Request | EngineTimer::NewView | EngineTimer::Gathering)

@@ -9,31 +9,28 @@
 //! The pure replica executes the slots, so sessions and system commands count as in the service. Its messages
 //! go nowhere. The keys in the directory KEYS only show which member it is.
 
+mod run;
+
 use std::error::Error;
 use std::ffi::OsString;
-use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
-use std::thread::available_parallelism;
-use std::time::Duration;
 
-use smr_app::{AnyHost, HostConfig, HostEvent, WhichCommand};
+use serde::{Deserialize, Serialize};
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::evidence::decision;
 use smr_consensus::record::Results;
 use smr_consensus::{Batch, Entry, EntryBody, LocalReplica, ProtocolName, Record, SystemEntry, Written};
 use smr_crypto::Verifier;
-use smr_replica::effect::WhichHost;
 use smr_replica::initial_state::InitialState;
+use smr_replica::programs::Right;
 use smr_replica::system::SystemCommand;
 use smr_replica::witness::Difference;
-use smr_replica::{Configuration, Effect, Event, Found, Genesis, Input, Replica, Snapshot};
-use smr_uds::Workers;
+use smr_replica::{Configuration, Found, Genesis, Offline, Replica, Snapshot};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::clock::clock;
+use self::run::{Ending, Run};
 use crate::dir::files::{self, Secrecy};
 use crate::dir::identity::Identity;
 use crate::dir::initial_state;
@@ -43,7 +40,6 @@ use crate::process::core_dumps;
 use crate::process::rehearsal::{FAILED, USAGE, ended};
 use crate::process::serve::{GENESIS_FILE, read_genesis};
 use crate::run::applications::Applications;
-use crate::run::node::hosts::event_of;
 use crate::store::from_snapshot::{create, keep};
 use crate::store::read_only::read_newest_state;
 use crate::store::recovery::{self, DiskError, Opened};
@@ -53,9 +49,6 @@ pub const VERB: &str = "replay";
 
 /// The exit code if a command gets another result than the draft has.
 pub const DIFFERS: u8 = 3;
-
-/// How long the application may execute without finishing a slot.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Room in the host for all slots between two checkpoints. Nothing limits their number here, because the
 /// replica has all of them at once.
@@ -135,6 +128,44 @@ impl Draft<'_> {
 /// Names the last slot that the program has to execute.
 const LAST_FILE: &str = "last-slot";
 
+/// Exists if answers may change, and names the last slot from which a client may have got one.
+const ACCEPTED_FILE: &str = "accepted.json";
+
+const ENDLESS_FILE: &str = "endless.json";
+
+const NOTE_BYTES_MAX: usize = 4096;
+
+/// A command that does not end. No command or timer has run from its slot on.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Endless {
+    /// The first slot that has not ended.
+    pub slot: Slot,
+    /// The first word of the command.
+    pub verb: String,
+}
+
+/// Lets any program execute the draft in `dir`, with any results. If a slot above `answered` does not end, the
+/// program leaves out the commands from there on.
+///
+/// # Errors
+/// An IO error.
+pub fn accept_changes(dir: &Path, answered: Slot) -> Result<(), DiskError> {
+    write_note(&dir.join(ACCEPTED_FILE), &answered)
+}
+
+/// The command that the program has left out of the draft in `dir`.
+///
+/// # Errors
+/// An IO error.
+pub fn endless(dir: &Path) -> Result<Option<Endless>, DiskError> {
+    Ok(files::read_json(&dir.join(ENDLESS_FILE), NOTE_BYTES_MAX)?)
+}
+
+fn write_note(path: &Path, note: &impl Serialize) -> Result<(), DiskError> {
+    Ok(files::write_atomically(path, &serde_json::to_vec(note).expect("plain data"), Secrecy::Public)?)
+}
+
 /// A fill marker in a slot of its own, so that no command waits for later ones.
 fn marker(local: &LocalReplica, slot: Slot) -> Batch {
     let marker = smr_wire::encode(&SystemCommand::Fill { end: slot });
@@ -188,86 +219,31 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let identity = Identity::create_or_open(keys)?;
     let place = identity.identity().public();
     let Opened { store, found, incarnation, .. } = recovery::open(dir, &genesis, me, place, true)?;
-    let initial = match &found.checkpoint {
-        Some(_) => Vec::new(),
-        None => initial_state::read(dir, &genesis)?,
+    let (initial, scheduling) = match &found.checkpoint {
+        Some((_, state)) => (Vec::new(), state.read(&genesis)?.0.configurations.current().scheduling.clone()),
+        None => (initial_state::read(dir, &genesis)?, genesis.scheduling.clone()),
     };
     let order = members::read(keys, &genesis)?.filter(|_| found.checkpoint.is_some());
     let found = Found { initial, order, ..found };
     let verifier = Arc::new(Verifier::new(SIGNATURES_REMEMBERED));
     let replica = Replica::resume(genesis.clone(), me, identity.secrets(), incarnation, verifier, found);
-    let running = program::running(keys)?;
+    let answered: Option<Slot> = files::read_json(&dir.join(ACCEPTED_FILE), NOTE_BYTES_MAX)?;
+    let mut running = program::running(keys)?;
+    if answered.is_some() {
+        running.right = Right::All;
+    }
     let replica = replica?.running(running);
-    let (sender, events) = channel();
-    let sink = Arc::new(move |event| drop(sender.send(event)));
-    let config = HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config() };
-    let host = applications.start(&genesis.application, config, sink);
-    let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))??;
-    let cores = available_parallelism().unwrap_or(NonZeroUsize::MIN);
-    let _workers = Workers::start(host.scheduler(), cores)?;
-    let (slot, snapshot) = Replay { replica, host, events, last }.run()?;
+    let mut offline = Offline { last, void_from: last.next(), accepts_changes: running.right == Right::All };
+    let (slot, snapshot) = loop {
+        match Run::start(replica.clone(), offline, (&genesis, &scheduling), applications)?.finish(answered)? {
+            Ending::State(slot, snapshot) => break (slot, snapshot),
+            Ending::Endless(endless) => {
+                write_note(&dir.join(ENDLESS_FILE), &endless)?;
+                offline.void_from = endless.slot;
+            }
+        }
+    };
     let checkpoint = Checkpoint { slot, digest: snapshot.digest() };
     let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
     Ok(keep(&store, &certificate, Arc::new(snapshot))?)
-}
-
-/// A replica that hears only from its application.
-struct Replay {
-    replica: Replica,
-    host: Box<dyn AnyHost>,
-    events: Receiver<HostEvent>,
-    last: Slot,
-}
-
-impl Replay {
-    /// Executes all slots. Returns the first state that covers the last one.
-    fn run(mut self) -> Result<(Slot, Snapshot), Failure> {
-        let mut event = Event::Start;
-        loop {
-            let mut effects = Vec::new();
-            self.replica.step(Input { clock: clock(), event }, &mut effects);
-            for effect in effects {
-                if let Some(state) = self.act(effect)? {
-                    return Ok(state);
-                }
-            }
-            let status = self.replica.status();
-            if let Some(difference) = status.replay_differs {
-                return Err(Differs(difference).into());
-            }
-            if let Some(why) = status.halted {
-                return Err(format!("after slot {}: {why}", status.executed).into());
-            }
-            if let Some(flaw) = status.healing {
-                return Err(format!("after slot {}: {flaw}", status.executed).into());
-            }
-            let slot = status.executed.next();
-            let late = |_| format!("the application does not finish slot {slot} within {TIMEOUT:?}");
-            event = event_of(self.events.recv_timeout(TIMEOUT).map_err(late)?);
-        }
-    }
-
-    fn act(&mut self, effect: Effect) -> Result<Option<(Slot, Snapshot)>, Failure> {
-        match effect {
-            Effect::Execute(work, rules) => self.host.execute_under(work, rules)?,
-            Effect::Checkpoint { slot, strategy } => self.host.checkpoint(slot, strategy)?,
-            Effect::Restore { slot, chunks, host: WhichHost::Same } => self.host.restore(slot, chunks),
-            Effect::Restore { slot, host: WhichHost::New, .. } => {
-                return Err(format!("a command after slot {slot} computes without end").into());
-            }
-            // The replica asks for the name of a command that differs.
-            Effect::Result { slot, which: which @ WhichCommand::Nth(_) } => {
-                if let Some(result) = self.host.result(slot, &which) {
-                    let event = Event::Result { slot, which, result };
-                    self.replica.step(Input { clock: clock(), event }, &mut Vec::new());
-                }
-            }
-            // An earlier state is dropped, because the host waits for that before it takes the next one.
-            Effect::Chunk { slot, system, application, .. } if slot >= self.last => {
-                return Ok(Some((slot, Snapshot::new(&system, application.sections()?))));
-            }
-            _ => {}
-        }
-        Ok(None)
-    }
 }

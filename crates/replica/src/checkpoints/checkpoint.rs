@@ -90,16 +90,27 @@ impl Checkpoints {
         self.sign(Checkpoint { slot, digest: self.own_digest(slot)? }, local)
     }
 
-    /// The last checkpoint among `slots` for which a correct peer has voted, and this replica has not.
-    pub fn believed(&self, slots: RangeInclusive<Slot>, local: &LocalReplica) -> Option<Checkpoint> {
+    /// The last checkpoint among `slots` for which a correct or `trusted` peer has voted, and this replica has not.
+    pub fn believed(
+        &self,
+        slots: RangeInclusive<Slot>,
+        trusted: Option<ReplicaId>,
+        local: &LocalReplica,
+    ) -> Option<Checkpoint> {
         let votes =
             || self.votes.values().flat_map(|votes| votes.values().map(|(checkpoint, _)| *checkpoint));
         let is_new = |vote: &Checkpoint| {
             slots.contains(&vote.slot) && self.own.is_none_or(|(own, _)| own.slot < vote.slot)
         };
-        let is_believed =
-            |vote: &Checkpoint| votes().filter(|other| other == vote).count() >= local.group.believed();
+        let is_believed = |vote: &Checkpoint| {
+            votes().filter(|other| other == vote).count() >= local.group.believed()
+                || trusted.and_then(|peer| self.vote_of(peer, vote.slot)) == Some(*vote)
+        };
         votes().filter(is_new).filter(is_believed).max()
+    }
+
+    pub fn vote_of(&self, author: ReplicaId, slot: Slot) -> Option<Checkpoint> {
+        Some(self.votes.get(&author)?.get(&slot)?.0)
     }
 
     /// Votes for a state. After a vote for another one, there is none: two states after one slot might get
@@ -256,15 +267,24 @@ impl Checkpoints {
     /// Whether a snapshot of this replica can get no certificate, however the remaining members vote. The
     /// votes of f faulty members cannot cause that.
     pub fn are_votes_split(&self, group: &Group) -> bool {
-        self.unstable().any(|slot| {
-            let votes = || self.votes.values().filter_map(|votes| Some(votes.get(&slot)?.0));
-            let equal = votes().map(|vote| votes().filter(|other| *other == vote).count()).max();
-            equal.unwrap_or(0) + group.size().saturating_sub(votes().count()) < group.checkpoint_votes()
-        })
+        self.unstable().any(|slot| self.is_split(slot, group))
+    }
+
+    /// The same for the checkpoint after `slot`.
+    pub fn is_split(&self, slot: Slot, group: &Group) -> bool {
+        let votes = || self.votes.values().filter_map(|votes| Some(votes.get(&slot)?.0));
+        let equal = votes().map(|vote| votes().filter(|other| *other == vote).count()).max();
+        equal.unwrap_or(0) + group.size().saturating_sub(votes().count()) < group.checkpoint_votes()
+    }
+
+    /// Whether a peer has voted for another state after `slot` than this replica has.
+    pub fn is_disputed(&self, slot: Slot) -> bool {
+        let own = self.own_digest(slot);
+        self.votes.values().filter_map(|votes| votes.get(&slot)).any(|(vote, _)| Some(vote.digest) != own)
     }
 
     /// The slots of this replica's snapshots above the stable checkpoint.
-    fn unstable(&self) -> impl Iterator<Item = Slot> {
+    pub fn unstable(&self) -> impl Iterator<Item = Slot> {
         self.images.range(self.stable().next()..).map(|(slot, _)| *slot)
     }
 

@@ -24,7 +24,7 @@ const DIFFERS_MS: u64 = 2_000;
 const LATE_MS: u64 = 30_000;
 
 /// Hashing on a slow and busy machine.
-const HASHED_BYTES_PER_MS: u64 = 10_000;
+pub(crate) const HASHED_BYTES_PER_MS: u64 = 10_000;
 
 /// A single endless command is stopped well before this.
 const EXECUTION_STALLS_MS: u64 = 3 * ENDLESS_MS;
@@ -39,6 +39,8 @@ pub struct Vitals {
     pub checkpoint_wait_ms: u64,
     /// Whether the votes for such a snapshot differ so much that it can get no certificate.
     pub are_votes_split: bool,
+    /// The number of the last [order to adopt a state](crate::Adopt), and the slot of the last adoption.
+    pub adoption: (u32, smr_wire::Slot),
     pub state_bytes: u64,
     pub agreed_time: Timestamp,
     /// How far the agreed time is ahead of the replica's clock.

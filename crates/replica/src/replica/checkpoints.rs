@@ -20,6 +20,7 @@ impl Replica {
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
             is_reversed: Some(self.system.programs.rests_since(self.finishing.reversal)),
             are_votes_split: self.checkpoints.are_votes_split(&self.local.group),
+            adoption: (self.system.adoption.order, self.system.adoption.slot),
             state_bytes: self.system.size.bytes(),
             agreed_time: self.system.time,
             time_ahead_ms: self.system.time.since(clock),
@@ -34,6 +35,7 @@ impl Replica {
         self.since_checkpoint = 0;
         self.system.programs.note_checkpoint(slot);
         self.finishing.note_cut(slot);
+        self.adopting.note_checkpoint(slot, self.system.adoption.source());
         // Otherwise the replica may still have to go back.
         if !self.confirming.has_pending() {
             self.take_snapshot(slot);
@@ -87,7 +89,7 @@ impl Replica {
 
     /// Votes for the stored snapshot after `slot`, unless it may rest on a command that is not settled.
     pub(super) fn vote_for(&mut self, slot: Slot) {
-        if self.cases.defers_vote(slot) {
+        if !self.votes_for_own(slot) || self.cases.defers_vote(slot) {
             return;
         }
         if let Some(vote) = self.checkpoints.vote(slot, &self.local) {
@@ -116,6 +118,9 @@ impl Replica {
             return;
         };
         if own != checkpoint.digest {
+            if self.adopting.has_source(checkpoint.slot) {
+                return self.replace_state(Flaw::Diverged(checkpoint.slot), checkpoint.slot);
+            }
             let (slot, certified) = (checkpoint.slot, checkpoint.digest);
             self.report(Observation::Diverged { slot, certified, own });
             self.heal(Flaw::Diverged(slot));

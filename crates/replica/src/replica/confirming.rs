@@ -100,6 +100,11 @@ impl Confirming {
         self.accepted = accepted;
     }
 
+    /// Lets the open slots end with the results of this replica.
+    pub(super) fn accept_open(&mut self) {
+        self.pending.values_mut().filter(|it| it.fate == Fate::Open).for_each(|it| it.fate = Fate::Final);
+    }
+
     pub(super) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
@@ -133,7 +138,7 @@ impl Replica {
             SlotMode::Tentative => Fate::Open,
         };
         let slot = work.slot;
-        if self.replaces_program() {
+        if self.offline.map_or_else(|| self.replaces_program(), |offline| offline.accepts_changes) {
             self.confirming.accepted = self.confirming.accepted.max(slot);
         }
         let pending = Pending { fate, ungiven: Some((work, rules)), report: None, result: None, stuck: None };

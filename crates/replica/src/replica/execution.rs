@@ -45,6 +45,7 @@ impl Replica {
     }
 
     fn admit(&mut self, slot: Slot, batch: &Batch) {
+        self.conclude_before(slot);
         let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
         if has_commands(batch, self.system.version) {
@@ -59,7 +60,8 @@ impl Replica {
         let (mut reverses, mut migrates) = (None, false);
         let is_full = self.system.confirmation.is_full();
         let (mut budget, mut changes) = (0_u16, Vec::new());
-        let (is_reserved, mut is_ordered) = (self.system.configurations.reserves(slot), is_idle);
+        let (is_reserved, mut is_ordered) =
+            (self.system.configurations.reserves(slot) || self.is_void(slot), is_idle);
         for (index, entry) in batch.entries().iter().enumerate() {
             let index = u16::try_from(index).expect("a batch has at most BATCH_ENTRIES_MAX entries");
             match entry.body() {

@@ -54,6 +54,9 @@ impl Replica {
             }
         }
         self.offer_orders();
+        if self.has_urgent_order() {
+            self.extend_log();
+        }
     }
 
     pub(super) fn tick_orders(&mut self) {
@@ -75,7 +78,7 @@ impl Replica {
 
     /// Whether an order waits that must pass a slot which does not finish.
     pub(super) fn has_urgent_order(&self) -> bool {
-        self.orders.iter().any(|pending| matches!(pending.order, Order::Timers(_)))
+        self.orders.iter().any(|pending| matches!(pending.order, Order::Adopt(_) | Order::Timers(_)))
     }
 
     fn is_due(&self, PendingOrder { order, periods, .. }: &PendingOrder) -> bool {

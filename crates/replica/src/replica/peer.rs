@@ -11,6 +11,7 @@ use crate::replies::Statement;
 impl Replica {
     pub(super) fn on_peer(&mut self, from: ReplicaId, message: PeerMessage) {
         match message {
+            _ if self.withholds_answer(&message) => {}
             PeerMessage::Share { statement, share } => self.on_share(from, statement, None, share),
             PeerMessage::ShareOn { statement, digest, share } => {
                 self.on_share(from, statement, Some(digest), share);

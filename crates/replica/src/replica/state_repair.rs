@@ -80,13 +80,42 @@ impl Replica {
             Flaw::NoState(..) => stable.max(Slot(1)),
             Flaw::Stuck(slot) | Flaw::Replay(slot) => *slot,
         };
-        self.healing = Some(Healing { flaw, from });
+        self.give_up_state(Healing { flaw, from });
+        self.transfer.begin_again(from);
+        self.seek_state();
+    }
+
+    fn give_up_state(&mut self, healing: Healing) {
+        self.healing = Some(healing);
         // Ignore snapshots of the wrong state that workers have not finished.
         self.turn += 1;
         self.draining = None;
         self.send_away();
-        self.transfer.begin_again(from);
-        self.seek_state();
+    }
+
+    /// Fetches a state after `from` or a later slot, and keeps the own one meanwhile. An endorsed state may
+    /// have a single holder, which can fail. The service then needs the state of this replica.
+    pub(super) fn replace_state(&mut self, flaw: Flaw, from: Slot) {
+        if self.halted.is_none() && self.restoring.is_none() && self.repair().is_none() {
+            self.replacing = Some(Healing { flaw, from });
+            self.transfer.begin_again(from);
+            self.seek_state();
+        }
+    }
+
+    /// Gives up the own state if the one that has arrived replaces it.
+    pub(super) fn on_replacement(&mut self) {
+        let Some(repair) = self.repair().filter(|_| self.healing.is_none()).cloned() else { return };
+        if !self.adopting.has_source(repair.from) {
+            self.report(Observation::Flawed(repair.flaw.clone()));
+        }
+        self.retract(Slot(0)..=self.executed);
+        self.give_up_state(repair);
+    }
+
+    /// The repair that waits for a certified state.
+    pub(super) fn repair(&self) -> Option<&Healing> {
+        self.healing.as_ref().or(self.replacing.as_ref().filter(|it| it.from > self.checkpoints.stable()))
     }
 
     /// Repairs a fetched snapshot that changed in memory before it was on disk: only its damaged chunks are
@@ -104,7 +133,7 @@ impl Replica {
 
     /// Only states above this slot are useful.
     pub(super) fn needs_above(&self) -> Slot {
-        self.healing.as_ref().map_or(self.system.slot, |healing| healing.from.minus(1))
+        self.repair().map_or(self.system.slot, |healing| healing.from.minus(1))
     }
 
     /// Continues after a certified state was installed. If this replica's state was wrong, the later slots
@@ -112,14 +141,13 @@ impl Replica {
     pub(super) fn healed(&mut self, certificate: &CheckpointCertificate) {
         let slot = certificate.checkpoint.slot;
         let admitted = std::mem::take(&mut self.admitted);
-        if self.healing.take().is_none() {
-            return;
-        }
+        let Some(Healing { from, .. }) = self.healing.take() else { return };
         self.checkpoints.forget_own(self.local.me);
         self.shares.forget();
         self.accused.clear();
         self.healed.begin(slot);
-        self.healed.all += 1;
+        // The count points to a faulty machine, which an adoption does not.
+        self.healed.all += u64::from(!self.adopting.has_source(from));
         let again = admitted.into_iter().filter(|(admitted, _)| *admitted > slot);
         again.rev().for_each(|admitted| self.decided.push_front(admitted));
         // The ordering may be ahead of this state. Then it only notes the checkpoint.

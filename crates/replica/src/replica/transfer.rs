@@ -92,7 +92,7 @@ impl Replica {
         // A peer with a longer log may have sent all missing decisions meanwhile, so the transfer is over.
         // Some of them are not enough. Otherwise a peer that sends only a few could end every transfer that
         // others begin to serve.
-        if self.healing.is_none() && self.system.slot >= base {
+        if self.repair().is_none() && self.system.slot >= base {
             self.transfer.finish();
             return;
         }
@@ -138,6 +138,7 @@ impl Replica {
         if certificate.checkpoint.slot <= self.needs_above() {
             self.transfer.finish();
         } else {
+            self.on_replacement();
             self.keep_fetched(certificate, image);
         }
     }

@@ -289,6 +289,14 @@ impl Configurations {
         &mut self.next.insert(next).1
     }
 
+    /// Switches confirmation on without a barrier, in the state from which a rescue makes the next
+    /// configuration.
+    pub fn confirm_at_once(&mut self, genesis: &Genesis) {
+        let settings = &mut self.current.agreed.settings;
+        settings.insert(crate::settings::CONFIRM.to_owned(), 1);
+        *settings = genesis.config.differing(settings);
+    }
+
     /// Checks that the next configuration may be the one that `order` asks for.
     ///
     /// # Errors

@@ -174,6 +174,11 @@ impl Confirmation {
         Some(self.open.drain(..count).map(|open| open.slot).zip(results.iter().copied()).collect())
     }
 
+    /// Closes the open slots without evidence, at the end of an [offline](crate::Offline) log.
+    pub(crate) fn close_all(&mut self) {
+        (self.open, self.doubts) = Default::default();
+    }
+
     /// The digest that the result of the first open slot continues.
     pub fn confirmed(&self) -> Digest {
         self.confirmed

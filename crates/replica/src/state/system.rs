@@ -18,6 +18,7 @@ use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::{Misfit, Reconfiguration};
 use crate::membership::zone::ZoneReadmission;
 use crate::parameters::version::Version;
+use crate::state::adoption::Adoption;
 use crate::state::configuration::{Configuration, Configurations};
 use crate::state::confirmation::{Confirm, Confirmation, Doubt};
 use crate::state::erasure::{Erasure, NextKey};
@@ -64,6 +65,7 @@ pub struct SystemState {
     pub erasure: Erasure,
     /// Commands of clients that were admitted for execution, since the rules of release 0.3.0.
     pub commands: u64,
+    pub adoption: Adoption,
     pub timers: TimerControl,
     pub confirmation: Confirmation,
 }
@@ -123,6 +125,10 @@ pub enum SystemCommand {
     Repair {
         last: Slot,
     } = 22,
+    /// The author offers its state to all, after the [adoption](crate::adoption) in slot `last`.
+    Adopt {
+        last: Slot,
+    } = 23,
 }
 
 /// Shortest time between a checkpoint and one that a single replica asks for, in ms of agreed time.
@@ -158,6 +164,7 @@ impl SystemState {
             rights: Rights::default(),
             erasure: Erasure::default(),
             commands: 0,
+            adoption: Adoption::default(),
             timers: TimerControl::default(),
             confirmation: Confirmation::default(),
         }
@@ -178,6 +185,7 @@ impl SystemState {
         self.slot = slot;
         self.time = self.time.max(proposed);
         self.history = history_after(&self.history, slot, batch);
+        self.expire_adoption();
     }
 
     /// Adds the replies of an executed slot.
@@ -243,6 +251,9 @@ impl SystemState {
                     .confirmation
                     .doubt(author, doubt, self.time, rules.group)
                     .then_some(Applied::Aborted);
+            }
+            SystemCommand::Adopt { last } => {
+                return self.adopt_offered(author, last, rules.group.model, genesis);
             }
             SystemCommand::Repair { last } => {
                 return (last == self.size.slot() && self.may_repair(self.time))

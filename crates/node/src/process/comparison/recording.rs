@@ -13,7 +13,9 @@ use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Record, Written};
 use smr_crypto::Verifier;
 use smr_replica::programs::{Right, Running};
-use smr_replica::{Configuration, Effect, Event, Found, Genesis, Input, Replica, Scheduling, Snapshot};
+use smr_replica::{
+    Configuration, Effect, Event, Found, Genesis, Input, Offline, Replica, Scheduling, Snapshot,
+};
 use smr_wire::{ReplicaId, Slot};
 
 use super::Failure;
@@ -177,6 +179,8 @@ impl<'a> Recorder<'a> {
         let verifier = Arc::new(Verifier::new(SIGNATURES_REMEMBERED));
         // No configuration has this key as an incarnation, so the replica does not vote.
         let replica = Replica::resume(genesis.clone(), *me, identity.secrets(), key, verifier, found)?;
+        let never = Slot(u64::MAX);
+        let replica = replica.offline(Offline { last: never, void_from: never, accepts_changes: true });
         Ok((replica.running(Running { right: Right::All, ..Running::default() }), configuration.scheduling))
     }
 }

@@ -78,7 +78,7 @@ impl Replica {
         if let Some(index) = self.first_changed(slot) {
             self.effects.push(Effect::Result { slot, which: WhichCommand::Nth(index) });
         }
-        let is_replay = slot <= self.replaying.witness.last();
+        let is_replay = self.offline.is_some() || slot <= self.replaying.witness.last();
         self.report(if is_replay { Observation::ReplayDiffers(slot) } else { Observation::Outvoted(slot) });
         self.confirming.outvoted = Some(Outvoted { difference, is_replay, waited_ms: 0 });
         self.confirming.exchange.note_change();
@@ -104,7 +104,8 @@ impl Replica {
             self.offer_system(&SystemCommand::Repair { last: self.system.size.slot() });
         }
         let decided = self.engine.status().decided;
-        if let Some(checkpoint) = self.checkpoints.believed(first..=decided, &self.local)
+        if let Some(checkpoint) =
+            self.checkpoints.believed(first..=decided, self.trusted_source(), &self.local)
             && let Some(vote) = self.checkpoints.sign(checkpoint, &self.local)
         {
             self.persist(Record::Reached(checkpoint.slot));
@@ -117,11 +118,12 @@ impl Replica {
     pub(in crate::replica) fn repair_from(&mut self, certificate: &CheckpointCertificate) {
         let Some(Outvoted { difference, is_replay, .. }) = &self.confirming.outvoted else { return };
         if certificate.checkpoint.slot >= difference.slot {
-            self.heal(match difference.kind {
+            let flaw = match difference.kind {
                 _ if *is_replay => Flaw::Replay(difference.slot),
                 DifferenceKind::Result => Flaw::Diverged(difference.slot),
                 DifferenceKind::Endless => Flaw::Stuck(difference.slot),
-            });
+            };
+            self.replace_state(flaw, difference.slot);
         }
     }
 

@@ -40,6 +40,7 @@ impl Replica {
         }
         let own = self.enqueue(slot);
         let may_start = !is_last
+            && !self.is_void(slot.work.slot)
             && !self.system.configurations.reserves(slot.work.slot)
             && self.system.confirmation.may_start(self.confirms());
         let tasks_max = own + 1 + self.config.consensus.batch_entries_max as usize;

@@ -1,0 +1,136 @@
+//! This replica's part in an [adoption](crate::adoption).
+//!
+//! ```text
+//!   source: votes --> others: endorse that vote, to the source alone --> source: certifies, and stores
+//!     --> others: learn the certificate, and fetch the state if theirs differs
+//! ```
+//!
+//! Only the source has n-f votes, and it shows the certificate once that is on its disk. So a slot has one,
+//! even if the source restarts and votes for another state.
+
+use std::collections::BTreeMap;
+
+use smr_app::host::HostState;
+use smr_app::state::PageReader;
+use smr_wire::client::FaultModel;
+use smr_wire::{ReplicaId, Slot};
+
+use super::Replica;
+use crate::interface::message::PeerMessage;
+use crate::interface::vitals::HASHED_BYTES_PER_MS;
+use crate::orders::Order;
+use crate::state::system::SystemCommand;
+
+/// How long a replica waits for missing votes or for the source before it offers its own state, in ms.
+const WAIT_MS: u64 = 3000;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Adopting {
+    /// The checkpoints with a source, from the stable one on.
+    sources: BTreeMap<Slot, ReplicaId>,
+    /// The slots of the last adoption and of the stable checkpoint, and the time waited since they changed.
+    waited: ((Slot, Slot), u64),
+    /// Unknown until it matters, because the answer costs a read of a snapshot.
+    has_own_snapshot: Option<bool>,
+}
+
+impl Adopting {
+    pub(super) fn note_checkpoint(&mut self, slot: Slot, source: Option<ReplicaId>) {
+        self.sources.extend(source.map(|source| (slot, source)));
+    }
+
+    pub(super) fn has_source(&self, slot: Slot) -> bool {
+        self.sources.contains_key(&slot)
+    }
+}
+
+impl Replica {
+    /// Whether this replica votes for its own state after `slot`. A source that has lost its disk may have
+    /// certified another one.
+    pub(super) fn votes_for_own(&self, slot: Slot) -> bool {
+        let remembers = self.local.votes || !self.local.group.is_bound_by_disk();
+        self.adopting.sources.get(&slot).is_none_or(|source| *source == self.local.me && remembers)
+    }
+
+    /// The replica whose vote alone convinces an outvoted one. That admits no slot behind a checkpoint, so an
+    /// order counts for it before the log delivers it.
+    pub(super) fn trusted_source(&self) -> Option<ReplicaId> {
+        let ordered = self.orders.iter().find_map(|pending| match &pending.order {
+            Order::Adopt(order) => Some(order.source),
+            _ => None,
+        });
+        ordered.or(self.system.adoption.source())
+    }
+
+    /// Whether the answer to `message` may show a certificate that a restart would lose. Peers repeat it.
+    pub(super) fn withholds_answer(&self, message: &PeerMessage) -> bool {
+        use PeerMessage::{CheckpointVote, HistoryQuery, StateQuery};
+        let (stable, (_, kept)) = (self.checkpoints.stable(), self.keeping.kept);
+        // A replica that has left stores nothing more.
+        let is_unstored = kept < stable && self.halted.is_none() && self.adopting.has_source(stable);
+        is_unstored && matches!(message, CheckpointVote { .. } | HistoryQuery { .. } | StateQuery { .. })
+    }
+
+    /// Ends a period.
+    pub(super) fn tick_adopting(&mut self) {
+        let stable = self.checkpoints.stable();
+        self.adopting.sources.retain(|slot, _| *slot >= stable);
+        if !self.is_silent() && !self.replaying.withholds_votes() {
+            self.endorse_sources();
+            self.offer_own_state();
+        }
+    }
+
+    /// Endorses the votes for checkpoints that this replica has reached, and asks for their certificate.
+    fn endorse_sources(&mut self) {
+        let later = self.adopting.sources.range(self.checkpoints.stable().next()..);
+        let reached = later.filter(|(slot, _)| **slot <= self.system.size.slot());
+        let awaited: Vec<_> = reached.map(|(slot, source)| (*slot, *source)).collect();
+        let Some(&(first, _)) = awaited.first() else { return };
+        for (slot, source) in awaited {
+            if let Some(checkpoint) =
+                self.checkpoints.vote_of(source, slot).filter(|_| source != self.local.me)
+            {
+                let signature = self.local.sign(&checkpoint.statement(&self.local.group));
+                self.note_checkpoint_vote(slot);
+                self.send(source, PeerMessage::CheckpointVote { checkpoint, signature });
+            }
+        }
+        self.broadcast(PeerMessage::HistoryQuery { first, digests: Vec::new() });
+    }
+
+    /// Offers to be the source if a checkpoint fails because of the program's own snapshot.
+    fn offer_own_state(&mut self) {
+        let (last, me) = (self.system.adoption.slot, self.local.me);
+        let is_able = self.local.group.model == FaultModel::Crash
+            && self.confirms()
+            && self.local.votes
+            && !self.confirming.is_outvoted()
+            && self.transfer.progress().is_none();
+        let fails = |slot: &Slot| match self.adopting.sources.get(slot) {
+            Some(source) => *source != me,
+            None => self.checkpoints.is_disputed(*slot),
+        };
+        let failing = self.checkpoints.unstable().filter(|slot| is_able && *slot >= last).find(fails);
+        let (now, (before, waited_ms)) = ((last, self.checkpoints.stable()), self.adopting.waited);
+        let waited_ms =
+            if failing.is_some() && now == before { waited_ms + self.config.repeat_ms } else { 0 };
+        self.adopting.waited = (now, waited_ms);
+        let Some(slot) = failing else { return };
+        let is_hopeless = self.checkpoints.is_split(slot, &self.local.group)
+            || waited_ms >= WAIT_MS + self.system.size.bytes() / HASHED_BYTES_PER_MS;
+        if is_hopeless && self.has_own_snapshot(slot) {
+            self.offer_system(&SystemCommand::Adopt { last });
+            self.extend_log();
+        }
+    }
+
+    /// Collections with confirmed changes differ only after a fault of memory, which must not spread.
+    fn has_own_snapshot(&mut self, slot: Slot) -> bool {
+        self.adopting.has_own_snapshot = self.adopting.has_own_snapshot.or_else(|| {
+            let (_, chunks) = self.checkpoints.image(slot)?.read(&self.genesis).ok()?;
+            Some(PageReader::begin(HostState::read(&chunks).ok()?.1).is_none())
+        });
+        self.adopting.has_own_snapshot == Some(true)
+    }
+}
