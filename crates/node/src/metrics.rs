@@ -82,6 +82,8 @@ counters! {
     slots_filled: "smrcloud_slots_filled_total",
     /// Slots that the application has executed.
     slots_executed: "smrcloud_slots_executed_total",
+    /// Times that the log has aborted unconfirmed slots.
+    aborts: "smrcloud_aborts_total",
     /// Commands that the application has executed.
     commands_executed: "smrcloud_commands_executed_total",
     /// Commands that the application has answered without a slot.

@@ -13,6 +13,9 @@
 //! all others of its process, and another replica may have answered those. So only a command that is alone
 //! counts as computing for long enough to be reported. The log settles no run that is no command, such as a
 //! batch of a migration: the dispatcher reports to the host that it is given up, and forgets it.
+//!
+//! In a tentative slot, the replica limits the time, and the log lets suspects run alone. So silence replaces
+//! no process, unanswered turns go out together again, and no command is given up.
 
 mod journal;
 
@@ -20,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use smr_app::Place;
+use smr_app::host::tentative::SlotMode;
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
@@ -40,6 +44,8 @@ pub(crate) struct RunId(pub(crate) u64);
 #[derive(Debug, Default)]
 pub(crate) struct Dispatcher {
     keeper: Keeper,
+    /// Of the slots that the host executes.
+    mode: SlotMode,
     journal: Journal,
     /// Turns that wait to go out. The oldest run goes first, since the others may wait for its locks.
     ready: BTreeMap<RunId, Pending>,
@@ -88,6 +94,10 @@ pub(crate) enum Unfit {
 impl Dispatcher {
     pub(crate) fn new(keeper: Keeper) -> Dispatcher {
         Dispatcher { keeper, ..Dispatcher::default() }
+    }
+
+    pub(crate) fn set_mode(&mut self, mode: SlotMode) {
+        self.mode = mode;
     }
 
     /// Gives a run its next turn. An [`Answer::Step`] follows, unless the command is given up.
@@ -188,7 +198,7 @@ impl Dispatcher {
     /// Lets time pass while a process runs.
     pub(crate) fn on_time(&mut self, passed: Duration) -> Result<(), Unfit> {
         let limit = match &self.alone {
-            None if self.sent.is_empty() => return Ok(()),
+            None if self.sent.values().all(|pending| pending.is_tentative(self.mode)) => return Ok(()),
             None => SILENCE_MAX,
             Some(Alone::Suspect(..)) => ALONE_MAX,
             Some(_) => ANSWER_TIMEOUT,
@@ -213,9 +223,22 @@ impl Dispatcher {
                 }
             }
             Some(Alone::Question(question)) => self.question = Some(question),
+            // These turns would never go out again, and so never be reported.
+            Some(Alone::Repeated(..)) => {
+                self.ready
+                    .values_mut()
+                    .filter(|it| it.is_tentative(self.mode))
+                    .for_each(|it| it.crashes += 1);
+            }
             _ => {}
         }
-        self.suspects.append(&mut self.sent);
+        for (run, pending) in std::mem::take(&mut self.sent) {
+            if pending.is_tentative(self.mode) {
+                self.ready.insert(run, Pending { crashes: pending.crashes + 1, ..pending });
+            } else {
+                self.suspects.insert(run, pending);
+            }
+        }
         self.silence = Duration::ZERO;
         self.aborted.clear();
         self.journal.rewind();
@@ -227,6 +250,15 @@ impl Dispatcher {
         let together = self.sent.values().filter(|pending| pending.waited < SILENCE_MAX);
         let all = together.chain(alone).chain(&self.given_up);
         all.map(|pending| (pending.place.clone(), pending.sending)).collect()
+    }
+
+    /// See [`smr_app::host::tentative::ProcessReport::fatal`].
+    pub(crate) fn fatal(&self) -> Vec<Place> {
+        let hit = || self.sent.values().chain(self.ready.values()).filter(|pending| pending.crashes > 0);
+        if hit().all(|pending| pending.crashes < CRASHES_MAX) {
+            return Vec::new();
+        }
+        hit().map(|pending| pending.place.clone()).collect()
     }
 
     /// The first command that will never end here.
@@ -291,8 +323,14 @@ struct Pending {
     sending: u64,
     /// Time since it went out together with others.
     waited: Duration,
-    /// Processes that ended while it was alone in them.
+    /// Processes that ended while it was alone in them. In a tentative slot, also beside others.
     crashes: u32,
+}
+
+impl Pending {
+    fn is_tentative(&self, mode: SlotMode) -> bool {
+        mode == SlotMode::Tentative && self.place.slot != NO_SLOT
+    }
 }
 
 #[derive(Debug)]

@@ -1,9 +1,10 @@
 //! An application in another process, and its hosts.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
+use std::time::Duration;
 
 use smr_app::host::release::Report;
-use smr_app::host::tentative::{Root, SlotEnd};
+use smr_app::host::tentative::{ProcessReport, Root, SlotEnd, SlotMode};
 use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
 use smr_app::state::{Chunk, State};
 use smr_app::{
@@ -115,6 +116,8 @@ fn runtime() -> Result<&'static Handle, StartError> {
 struct RemoteHost {
     host: Host<Relay>,
     link: Arc<Link>,
+    /// What the link was last sent. A message for each slot would wake its thread.
+    mode: Mutex<SlotMode>,
     declared: Arc<Declared>,
     runtime: &'static Handle,
 }
@@ -130,7 +133,13 @@ impl RemoteHost {
         });
         let relay = Relay::new(Arc::clone(&of.recipe.declared), Arc::clone(&link), failed);
         let declared = Arc::clone(&of.recipe.declared);
-        Ok(RemoteHost { host: Host::new(relay, config, sink)?, link, declared, runtime: of.runtime })
+        Ok(RemoteHost {
+            host: Host::new(relay, config, sink)?,
+            link,
+            mode: Mutex::default(),
+            declared,
+            runtime: of.runtime,
+        })
     }
 }
 
@@ -146,6 +155,12 @@ impl AnyHost for RemoteHost {
     }
 
     fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
+        let mode = rules.supervision.mode;
+        if mode != SlotMode::Idle
+            && std::mem::replace(&mut *self.mode.lock().unwrap_or_else(PoisonError::into_inner), mode) != mode
+        {
+            self.link.set_mode(mode);
+        }
         self.host.execute_under(work, rules)
     }
 
@@ -184,6 +199,14 @@ impl AnyHost for RemoteHost {
 
     fn root_of(&self, place: &Place) -> Option<Root> {
         self.host.root_of(place)
+    }
+
+    fn process(&self) -> Option<ProcessReport> {
+        Some(self.link.process())
+    }
+
+    fn kill_process(&self) {
+        self.link.close(Duration::ZERO);
     }
 
     fn is_atomic(&self) -> bool {

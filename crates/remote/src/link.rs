@@ -8,6 +8,7 @@ use std::sync::{Arc, mpsc as blocking};
 use std::time::Duration;
 
 use smr_app::Place;
+use smr_app::host::tentative::{ProcessReport, SlotMode};
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::turn::Turn;
@@ -76,6 +77,14 @@ impl Link {
     pub(crate) fn computing(&self) -> BTreeMap<Place, u64> {
         let look = self.looks.borrow();
         if look.at.elapsed() < LOOK_AGE_MAX { look.computing.clone() } else { BTreeMap::new() }
+    }
+
+    pub(crate) fn process(&self) -> ProcessReport {
+        self.looks.borrow().process.clone()
+    }
+
+    pub(crate) fn set_mode(&self, mode: SlotMode) {
+        self.send(Input::Mode(mode));
     }
 
     /// The first command that will never end, and whether it ends each process. Otherwise it hangs.

@@ -102,6 +102,10 @@ impl Process {
         }
     }
 
+    pub(crate) fn id(&self) -> u32 {
+        self.group.id()
+    }
+
     /// If the stream has ended, [`Process::receive`] reports that.
     pub(crate) fn send(&self, message: FromHost) {
         let _ = self.stream.outgoing.send(Ok(message));

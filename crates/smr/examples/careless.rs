@@ -4,11 +4,14 @@
 //! | command | |
 //! | --- | --- |
 //! | `book SLOT PATIENT`, `who SLOT` | work as they should |
+//! | `fill PART` | books 10,000 slots, which take 1 MB |
 //! | `pid` | the reply differs between replicas |
 //! | `poison SLOT` | each replica writes another value |
-//! | `scatter` | each replica writes under another key; as an exception, this ends all checkpoints |
+//! | `scatter` | each replica writes under another key |
 //! | `panic` | panics |
-//! | `spin` | never ends |
+//! | `spin`, `sleep` | never end |
+//! | `abort` | kills the replica |
+//! | `later VERB` | sets a timer for another command |
 
 use std::process::ExitCode;
 
@@ -31,7 +34,7 @@ impl Clinic {
 }
 
 impl Application for Clinic {
-    async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
         let process = std::process::id().to_string();
         let text = String::from_utf8_lossy(command);
         match text.split_whitespace().collect::<Vec<_>>()[..] {
@@ -43,11 +46,21 @@ impl Application for Clinic {
                 *entry = Some(patient.to_owned());
             }
             ["who", slot] => return self.slots.get(slot).await.unwrap_or("free".into()).into_bytes(),
+            ["fill", part] => {
+                for row in 0..10_000 {
+                    self.slots.insert(format!("{part}/{row:05}").as_str(), &"x".repeat(90)).await;
+                }
+            }
+            ["later", verb] => ctx.after(1000, verb.into()).await.expect("there is a host"),
             ["pid"] => return process.into_bytes(),
             ["poison", slot] => self.slots.insert(slot, &process).await,
             ["scatter"] => self.slots.insert(process.as_str(), &process).await,
             ["panic"] => panic!("no doctor is in"),
-            ["spin"] => loop {
+            ["abort", ..] => std::process::abort(),
+            ["sleep", ..] => loop {
+                std::thread::park();
+            },
+            ["spin", ..] => loop {
                 std::hint::spin_loop();
             },
             _ => return b"error: book SLOT PATIENT, who SLOT".to_vec(),

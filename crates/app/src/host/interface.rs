@@ -11,7 +11,7 @@ use super::meter::Meter;
 use super::migrations::MigrationProgress;
 use super::report::Report;
 use super::rulings::SlotRules;
-use super::tentative::{Root, SlotEnd};
+use super::tentative::{ProcessReport, Root, SlotEnd};
 use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
 use crate::application::{Place, RestoreError};
 use crate::state::{Chunk, Damaged, State, Taken};
@@ -88,6 +88,16 @@ pub trait AnyHost: Send + Sync {
         let _ = place;
         None
     }
+
+    /// `None` if the application runs in this process.
+    #[doc(hidden)]
+    fn process(&self) -> Option<ProcessReport> {
+        None
+    }
+
+    /// Kills the application's own process at once. The host executes nothing more.
+    #[doc(hidden)]
+    fn kill_process(&self) {}
 
     /// Whether the application can answer `command` [at rest](crate::Application::read_at_rest).
     fn reads_at_rest(&self, command: &[u8]) -> bool {

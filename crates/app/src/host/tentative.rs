@@ -42,3 +42,12 @@ pub struct Root {
     /// What it calls.
     pub call: Call,
 }
+
+/// The state of an application's own process.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessReport {
+    /// `None` while it starts.
+    pub id: Option<u32>,
+    /// The commands of a tentative slot that were computing at its exits, if one of them was at several.
+    pub fatal: Vec<Place>,
+}

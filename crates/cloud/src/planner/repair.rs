@@ -97,7 +97,9 @@ impl Round<'_> {
         }
         for problem in &diagnosis.problems {
             let planned = match *problem {
-                Problem::Ended { replica, .. } => self.restart(replica),
+                Problem::Ended { replica, ref last } => {
+                    self.restart(replica, last.as_ref().map(|it| it.cause))
+                }
                 Problem::Endless { replica } => self.end_computation(replica, diagnosis),
                 Problem::CoresLost if self.is_zone => Err(DeployError::CoresLost.into()),
                 _ => Ok(()),
@@ -116,13 +118,13 @@ impl Round<'_> {
     }
 
     /// Restarts a replica that has exited, or lets it wait.
-    fn restart(&mut self, replica: ReplicaId) -> Planned {
+    fn restart(&mut self, replica: ReplicaId, cause: Option<Cause>) -> Planned {
         let (now, kept) = (self.now, &mut self.record.replicas[replica.index()]);
         // The change that created it starts it again.
         if kept.public.is_none() {
             return Ok(());
         }
-        let next = self.memory.restarts.attempts.get(&replica).map(|back_off| back_off.next);
+        let next = self.memory.restarts.attempts.get(&replica).map(|back_off| back_off.next_after(cause));
         if let Some(next) = next.filter(|next| now.elapsed < *next) {
             if kept.again_at.is_none_or(|at| at < now.clock) {
                 let pause_ms = u64::try_from((next - now.elapsed).as_millis()).unwrap_or(u64::MAX);

@@ -2,11 +2,16 @@
 
 use std::time::Duration;
 
+use rustix::process::Signal;
 use smr_node::Cause;
 
 /// The first pause between two restarts of a replica. It doubles each time.
 const BACK_OFF: Duration = Duration::from_secs(1);
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
+
+/// So many restarts keep the first pause if the program has ended the replica. The log needs up to four
+/// exits to find a command that does so, and two such commands for a quarantine.
+const PROMPT_ATTEMPTS: u32 = 16;
 
 /// After a replica has worked for this time, its next exit counts as a new problem.
 pub(crate) const WELL_AFTER: Duration = Duration::from_secs(60);
@@ -15,6 +20,7 @@ pub(crate) const WELL_AFTER: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BackOff {
     attempts: u32,
+    last: Duration,
     /// The earliest time for the next one.
     pub(crate) next: Duration,
 }
@@ -23,6 +29,16 @@ impl BackOff {
     pub(crate) fn attempted(&mut self, now: Duration) {
         self.next = now + BACK_OFF.saturating_mul(1 << self.attempts.min(16)).min(BACK_OFF_MAX);
         self.attempts = self.attempts.saturating_add(1);
+        self.last = now;
+    }
+
+    /// The earliest time for the next restart after an exit of this `cause`.
+    pub(crate) fn next_after(&self, cause: Option<Cause>) -> Duration {
+        let is_by_program = match cause {
+            Some(Cause::Killed { signal }) => signal != Signal::KILL.as_raw(),
+            other => matches!(other, Some(Cause::Failed { .. })),
+        };
+        if is_by_program && self.attempts < PROMPT_ATTEMPTS { self.last + BACK_OFF } else { self.next }
     }
 }
 

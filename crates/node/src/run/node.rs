@@ -12,8 +12,11 @@ mod execution;
 pub mod finished;
 pub(crate) mod hosts;
 mod jobs;
+mod proc;
+mod retired;
 mod system_commands;
 mod timers;
+mod watchdog;
 
 use std::io;
 use std::num::NonZeroUsize;

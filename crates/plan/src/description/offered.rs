@@ -12,9 +12,10 @@ use crate::words::{enumeration, quoted};
 
 /// The settings that concern only the customer's own service. Others decide how much disk or network it
 /// takes.
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 8] = [
     "state_bytes_max",
     "command_bytes_max",
+    "command_ms",
     "client_sessions_max",
     "session_idle_ms",
     "idempotency_ms",

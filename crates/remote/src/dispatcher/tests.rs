@@ -208,3 +208,27 @@ fn a_new_process_unwinds_no_run_again_and_repeats_none_that_waited() {
     it.exchange("start 3", [ends(3)]);
     it.exchange("", []);
 }
+
+#[test]
+fn a_command_of_a_tentative_slot_computes_for_as_long_as_the_replica_allows() {
+    let mut it = started(Keeper::Host, 2);
+    it.set_mode(SlotMode::Tentative);
+    it.exchange("start 1, start 2", []);
+    assert_eq!((it.on_time(2 * ANSWER_TIMEOUT), it.computes()), (Ok(()), vec![1, 2]));
+}
+
+#[test]
+fn the_second_exit_in_a_tentative_slot_names_all_unanswered_commands() {
+    let mut it = started(Keeper::Host, 2);
+    it.set_mode(SlotMode::Tentative);
+    it.exchange("start 1, start 2", []);
+    it.on_end();
+    assert_eq!(it.fatal(), []);
+    it.start(3);
+    it.exchange("start 1, start 2, start 3", [ends(1)]);
+    it.on_end();
+    assert_eq!(it.fatal(), [place(2), place(3)]);
+    // Other replicas may have confirmed the slot.
+    assert_eq!(it.exchange("start 2, start 3", [ends(2), ends(3)]), 2);
+    assert_eq!(it.fatal(), []);
+}

@@ -6,6 +6,7 @@ use std::sync::mpsc as blocking;
 use std::time::Duration;
 
 use smr_app::Place;
+use smr_app::host::tentative::{ProcessReport, SlotMode};
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::turn::Turn;
@@ -35,6 +36,7 @@ const FRUITLESS_USUAL: u32 = CRASHES_MAX + 1;
 pub(super) enum Input {
     Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Progress> },
     Abort(RunId),
+    Mode(SlotMode),
     Ask(Memory, blocking::Sender<Outcome>),
     KillAfter(u32),
     Close(Duration, blocking::Sender<bool>),
@@ -44,6 +46,7 @@ pub(super) enum Input {
 pub(super) struct Look {
     pub(super) at: Instant,
     pub(super) computing: BTreeMap<Place, u64>,
+    pub(super) process: ProcessReport,
     pub(super) given_up: Option<(Place, bool)>,
     pub(super) trouble: Option<String>,
 }
@@ -80,7 +83,13 @@ impl Driver {
         recipe: Recipe,
         inputs: mpsc::UnboundedReceiver<Input>,
     ) -> (Driver, watch::Receiver<Look>) {
-        let first = Look { at: Instant::now(), computing: BTreeMap::new(), given_up: None, trouble: None };
+        let first = Look {
+            at: Instant::now(),
+            computing: BTreeMap::new(),
+            process: ProcessReport::default(),
+            given_up: None,
+            trouble: None,
+        };
         let (looks, looked) = watch::channel(first);
         let driver = Driver {
             dispatcher: Dispatcher::new(recipe.declared.keeper),
@@ -100,7 +109,7 @@ impl Driver {
             let Err(stop) = self.serve(&mut process).await;
             self.dispatcher.on_end();
             self.hand_out();
-            self.show();
+            self.show(None);
             let why = match (stop, process.take()) {
                 (Stop::Unfit(why), _) => why,
                 (Stop::StreamEnded, Some(process)) => {
@@ -137,7 +146,7 @@ impl Driver {
                 message = process.receive() => self.on_message(message.ok_or(Stop::StreamEnded)?)?,
                 _ = periods.tick() => {
                     self.dispatcher.on_time(PERIOD)?;
-                    self.show();
+                    self.show(Some(process.id()));
                 }
             }
         }
@@ -159,7 +168,7 @@ impl Driver {
                     Err(error) => Err(Stop::Unfit(error.why)),
                 },
                 input = self.inputs.recv() => self.on_inputs(input)?,
-                _ = periods.tick() => self.show(),
+                _ = periods.tick() => self.show(None),
             }
         }
     }
@@ -174,6 +183,7 @@ impl Driver {
                     self.dispatcher.turn(run, place, turn);
                 }
                 Input::Abort(run) => self.dispatcher.abort(run),
+                Input::Mode(mode) => self.dispatcher.set_mode(mode),
                 Input::Ask(question, answer) => {
                     self.memory_for = Some(answer);
                     self.dispatcher.ask(question);
@@ -225,11 +235,12 @@ impl Driver {
         }
     }
 
-    fn show(&self) {
+    fn show(&self, id: Option<u32>) {
         let (count, why) = &self.fruitless;
         self.looks.send_replace(Look {
             at: Instant::now(),
             computing: self.dispatcher.computing(),
+            process: ProcessReport { id, fatal: self.dispatcher.fatal() },
             given_up: self
                 .dispatcher
                 .given_up()

@@ -44,6 +44,10 @@ impl Group {
         Ok(Group { _input: leader.stdin.take(), leader, id, _guard: guard(id), output })
     }
 
+    pub(super) fn id(&self) -> u32 {
+        self.id.as_raw_nonzero().get().cast_unsigned()
+    }
+
     pub(super) async fn ended(&mut self) -> io::Result<ExitStatus> {
         self.leader.wait().await
     }

@@ -103,6 +103,10 @@ pub struct Config {
     /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round of
     /// ordering, and a mistake of the program then has no effect. 0 if they answer at once.
     pub confirm: u32,
+    /// Time for which a command may compute or sleep under `confirm`, in ms. Waits for a core or a lock do not
+    /// count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which begin
+    /// again at each operation if the service began before release 0.4.0.
+    pub command_ms: u64,
 }
 
 impl Default for Config {
@@ -135,6 +139,7 @@ impl Default for Config {
             endpoints_valid_ms: 90 * 24 * 3_600_000,
             certified_replies: 0,
             confirm: 0,
+            command_ms: 0,
         }
     }
 }
@@ -203,6 +208,9 @@ impl Config {
         within("repeat_ms", self.repeat_ms, 1, 3_600_000)?;
         within("ceremony_ms", self.ceremony_ms, 1, 3_600_000)?;
         within("endpoints_valid_ms", self.endpoints_valid_ms, 3_600_000, u64::MAX / 4)?;
+        if self.command_ms > 0 {
+            within("command_ms", self.command_ms, 200, 3_600_000)?;
+        }
         within("confirm", self.confirm.into(), 0, 1)?;
         within("certified_replies", self.certified_replies.into(), 0, 1)
     }

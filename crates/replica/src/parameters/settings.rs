@@ -50,7 +50,7 @@ pub const CONFIRM: &str = "confirm";
 
 /// The earliest version whose replicas all accept these agreed settings.
 pub fn version_needed(settings: &Settings) -> Version {
-    if settings.contains_key(CONFIRM) {
+    if settings.contains_key(CONFIRM) || settings.contains_key("command_ms") {
         return Version::V0_4_0;
     }
     let later = [STATE_BYTES_MAX, "idempotency_ms", "idempotency_bytes_max"];
@@ -175,6 +175,7 @@ settings! {
             // The replicas sign the same certificate.
             endpoints_valid_ms
             certified_replies
+            command_ms
             confirm;
     }
     local {

@@ -142,6 +142,15 @@ fn the_pause_before_a_restart_doubles_until_the_replica_has_voted_for_a_minute()
 }
 
 #[test]
+fn a_replica_that_its_program_aborts_restarts_promptly_until_the_log_can_have_found_the_command() {
+    let (blueprint, mut supervisor) = (hybrid(), Supervisor::new());
+    let gone = seen(&blueprint, vec![up(0), gone_of(1, Cause::Killed { signal: 6 }), up(2)]);
+    let restart = [Repair::Restart { replica: ReplicaId(1) }];
+    let starts = (0..100).filter(|now| supervisor.decide(&gone, Duration::from_secs(*now)) == restart);
+    assert_eq!(Vec::from_iter(starts), Vec::from_iter((0..16).chain([75])));
+}
+
+#[test]
 fn a_replica_without_its_keys_is_replaced_after_a_while() {
     let (blueprint, mut supervisor) = (hybrid(), Supervisor::new());
     let lost = seen(&blueprint, vec![up(0), gone_of(1, Cause::DirectoryLost), up(2)]);

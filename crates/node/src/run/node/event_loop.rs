@@ -172,7 +172,7 @@ impl EventLoop {
         }
         let looker = || if self.replica.is_primary() { Looker::Primary } else { Looker::Other };
         let needs = self.execution.needs(looker);
-        for event in self.execution.overtime() {
+        for event in self.execution.overtime(self.replica.system()) {
             self.step(event);
         }
         if self.replica.runs_timers() {
@@ -299,8 +299,7 @@ impl EventLoop {
             }
             other => other.with_end(self.execution.host()),
         };
-        let finished =
-            matches!(event, Event::Executed { .. } | Event::Checkpointed { .. } | Event::Restored { .. });
+        self.execution.note(&event);
         if let Event::Attested(_) | Event::Dealt(_) = &event {
             counters.attested.one();
             self.trusted.answered();
@@ -319,9 +318,6 @@ impl EventLoop {
             self.pass(effect);
         }
         self.effects = effects;
-        if finished {
-            self.execution.reported();
-        }
     }
 
     /// Performs an effect, or holds it until the promises before it are on disk.
@@ -401,7 +397,8 @@ impl EventLoop {
             }
             Effect::Execute(work, rules) => {
                 self.questions.executes(Instant::now());
-                self.execution.give(HostWork::Execute(work, rules));
+                let configuration = self.replica.system().configurations.number();
+                self.execution.give(HostWork::Execute(work, rules, configuration));
             }
             Effect::Checkpoint { slot, strategy } => {
                 let strategy = self.runtime.local.checkpoints().map_or(strategy, Into::into);
@@ -475,7 +472,12 @@ impl EventLoop {
             Effect::Keep { certificate, .. } => {
                 self.runtime.sources.results.put(Event::Kept(certificate.checkpoint.slot));
             }
-            Effect::Report(observation) => report(&observation),
+            Effect::Report(observation) => {
+                if let Observation::Aborted(_) = observation {
+                    self.runtime.metrics.counters.aborts.one();
+                }
+                report(&observation);
+            }
         }
     }
 
@@ -520,6 +522,18 @@ fn report(observation: &Observation) {
             warn!(
                 slot = slot.0,
                 "the administrator has accepted a replay that differs; earlier answers may no longer hold"
+            );
+        }
+        Observation::Aborted(slot) => {
+            warn!(
+                slot = slot.0,
+                "the log has aborted the unconfirmed slots; `smrcloud status` names a culprit"
+            );
+        }
+        Observation::Outvoted(slot) => {
+            warn!(
+                slot = slot.0,
+                "this replica does not reach the confirmed result; it is silent until it has fetched the state"
             );
         }
         Observation::Healed(slot) => warn!(slot = slot.0, "this replica has fetched the correct state"),

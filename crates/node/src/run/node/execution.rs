@@ -1,26 +1,26 @@
 //! Gives decided slots and checkpoints to the host of the application, a limited number at a time.
 
 use std::collections::VecDeque;
-use std::fs;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::process::{Pid, setpriority_process};
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, SlotRules, SlotWork, Strategy, WhichCommand};
 use smr_replica::effect::WhichHost;
+use smr_replica::system::SystemState;
 use smr_replica::{Event, Scheduling};
 use smr_uds::Workers;
-use smr_uds::executor::WORKER_NAME;
-use smr_wire::Slot;
+use smr_wire::{ConfigurationNumber, Slot};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use super::StartError;
 use super::endless_commands::Overtime;
 use super::hosts::Hosted;
+use super::retired::Retired;
 use super::system_commands::{Care, Looker, Needs};
+use super::watchdog::Watchdog;
 use crate::clock::clock;
 use crate::metrics::slot_times::{Executing, RecentSlots, SlotTimes};
 use crate::run::applications::Applications;
@@ -35,13 +35,12 @@ const AHEAD_MAX: u32 = 16;
 /// slots.
 const IN_HOST_MAX: u32 = 512;
 
-/// Size of the queue of the host. It is twice the limit, because after a restore `in_host` may be too low by
-/// as many.
+/// Size of the queue of the host, with room for the operations that it adds itself.
 pub(super) const HOST_QUEUE_MAX: u32 = 2 * IN_HOST_MAX;
 
 #[expect(clippy::large_enum_variant, reason = "nearly all values are slots")]
 pub(super) enum HostWork {
-    Execute(SlotWork, SlotRules),
+    Execute(SlotWork, SlotRules, ConfigurationNumber),
     Checkpoint(Slot, Strategy),
 }
 
@@ -57,11 +56,17 @@ pub(super) struct Execution {
     held: VecDeque<HostWork>,
     /// Number of operations that the host has not reported yet.
     in_host: u32,
+    /// Whether the only one is a restore.
+    is_restoring: bool,
+    /// Number of reports that the event loop has taken.
+    reports: u64,
+    /// So many of the first reports are from replaced hosts.
+    stale_reports: u64,
     care: Care,
     overtime: Overtime,
     times: SlotTimes,
-    /// Number of hosts that were replaced, each with a command that does not end.
-    endless: u32,
+    watchdog: Watchdog,
+    retired: Retired,
 }
 
 impl Execution {
@@ -72,7 +77,8 @@ impl Execution {
         workers: NonZeroUsize,
     ) -> Result<Execution, StartError> {
         let scheduling = runtime.genesis.scheduling.clone();
-        let hosted = Hosted::start(&runtime, applications, &scheduling)?;
+        let watchdog = Watchdog::new(&runtime);
+        let hosted = Hosted::start(&runtime, applications, &scheduling, watchdog.progress())?;
         let overtime = Overtime::of(applications.commands(&runtime.genesis.application));
         Ok(Execution {
             workers: Workers::start(hosted.host.scheduler(), workers).map_err(StartError::Threads)?,
@@ -82,15 +88,19 @@ impl Execution {
             hosted,
             held: VecDeque::new(),
             in_host: 0,
+            is_restoring: false,
+            reports: 0,
+            stale_reports: 0,
             care: Care::default(),
             overtime,
             times: SlotTimes::default(),
-            endless: 0,
+            watchdog,
+            retired: Retired::default(),
         })
     }
 
     pub(super) fn endless(&self) -> u32 {
-        self.endless
+        self.retired.endless()
     }
 
     pub(super) fn recent_slots(&self) -> RecentSlots {
@@ -108,6 +118,7 @@ impl Execution {
 
     /// Starts or stops threads, if their wanted number has changed.
     pub(super) fn tick_threads(&mut self, now: Instant) {
+        self.retired.tick(now);
         let wanted = self.applications.threads.as_mut().and_then(|threads| threads.look(now.into_std()));
         // A thread that has panicked must stay, so that the replica exits.
         let Some(count) = wanted.filter(|count| count.get() != self.workers.count() && self.is_whole())
@@ -135,15 +146,21 @@ impl Execution {
         Some(Event::Result { slot, which, result })
     }
 
-    /// Events for commands that compute for long. Each look is also a sample for the metrics.
-    pub(super) fn overtime(&mut self) -> Vec<Event> {
+    /// Events for commands that compute for long, or kill their process. Each look is also a sample for the
+    /// metrics.
+    pub(super) fn overtime(&mut self, system: &SystemState) -> Vec<Event> {
         let now = Instant::now();
+        if let Some(stuck) = self.watchdog.tick_withheld(now, system) {
+            return vec![stuck];
+        }
+        self.give_held(AHEAD_MAX);
         if self.in_host == 0 || now < self.overtime.next(now) {
             return Vec::new();
         }
         let computing = self.hosted.host.computing();
         self.runtime.metrics.commands.sample(computing.len(), self.hosted.host.contention());
-        self.overtime.look(now, computing)
+        let stuck = self.watchdog.look(&*self.hosted.host, &computing, &self.retired, system);
+        self.overtime.look(now, computing).into_iter().chain(stuck).collect()
     }
 
     pub(super) fn give(&mut self, work: HostWork) {
@@ -151,9 +168,18 @@ impl Execution {
         self.give_held(AHEAD_MAX);
     }
 
-    /// Notes that the host has reported an operation. Operations from before a restore may still be reported,
-    /// which makes the count too low by as many.
-    pub(super) fn reported(&mut self) {
+    /// Counts an event that reports an operation. Those from before a restore may still arrive.
+    pub(super) fn note(&mut self, event: &Event) {
+        let is_restored = match event {
+            Event::Restored { .. } => true,
+            Event::Executed { .. } | Event::Checkpointed { .. } => false,
+            _ => return,
+        };
+        self.reports += 1;
+        if self.reports <= self.stale_reports || (self.is_restoring && !is_restored) {
+            return;
+        }
+        self.is_restoring = false;
         self.in_host = self.in_host.saturating_sub(1);
         self.give_held(AHEAD_MAX);
     }
@@ -170,28 +196,34 @@ impl Execution {
     ) -> Result<(), StartError> {
         self.held.clear();
         self.times = SlotTimes::default();
-        // The restore itself.
+        self.watchdog.clear();
         self.in_host = 1;
-        if *host != WhichHost::Same {
-            let count = NonZeroUsize::new(self.workers.count()).unwrap_or(NonZeroUsize::MIN);
-            if let WhichHost::Scheduled(scheduling) = host {
-                self.scheduling.clone_from(scheduling);
-            } else {
-                // Before the new threads exist, which have the same name.
-                calm_workers();
-                self.endless += 1;
-            }
-            let hosted = Hosted::start(&self.runtime, &self.applications, &self.scheduling)?;
-            let workers = Workers::start(hosted.host.scheduler(), count).map_err(StartError::Threads)?;
-            std::mem::replace(&mut self.hosted, hosted).disown();
-            std::mem::replace(&mut self.workers, workers).abandon();
-            if chunks.is_empty() {
-                self.runtime.sources.results.put(Event::Restored { slot, result: Ok(()) });
+        // An earlier restore may still be on its way to the host.
+        let was_restoring = std::mem::replace(&mut self.is_restoring, true);
+        match host {
+            WhichHost::Same if !was_restoring => {
+                self.hosted.host.restore(slot, chunks);
                 return Ok(());
             }
+            WhichHost::Same | WhichHost::New => {}
+            WhichHost::Scheduled(scheduling) => self.scheduling.clone_from(scheduling),
         }
-        self.hosted.host.restore(slot, chunks);
-        Ok(())
+        self.replace_host()?;
+        self.hosted.begin_with(slot, chunks).map_err(StartError::Threads)
+    }
+
+    fn replace_host(&mut self) -> Result<(), StartError> {
+        self.stale_reports += self.hosted.disown();
+        // Before the new threads exist, which have the same name.
+        let ids = self.retired.current_workers();
+        let count = NonZeroUsize::new(self.workers.count()).unwrap_or(NonZeroUsize::MIN);
+        let hosted =
+            Hosted::start(&self.runtime, &self.applications, &self.scheduling, self.watchdog.progress())?;
+        let workers = Workers::start(hosted.host.scheduler(), count).map_err(StartError::Threads)?;
+        let host = std::mem::replace(&mut self.hosted, hosted).host;
+        self.retired
+            .add(host, std::mem::replace(&mut self.workers, workers), ids)
+            .map_err(StartError::Threads)
     }
 
     /// The system commands that the application needs now. `looker` is slow, so it is called only when a
@@ -201,10 +233,13 @@ impl Execution {
         if !self.care.is_time(now, self.in_host) {
             return Needs::default();
         }
-        if self.hosted.host.scheduler().is_starving() {
+        // A tentative slot needs no later one, and ends the rounds before it.
+        let may_starve = !self.watchdog.has_tentative();
+        if may_starve && self.hosted.host.scheduler().is_starving() {
             self.give_held(IN_HOST_MAX);
         }
-        self.care.look(now, clock(), looker(), self.in_host, &*self.hosted.host)
+        let needs = self.care.look(now, clock(), looker(), self.in_host, &*self.hosted.host);
+        Needs { fill: needs.fill && may_starve, ..needs }
     }
 
     pub(super) fn note_timers_run(&mut self) {
@@ -219,11 +254,17 @@ impl Execution {
     /// Gives held operations to the host until it has `in_host_max`.
     fn give_held(&mut self, in_host_max: u32) {
         while self.in_host < in_host_max
+            && !self.is_restoring
             && let Some(work) = self.held.pop_front()
         {
+            if let HostWork::Execute(slot, rules, configuration) = &work
+                && !self.watchdog.admit((slot, rules), *configuration, &*self.hosted.host)
+            {
+                return self.held.push_front(work);
+            }
             self.in_host += 1;
             let given = match work {
-                HostWork::Execute(slot, rules) => {
+                HostWork::Execute(slot, rules, _) => {
                     let counters = &self.runtime.metrics.counters;
                     counters.slots_given.one();
                     counters.slots_filled.add(slot.fill.into());
@@ -248,20 +289,6 @@ impl Execution {
             if let Err(error) = given {
                 error!(%error, "the application does not execute further slots");
             }
-        }
-    }
-}
-
-/// Gives the threads that execute commands the lowest priority. One of them computes without end, and would
-/// take a processor core from the others.
-fn calm_workers() {
-    let Ok(tasks) = fs::read_dir("/proc/self/task") else { return };
-    for task in tasks.flatten() {
-        let name = fs::read_to_string(task.path().join("comm")).unwrap_or_default();
-        let id = task.file_name().to_str().and_then(|id| Pid::from_raw(id.parse().ok()?));
-        if name.trim_end() == WORKER_NAME {
-            // Without permission, the thread only costs more.
-            let _ = setpriority_process(id, 19);
         }
     }
 }

@@ -1,22 +1,31 @@
-//! The hosts of the application. A new one replaces a host in which a command does not end, or whose
-//! scheduler is not that of the configuration.
+//! The hosts of the application. A new one replaces a host whose slots are aborted, in which a command does
+//! not end, or whose scheduler is not that of the configuration.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::{io, thread};
 
-use smr_app::{AnyHost, EventSink, HostConfig, HostEvent};
+use smr_app::state::Chunk;
+use smr_app::{AnyHost, EventSink, HostConfig, HostEvent, RestoreError};
 use smr_replica::{Event, Scheduling};
+use smr_wire::Slot;
 
 use super::StartError;
 use super::execution::HOST_QUEUE_MAX;
+use super::watchdog::Progress;
 use crate::net::inbox::Results;
 use crate::run::applications::Applications;
 use crate::runtime::Runtime;
 
 /// A host, whose events reach the event loop until it is disowned.
 pub(super) struct Hosted {
-    pub(super) host: Box<dyn AnyHost>,
-    is_heard: Arc<Mutex<bool>>,
+    pub(super) host: Arc<dyn AnyHost>,
+    sink: EventSink,
+    forwarded: Forwarded,
 }
+
+/// Number of a host's events that were sent to the event loop. `None` once it is disowned.
+type Forwarded = Arc<Mutex<Option<u64>>>;
 
 impl Hosted {
     /// A host with the first state of the application.
@@ -24,33 +33,52 @@ impl Hosted {
         runtime: &Runtime,
         applications: &Applications,
         scheduling: &Scheduling,
+        progress: &Arc<Progress>,
     ) -> Result<Hosted, StartError> {
-        let (genesis, is_heard) = (&runtime.genesis, Arc::new(Mutex::new(true)));
+        let (genesis, forwarded) = (&runtime.genesis, Arc::new(Mutex::new(Some(0))));
         let config = HostConfig { queue_slots_max: HOST_QUEUE_MAX, ..genesis.host_config_for(scheduling) };
-        let sink = sink(runtime.sources.results.clone(), is_heard.clone());
-        let host = applications.start(&genesis.application, config, sink).ok_or_else(|| {
+        let sink = sink(runtime.sources.results.clone(), forwarded.clone(), progress.clone());
+        let host = applications.start(&genesis.application, config, sink.clone()).ok_or_else(|| {
             let known = applications.names().collect::<Vec<_>>().join(", ");
             StartError::UnknownApplication { wanted: genesis.application.clone(), known }
         })??;
-        host.measure(runtime.metrics.commands.clone());
-        Ok(Hosted { host, is_heard })
+        host.measure(progress.clone());
+        Ok(Hosted { host: host.into(), sink, forwarded })
     }
 
-    /// Drops the host and all of its later events. The thread of an endless command keeps its state in
-    /// memory.
-    pub(super) fn disown(self) {
-        *self.is_heard.lock().unwrap_or_else(PoisonError::into_inner) = false;
+    /// Restores the first state of a new host on another thread. It may be large, or wait for a process. The
+    /// host must get no operation before its report.
+    pub(super) fn begin_with(&self, slot: Slot, chunks: Vec<Chunk>) -> io::Result<()> {
+        let (host, sink) = (self.host.clone(), self.sink.clone());
+        let restore = move || {
+            if chunks.is_empty() {
+                sink(HostEvent::Restored { slot, result: Ok(()) });
+            } else if catch_unwind(AssertUnwindSafe(|| host.restore(slot, chunks))).is_err() {
+                sink(HostEvent::Restored { slot, result: Err(RestoreError::new("its host panicked")) });
+            }
+        };
+        thread::Builder::new().name("restore".into()).spawn(restore).map(drop)
+    }
+
+    /// Kills the host's process, and drops its later events. Returns the number of the earlier ones.
+    pub(super) fn disown(&self) -> u64 {
+        let forwarded = self.forwarded.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.host.kill_process();
+        forwarded.unwrap_or_default()
     }
 }
 
 /// Forwards reports of a host to the event loop. The host takes a limited number of operations and reports
 /// each once.
-fn sink(results: Results, is_heard: Arc<Mutex<bool>>) -> EventSink {
+fn sink(results: Results, forwarded: Forwarded, progress: Arc<Progress>) -> EventSink {
     Arc::new(move |event| {
         let event = event_of(event);
         // Under the lock, so that no event of a disowned host follows one of the next host.
-        let is_heard = is_heard.lock().unwrap_or_else(PoisonError::into_inner);
-        if *is_heard {
+        if let Some(count) = &mut *forwarded.lock().unwrap_or_else(PoisonError::into_inner) {
+            *count += 1;
+            if let Event::Executed { slot, .. } = event {
+                progress.executed(slot);
+            }
             results.put(event);
         }
     })

@@ -1,0 +1,201 @@
+//! Reports a tentative slot that the host does not finish, as [`Event::Stuck`].
+//!
+//! ```text
+//!   samples of the commands, less the time without a core --> Hang
+//!   the application's process has exited twice            --> Exit
+//!   this replica has exited twice                         --> Exit, and the host does not get the slot
+//! ```
+
+mod core_time;
+mod exits;
+mod hangs;
+mod progress;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use smr_app::host::tentative::{Root, SlotMode};
+use smr_app::{AnyHost, Computing, SlotRules, SlotWork};
+use smr_replica::confirmation::{Mistake, Observed, Suspect};
+use smr_replica::system::SystemState;
+use smr_replica::{Event, Genesis};
+use smr_wire::{ConfigurationNumber, Slot};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::proc;
+use super::retired::Retired;
+use crate::runtime::Runtime;
+use core_time::CoreTime;
+use exits::Attempt;
+use hangs::{Hangs, Limit, Sample};
+use progress::Given;
+pub(super) use progress::Progress;
+
+/// Most time that counts between two looks. The machine may have slept.
+const PASSED_MAX: Duration = Duration::from_millis(200);
+
+/// For each exit, a fatal slot that the log has confirmed waits this long for the state of a peer, or for the
+/// administrator. Then the host gets it again.
+const WITHHELD: Duration = Duration::from_secs(5);
+const WITHHELD_MAX: Duration = Duration::from_secs(60);
+
+pub(super) struct Watchdog {
+    genesis: Arc<Genesis>,
+    progress: Arc<Progress>,
+    watched: Option<Watched>,
+    withheld: Option<Withheld>,
+    /// The last slot that was reported as stuck.
+    reported: Option<Slot>,
+}
+
+/// A slot in one process of the application. A new process begins the commands again.
+struct Watched {
+    slot: Slot,
+    process: Option<u32>,
+    /// The process with its descendants. Few slots last long enough to need them.
+    family: Option<Vec<u32>>,
+    looked: Instant,
+    time: CoreTime,
+    hangs: Hangs,
+}
+
+struct Withheld {
+    slot: Slot,
+    timer: Option<Root>,
+    /// When the slot was last seen open.
+    since: Instant,
+}
+
+impl Watchdog {
+    pub(super) fn new(runtime: &Runtime) -> Watchdog {
+        let progress = Arc::new(Progress::open(&runtime.addresses.dir, runtime.metrics.commands.clone()));
+        Watchdog { genesis: runtime.genesis.clone(), progress, watched: None, withheld: None, reported: None }
+    }
+
+    /// Each host reports to it.
+    pub(super) fn progress(&self) -> &Arc<Progress> {
+        &self.progress
+    }
+
+    pub(super) fn has_tentative(&self) -> bool {
+        self.progress.current().is_some()
+    }
+
+    /// Whether the host gets this slot now.
+    pub(super) fn admit(
+        &mut self,
+        (work, rules): (&SlotWork, &SlotRules),
+        configuration: ConfigurationNumber,
+        host: &dyn AnyHost,
+    ) -> bool {
+        if rules.supervision.mode != SlotMode::Tentative {
+            return true;
+        }
+        let (slot, attempt) = (work.slot, host.process().is_none().then(|| Attempt::of(work, configuration)));
+        if let Some((exits, timer)) = attempt.and_then(|attempt| self.progress.judge(attempt)) {
+            let withheld = self.withheld.get_or_insert(Withheld { slot, timer, since: Instant::now() });
+            if withheld.since.elapsed() < (WITHHELD * exits).min(WITHHELD_MAX) {
+                return false;
+            }
+        }
+        self.withheld = None;
+        self.progress.give(Given {
+            slot,
+            is_migration: rules.begins_release || rules.reverses.is_some(),
+            attempt,
+        });
+        true
+    }
+
+    /// The host drops all its slots.
+    pub(super) fn clear(&mut self) {
+        self.progress.clear();
+        (self.watched, self.withheld, self.reported) = (None, None, None);
+    }
+
+    /// Reports a slot that is withheld, once the host has finished the earlier ones.
+    pub(super) fn tick_withheld(&mut self, now: Instant, system: &SystemState) -> Option<Event> {
+        let withheld = self.withheld.as_mut()?;
+        let (slot, timer) = (withheld.slot, withheld.timer.clone());
+        let is_next = self.progress.current().is_none();
+        if system.confirmation.is_open(slot) || !is_next {
+            withheld.since = now;
+        }
+        (is_next && self.reported != Some(slot))
+            .then(|| self.report(slot, Mistake::Exit, timer.into_iter().collect()))
+    }
+
+    /// Takes a sample of the slot that `host` executes.
+    pub(super) fn look(
+        &mut self,
+        host: &dyn AnyHost,
+        computing: &[Computing],
+        retired: &Retired,
+        system: &SystemState,
+    ) -> Option<Event> {
+        let Given { slot, is_migration, .. } =
+            self.progress.current().filter(|it| self.reported != Some(it.slot))?;
+        let (now, process) = (Instant::now(), host.process().unwrap_or_default());
+        let fatal: BTreeSet<Root> = process.fatal.iter().filter_map(|place| host.root_of(place)).collect();
+        if !fatal.is_empty() {
+            return Some(self.report(slot, Mistake::Exit, fatal));
+        }
+        let is_watched = |it: &&mut Watched| (it.slot, it.process) == (slot, process.id);
+        let Some(watched) = self.watched.as_mut().filter(is_watched) else {
+            self.watched = (!is_migration).then(|| Watched::new(slot, process.id, now));
+            return None;
+        };
+        let own = computing.iter().filter(|command| command.block == slot);
+        let computing =
+            own.filter_map(|command| Some((command.clone(), host.root_of(&command.place)?))).collect();
+        let sample = Sample { computing, ended: self.progress.commands_ended() };
+        let passed = watched.passed(now, sample.computing.len(), retired);
+        let command_ms = system.configurations.current().config(&self.genesis).command_ms;
+        let roots = watched.hangs.step(sample, passed, Limit::of(command_ms, self.genesis.version()))?;
+        Some(self.report(slot, Mistake::Hang, roots))
+    }
+
+    fn report(&mut self, slot: Slot, mistake: Mistake, roots: BTreeSet<Root>) -> Event {
+        self.reported = Some(slot);
+        let verbs: BTreeSet<&str> = roots.iter().map(|root| root.call.verb.as_str()).collect();
+        warn!(
+            slot = slot.0,
+            ?mistake,
+            suspects = roots.len(),
+            ?verbs,
+            "the program does not finish this slot"
+        );
+        let suspects = roots.into_iter().map(|root| Suspect { root, entries: Vec::new() }).collect();
+        Event::Stuck { slot, observed: Observed { mistake, suspects } }
+    }
+}
+
+/// A replica that stops in order was not killed by its slot.
+impl Drop for Watchdog {
+    fn drop(&mut self) {
+        self.progress.clear();
+    }
+}
+
+impl Watched {
+    fn new(slot: Slot, process: Option<u32>, now: Instant) -> Watched {
+        Watched {
+            slot,
+            process,
+            family: None,
+            looked: now,
+            time: CoreTime::default(),
+            hangs: Hangs::default(),
+        }
+    }
+
+    /// The time that counts since the last look.
+    fn passed(&mut self, now: Instant, commands: usize, retired: &Retired) -> Duration {
+        let family = self.family.get_or_insert_with(|| self.process.map(proc::family).unwrap_or_default());
+        let threads = family.iter().copied().flat_map(proc::threads).chain(retired.current_workers());
+        let times = threads.filter_map(|id| Some((id, proc::times(id)?))).collect();
+        self.time.step(times, now - std::mem::replace(&mut self.looked, now), commands).min(PASSED_MAX)
+    }
+}

@@ -1,0 +1,140 @@
+//! Decides from samples that a tentative slot hangs. A pure value.
+//!
+//! A replica cannot see which of several commands has a core, or a thread of the SDK. The log condemns a
+//! single suspect, but lets several run alone first. So a root is named alone only for time that was its own.
+//!
+//! | the slot hangs if | for | suspects |
+//! | --- | --- | --- |
+//! | the same commands compute without an operation | the limit | their roots |
+//! | one root computes while no other does | the limit, in sum | that root |
+//! | several roots compute, and no command ends | twice the limit | those of the second half |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use smr_app::Computing;
+use smr_app::host::tentative::Root;
+use smr_replica::Version;
+use smr_replica::config::ENDLESS_MS;
+
+/// The times of one slot in one process.
+#[derive(Debug, Default)]
+pub(super) struct Hangs {
+    last: Sample,
+    without_operation: Duration,
+    alone: BTreeMap<Root, Duration>,
+    without_end: Duration,
+    /// The roots since `without_end` has reached the limit.
+    lasting: BTreeSet<Root>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Sample {
+    pub(super) computing: BTreeMap<Computing, Root>,
+    /// Number of commands that have ended so far.
+    pub(super) ended: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Limit {
+    Summed(Duration),
+    /// Only the first rule applies. Programs of earlier releases may rely on that.
+    BetweenOperations(Duration),
+}
+
+impl Limit {
+    /// For a service that `began` with this version.
+    pub(super) fn of(command_ms: u64, began: Version) -> Limit {
+        match command_ms {
+            0 if began < Version::V0_4_0 => Limit::BetweenOperations(Duration::from_millis(ENDLESS_MS)),
+            0 => Limit::Summed(Duration::from_millis(ENDLESS_MS)),
+            _ => Limit::Summed(Duration::from_millis(command_ms)),
+        }
+    }
+}
+
+impl Hangs {
+    /// Adds the time that has `passed` since the last sample. Returns the suspects if the slot hangs.
+    pub(super) fn step(&mut self, sample: Sample, passed: Duration, limit: Limit) -> Option<BTreeSet<Root>> {
+        let before = std::mem::replace(&mut self.last, sample);
+        if before.ended != self.last.ended {
+            (self.without_end, self.lasting) = Default::default();
+        }
+        let roots: BTreeSet<Root> = self.last.computing.values().cloned().collect();
+        let first = roots.first()?;
+        let is_same = before.computing == self.last.computing;
+        self.without_operation = if is_same { self.without_operation + passed } else { Duration::ZERO };
+        let limit = match limit {
+            Limit::Summed(limit) if self.without_operation < limit => limit,
+            Limit::BetweenOperations(limit) if self.without_operation < limit => return None,
+            _ => return Some(roots),
+        };
+        if roots.len() == 1 {
+            let alone = self.alone.entry(first.clone()).and_modify(|time| *time += passed).or_default();
+            if *alone >= limit {
+                return Some(roots);
+            }
+        }
+        self.without_end += passed;
+        if self.without_end >= limit {
+            self.lasting.extend(roots);
+        }
+        (self.without_end >= 2 * limit && self.lasting.len() > 1).then(|| self.lasting.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use smr_app::Place;
+    use smr_app::host::tentative::Call;
+    use smr_crypto::{Digest, PublicKey};
+    use smr_wire::{ClientId, Slot};
+
+    use super::*;
+
+    fn sample(positions: Range<u32>, operations: u32, ended: u32) -> Sample {
+        let call = Call::of(ClientId(PublicKey([1; 32])), b"spin");
+        let command = |position| {
+            let place = Place { slot: Slot(1), position, path: vec![], history: Digest::default() };
+            let root = Root { place: place.clone(), call: call.clone() };
+            (Computing { block: Slot(1), place, operations: operations.into(), word: String::new() }, root)
+        };
+        Sample { computing: positions.map(command).collect(), ended: ended.into() }
+    }
+
+    /// The second in which the slot hangs, and the number of suspects.
+    fn found(command_ms: u64, began: Version, at: impl Fn(u32) -> Sample) -> Option<(u32, usize)> {
+        let (mut hangs, limit) = (Hangs::default(), Limit::of(command_ms, began));
+        (0..300)
+            .find_map(|second| Some((second, hangs.step(at(second), Duration::from_secs(1), limit)?.len())))
+    }
+
+    #[test]
+    fn many_hanging_commands_are_found_as_soon_as_one() {
+        for began in [Version::V0_3_0, Version::LATEST] {
+            assert_eq!(found(0, began, |_| sample(0..1, 0, 0)), Some((5, 1)));
+            assert_eq!(found(0, began, |_| sample(0..1000, 0, 0)), Some((5, 1000)));
+        }
+    }
+
+    #[test]
+    fn an_operation_resets_the_time_only_in_an_earlier_service_without_the_setting() {
+        let loops = |second| sample(0..1, second, 0);
+        assert_eq!(found(0, Version::LATEST, loops), Some((5, 1)));
+        assert_eq!(found(7000, Version::V0_3_0, loops), Some((7, 1)));
+        assert_eq!(found(0, Version::V0_3_0, loops), None);
+    }
+
+    #[test]
+    fn loops_that_take_turns_do_not_hide_behind_each_other() {
+        assert_eq!(found(0, Version::LATEST, |second| sample(0..64, second, 0)), Some((9, 64)));
+        assert_eq!(found(0, Version::LATEST, |second| sample(second..second + 1, 0, 0)), Some((9, 6)));
+    }
+
+    #[test]
+    fn the_wait_for_the_only_thread_of_a_process_does_not_count() {
+        assert_eq!(found(0, Version::LATEST, |second| sample(second / 4..64, 0, second / 4)), None);
+    }
+}
