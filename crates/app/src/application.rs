@@ -332,8 +332,13 @@ impl Context {
 
     /// The timer of a call of [`Context::after`].
     pub(crate) fn unnamed(&self, due: Timestamp, place: Place, command: Vec<u8>) -> Unnamed {
-        let timer = Timer::scheduled("", due, self.caller, command);
+        let timer = self.new_timer("", due, command);
         Unnamed { place, timer, may_be_paged: self.has_rules_of_0_3_0() }
+    }
+
+    fn new_timer(&self, name: &str, due: Timestamp, command: Vec<u8>) -> Timer {
+        let set = (self.behaviour() >= Behaviour::V0_4_0).then_some(self.now);
+        Timer { set, ..Timer::scheduled(name, due, self.caller, command) }
     }
 
     fn host_timers(&self) -> Option<Arc<Timers>> {

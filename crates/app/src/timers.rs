@@ -80,6 +80,13 @@ pub struct TimerRules {
     pub changes: Vec<TimerChange>,
 }
 
+impl TimerRules {
+    /// How far the agreed time has gone back since the last slot with tasks, if it has.
+    pub(crate) fn set_back_ms(&self) -> Option<u64> {
+        self.changes.iter().filter_map(TimerChange::set_back_ms).reduce(u64::saturating_add)
+    }
+}
+
 /// A new timer without a name.
 pub(crate) struct Unnamed {
     pub(crate) place: Place,
@@ -169,8 +176,11 @@ impl Timers {
             table = self.table.lock().await;
         }
         rules.changes.iter().for_each(|change| table.begin_change(change));
-        let taken =
-            if table.sweep() { table.take_due(now, rules.budget, restraints, has_room) } else { Vec::new() };
+        let taken = if table.sweep(now) {
+            table.take_due(now, rules.budget, restraints, has_room)
+        } else {
+            Vec::new()
+        };
         self.hint(&table);
         taken
     }

@@ -22,7 +22,7 @@ impl Context {
             return Err(TimerError::CommandTooLong { bytes: command.len() });
         }
         let due = self.now.plus_ms(delay_ms);
-        let timer = Timer::scheduled(name, due, self.caller, command);
+        let timer = self.new_timer(name, due, command);
         match Transaction::current() {
             Some(transaction) => _ = transaction.change_timer(name, Some(timer)).await,
             None => {

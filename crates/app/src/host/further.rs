@@ -95,6 +95,10 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
     let SlotRules { timers: rules, supervision, .. } = &*rules;
     let is_kept = behaviour >= Behaviour::V0_4_0;
     let commits = atomic.as_ref().filter(|_| is_kept).map(|atomic| &atomic.commits);
+    if let (Some(by_ms), Some(commits), Some(state)) = (rules.set_back_ms(), commits, application.state()) {
+        let _commits = commits.lock().await;
+        state.set_leases_back(by_ms);
+    }
     let has_room = |stream: Option<&str>, bytes| {
         is_kept && stream.map_or(!rules.is_state_full, |stream| has_room(&*application, stream, bytes))
     };
@@ -155,7 +159,8 @@ impl<A: Application> Child<A> {
         let mut keyed = match &self.starter {
             Starter::Timer(keyed) => KeyedTimer::clone(keyed),
             Starter::Command(_) => {
-                KeyedTimer::at(place, Timer::scheduled("", self.now, *caller, command.clone()))
+                let timer = Timer::scheduled("", self.now, *caller, command.clone());
+                KeyedTimer::at(place, Timer { set: Some(self.now), ..timer })
             }
         };
         self.activity.note_obstacle(state.clone());

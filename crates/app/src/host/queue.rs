@@ -537,6 +537,9 @@ impl ExecutionQueue {
             (false, true) => Allowed::ReadingOrFreeing,
             (false, false) => Allowed::All,
         };
+        if rules.timers.set_back_ms().is_some() {
+            self.expire_waiting(time);
+        }
         // First, as on a replica that did not restore and recalls them.
         let carried = std::mem::take(&mut self.carried);
         self.entering.extend(carried.into_iter().map(|pending| Entry::Command(pending, Part::Late)));
@@ -555,6 +558,14 @@ impl ExecutionQueue {
         }
         if fill && !is_tentative {
             self.entering.push_back(Entry::Fill);
+        }
+    }
+
+    /// Lets the commands that have waited since a checkpoint end when they rerun.
+    fn expire_waiting(&mut self, now: Timestamp) {
+        let recalled = self.running.values_mut().map(|running| &mut running.pending);
+        for pending in recalled.chain(&mut self.carried) {
+            Arc::make_mut(pending).times = Some(Times { decided: now, deadline: Some(now) });
         }
     }
 

@@ -176,6 +176,11 @@ impl State {
         })
     }
 
+    /// Keeps the remaining times of consumers when the agreed time goes back. It needs the lock of commits.
+    pub(crate) fn set_leases_back(&self, by_ms: u64) {
+        self.streams.values().for_each(|stream| stream.with(|log| log.set_leases_back(by_ms)));
+    }
+
     pub(crate) fn has_streams(&self) -> bool {
         !self.streams.is_empty()
     }

@@ -21,11 +21,13 @@ pub struct Timer {
     pub command: Vec<u8>,
     /// Whether anything but its time keeps it from starting.
     pub state: TimerState,
+    /// The agreed time at which it was set. Timers of the list and of earlier releases have none.
+    pub(crate) set: Option<Timestamp>,
 }
 
 impl Timer {
     pub(crate) fn scheduled(name: &str, due: Timestamp, caller: ClientId, command: Vec<u8>) -> Timer {
-        Timer { name: name.to_owned(), due, caller, command, state: TimerState::Scheduled }
+        Timer { name: name.to_owned(), due, caller, command, state: TimerState::Scheduled, set: None }
     }
 
     /// The first word of the command. Empty if that is not text.
@@ -53,7 +55,7 @@ pub enum TimerState {
         /// Equal on all replicas, so it has no text of the application.
         reason: String,
     },
-    /// Its verb is in quarantine. It starts when that ends.
+    /// Its verb is paused, or in quarantine. It starts when that ends.
     Paused {
         /// Identifies the commands that the quarantine covers.
         scope: Digest,
@@ -80,7 +82,7 @@ impl TimerState {
             TimerState::Scheduled => return None,
             TimerState::Waiting { stream: Some(stream), .. } => format!("the stream `{stream}` is full"),
             TimerState::Waiting { stream: None, .. } => "the state exceeds `state_bytes_max`".to_owned(),
-            TimerState::Paused { .. } => "its verb is paused after repeated failures".to_owned(),
+            TimerState::Paused { .. } => "its verb is paused".to_owned(),
             TimerState::Parked { reason } => reason.clone(),
         })
     }

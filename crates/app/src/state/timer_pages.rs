@@ -4,7 +4,8 @@
 //! ```text
 //!   by time:   due, 0, place of the command  -->  client, command
 //!              due, 1, name                  -->  client, command
-//!   by name:   name                          -->  due, queue if it is held
+//!              due, 2 or 3, the same, 0, set -->  client, command      from release 0.4.0 on
+//!   by name:   name                          -->  due, 255 and set if it has that, queue if it is held
 //! ```
 //!
 //! Numbers are big endian, so that keys sort by time. A timer that could not run is in [`held`], and not by
@@ -24,7 +25,7 @@ use super::chunk::{Chunk, RestoreError};
 use super::journal::Journal;
 use super::page::{Fits, Page, Stamp};
 use super::stripes::VALUE_BYTES_MAX;
-use super::timer::Timer;
+use super::timer::{Timer, TimerState};
 use super::tree::{Block, Tree};
 use crate::place::Place;
 use held::Held;
@@ -37,6 +38,12 @@ const UNNAMED: u8 = 0;
 
 const NAMED: u8 = 1;
 
+/// Added to either kind if the key ends with the time at which the timer was set.
+const DATED: u8 = 2;
+
+/// Precedes that time in an entry by name. No queue begins with it.
+const DATE_FOLLOWS: u8 = u8::MAX;
+
 /// A timer with its key by time, which it keeps in all its states.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyedTimer {
@@ -46,12 +53,12 @@ pub(crate) struct KeyedTimer {
 
 impl KeyedTimer {
     pub(crate) fn named(timer: Timer) -> KeyedTimer {
-        KeyedTimer { key: time_key(timer.due, NAMED, timer.name.as_bytes()), timer }
+        KeyedTimer { key: time_key(timer.due, timer.set, NAMED, timer.name.as_bytes()), timer }
     }
 
     /// A timer without a name. No other one has its `place`.
     pub(crate) fn at(place: &Place, timer: Timer) -> KeyedTimer {
-        KeyedTimer { key: unnamed_key(timer.due, place), timer: Timer { name: String::new(), ..timer } }
+        KeyedTimer { key: unnamed_key(&timer, place), timer: Timer { name: String::new(), ..timer } }
     }
 }
 
@@ -93,7 +100,7 @@ impl TimerPages {
 
     /// Adds a timer without a name. No other one has its `place`.
     pub(crate) fn add(&mut self, place: &Place, timer: &Timer) {
-        self.insert(&unnamed_key(timer.due, place), timer);
+        self.insert(&unnamed_key(timer, place), timer);
     }
 
     /// Adds a timer to the queue of its state. If a later timer has taken its name, it stays without one, at
@@ -107,7 +114,22 @@ impl TimerPages {
     pub(crate) fn put_back(&mut self, KeyedTimer { key, timer }: &KeyedTimer) {
         let queue = self.held.insert(key, timer);
         if !timer.name.is_empty() {
-            self.by_name.set(timer.name.as_bytes(), &[&timer.due.0.to_be_bytes()[..], &queue].concat());
+            self.by_name.set(timer.name.as_bytes(), &location(timer, &queue));
+        }
+    }
+
+    /// Adds a removed timer again, as if it had been set so much earlier.
+    pub(crate) fn put_earlier(&mut self, KeyedTimer { key, mut timer }: KeyedTimer, by_ms: u64) {
+        let earlier = |time: Timestamp| Timestamp(time.0.saturating_sub(by_ms));
+        (timer.due, timer.set) = (earlier(timer.due), timer.set.map(earlier));
+        let (kind, rest, _) = split_key(&key).expect(CHECKED);
+        let key = time_key(timer.due, timer.set, kind, rest);
+        match timer.state {
+            TimerState::Scheduled if kind == NAMED => self.change(&timer.name, Some(&timer)),
+            TimerState::Scheduled if timer.command.len() <= TIMER_COMMAND_BYTES_MAX => {
+                self.insert(&key, &timer)
+            }
+            _ => self.put_back(&KeyedTimer { key, timer }),
         }
     }
 
@@ -119,9 +141,9 @@ impl TimerPages {
             Some((queue, key)) => self.held.remove(queue, &key),
             None => {}
         }
-        self.by_name.store(name, timer.map(|timer| timer.due.0.to_be_bytes()).as_ref().map(|due| &due[..]));
+        self.by_name.store(name, timer.map(|timer| location(timer, &[])).as_deref());
         if let Some(timer) = timer {
-            self.insert(&time_key(timer.due, NAMED, name), timer);
+            self.insert(&time_key(timer.due, timer.set, NAMED, name), timer);
         }
     }
 
@@ -233,23 +255,51 @@ static FITS: [Fits; 3] =
 
 const CHECKED: &str = "timers are encoded here, or checked when they come from outside";
 
-fn time_key(due: Timestamp, kind: u8, rest: &[u8]) -> Vec<u8> {
-    [&due.0.to_be_bytes()[..], &[kind], rest].concat()
+fn time_key(due: Timestamp, set: Option<Timestamp>, kind: u8, rest: &[u8]) -> Vec<u8> {
+    let due = &due.0.to_be_bytes()[..];
+    match set {
+        None => [due, &[kind], rest].concat(),
+        // The 0 keeps a name before the longer ones that begin with it.
+        Some(set) => [due, &[kind | DATED], rest, &[0], &set.0.to_be_bytes()].concat(),
+    }
 }
 
-fn unnamed_key(due: Timestamp, Place { slot, position, path, history }: &Place) -> Vec<u8> {
-    let mut key = time_key(due, UNNAMED, &slot.0.to_be_bytes());
+/// The kind, the place or name, and the time at which the timer was set.
+fn split_key(key: &[u8]) -> Option<(u8, &[u8], Option<Timestamp>)> {
+    let (&kind, rest) = key.get(size_of::<u64>()..)?.split_first()?;
+    if kind & DATED == 0 {
+        return Some((kind, rest, None));
+    }
+    let (rest, set) = rest.split_last_chunk::<8>()?;
+    Some((kind ^ DATED, rest.strip_suffix(&[0])?, time(set)))
+}
+
+fn unnamed_key(timer: &Timer, Place { slot, position, path, history }: &Place) -> Vec<u8> {
+    let mut key = slot.0.to_be_bytes().to_vec();
     key.extend(position.to_be_bytes());
     path.iter().for_each(|index| key.extend([1].into_iter().chain(index.to_be_bytes())));
     key.push(0);
     // A service that was restored under a new key counts its slots from 1 again.
     key.extend(history.0);
-    key
+    time_key(timer.due, timer.set, UNNAMED, &key)
+}
+
+/// The entry by name of a timer in `queue`.
+fn location(timer: &Timer, queue: &[u8]) -> Vec<u8> {
+    let due = &timer.due.0.to_be_bytes()[..];
+    match timer.set {
+        None => [due, queue].concat(),
+        Some(set) => [due, &[DATE_FOLLOWS], &set.0.to_be_bytes(), queue].concat(),
+    }
 }
 
 /// The queue and the key of a timer, from its entry by name.
 fn located<'a>(name: &[u8], value: &'a [u8]) -> Option<(&'a [u8], Vec<u8>)> {
-    Some((value.get(size_of::<u64>()..)?, time_key(time(value)?, NAMED, name)))
+    let (set, queue) = match value.get(size_of::<u64>()..)? {
+        [DATE_FOLLOWS, rest @ ..] => (time(rest), rest.get(size_of::<u64>()..)?),
+        queue => (None, queue),
+    };
+    Some((queue, time_key(time(value)?, set, NAMED, name)))
 }
 
 /// The time at the beginning of `bytes`.
@@ -258,14 +308,15 @@ fn time(bytes: &[u8]) -> Option<Timestamp> {
 }
 
 fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {
-    let name = match key.get(size_of::<u64>()..)? {
-        [UNNAMED, ..] => "",
-        [NAMED, name @ ..] => str::from_utf8(name).ok()?,
+    let (kind, rest, set) = split_key(key)?;
+    let name = match kind {
+        UNNAMED => "",
+        NAMED => str::from_utf8(rest).ok()?,
         _ => return None,
     };
     let (caller, command) = value.split_first_chunk()?;
     let caller = ClientId(PublicKey(*caller));
-    Some(Timer::scheduled(name, time(key)?, caller, command.to_vec()))
+    Some(Timer { set, ..Timer::scheduled(name, time(key)?, caller, command.to_vec()) })
 }
 
 fn read_tree<'a>(

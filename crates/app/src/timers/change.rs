@@ -2,6 +2,7 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
+use smr_wire::Timestamp;
 
 use crate::state::{KeyedTimer, Timer, TimerPages, TimerState};
 
@@ -23,7 +24,19 @@ impl TimerChange {
                 TimerAction::Retry => timer.state != TimerState::Scheduled,
                 TimerAction::Cancel => true,
                 TimerAction::Park => !timer.state.is_parked(),
+                TimerAction::SetBack { .. } => timer.set.is_some(),
             }
+    }
+
+    /// As [`TimerChange::affects`], in a batch at `now`. Only a timer from the wrong time was set after `now`,
+    /// so none moves twice.
+    pub(super) fn affects_at(&self, timer: &Timer, now: Timestamp) -> bool {
+        self.affects(timer) && (self.set_back_ms().is_none() || timer.set > Some(now))
+    }
+
+    /// How far the agreed time has gone back, if that is the change.
+    pub(crate) fn set_back_ms(&self) -> Option<u64> {
+        if let TimerAction::SetBack { by_ms } = self.action { Some(by_ms) } else { None }
     }
 }
 
@@ -38,6 +51,11 @@ pub enum TimerAction {
     Cancel,
     /// It is parked.
     Park,
+    /// The agreed time has gone back. Timers and leases from the wrong time keep their remaining delays, and
+    /// waiting commands expire. It must be in the first slot with tasks after a checkpoint.
+    #[doc(hidden)]
+    #[serde(skip)]
+    SetBack { by_ms: u64 },
 }
 
 impl TimerAction {
@@ -46,6 +64,7 @@ impl TimerAction {
         keyed.timer.state = match self {
             TimerAction::Retry => TimerState::Scheduled,
             TimerAction::Cancel => return,
+            TimerAction::SetBack { by_ms } => return pages.put_earlier(keyed, by_ms),
             TimerAction::Park => TimerState::parked(&"the administrator parked it"),
         };
         pages.put_back(&keyed);

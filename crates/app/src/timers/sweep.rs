@@ -2,6 +2,7 @@
 //! the commands of clients run between them.
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_wire::Timestamp;
 
 use super::change::{TimerChange, TimerSelection, TimerStateKind};
 use crate::state::{Timer, TimerCursor, TimerPages};
@@ -39,7 +40,12 @@ impl Sweep {
     }
 
     /// Works until `budget` is spent. Returns what is left to do.
-    pub(super) fn advance(mut self, pages: &mut TimerPages, budget: &mut usize) -> Option<Sweep> {
+    pub(super) fn advance(
+        mut self,
+        pages: &mut TimerPages,
+        now: Timestamp,
+        budget: &mut usize,
+    ) -> Option<Sweep> {
         let before = pages.clone();
         for (cursor, keyed) in before.scan(&self.next) {
             if matches!(&cursor, TimerCursor::Name(name) if !self.change.selection.includes_name(name)) {
@@ -49,7 +55,7 @@ impl Sweep {
                 return Some(Sweep { next: cursor, ..self });
             }
             let mut cost = read_cost(&keyed.timer);
-            if self.change.affects(&keyed.timer) {
+            if self.change.affects_at(&keyed.timer, now) {
                 pages.remove(&keyed);
                 self.change.action.put_back(keyed, pages);
                 cost *= CHANGE_FACTOR;
@@ -67,7 +73,7 @@ pub(super) fn read_cost(timer: &Timer) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use smr_wire::{ClientId, Timestamp};
+    use smr_wire::ClientId;
 
     use super::*;
     use crate::timers::TimerAction;
@@ -84,7 +90,7 @@ mod tests {
     fn batches(pages: &mut TimerPages, action: TimerAction, selection: TimerSelection) -> usize {
         let (mut left, mut count) = (Some(Sweep::new(TimerChange { action, selection })), 0);
         while let Some(sweep) = left {
-            (left, count) = (sweep.advance(pages, &mut 1), count + 1);
+            (left, count) = (sweep.advance(pages, Timestamp(100), &mut 1), count + 1);
         }
         count
     }
@@ -100,6 +106,34 @@ mod tests {
             assert_eq!(batches(&mut pages, action, selection), 1);
         }
         assert!(pages.named("").map(|timer| timer.name).eq(["ab", "c"]));
+    }
+
+    #[test]
+    fn setting_the_time_back_moves_only_the_timers_that_were_set_since_the_jump() {
+        let (mut pages, all) = (TimerPages::default(), TimerSelection::default);
+        let timer = |name, set: Option<u64>| Timer {
+            set: set.map(Timestamp),
+            ..Timer::scheduled(name, Timestamp(5000), ClientId(smr_crypto::PublicKey([7; 32])), b"go".into())
+        };
+        for (name, set) in
+            [("undated", None), ("before", Some(90)), ("since", Some(999)), ("parked", Some(1000))]
+        {
+            pages.change(name, Some(&timer(name, set)));
+        }
+        let place =
+            crate::Place { slot: smr_wire::Slot(1), position: 0, path: vec![0], history: Default::default() };
+        pages.add(&place, &timer("", Some(1000)));
+        batches(&mut pages, TimerAction::Park, TimerSelection { prefix: "p".into(), ..all() });
+        batches(&mut pages, TimerAction::SetBack { by_ms: 900 }, all());
+        let found =
+            pages.iter().chain(pages.held.parked()).map(|it| format!("{} {}", it.timer.name, it.timer.due.0));
+        assert_eq!(
+            Vec::from_iter(found),
+            [" 4100", "since 4100", "undated 5000", "before 5000", "parked 4100"]
+        );
+        assert_eq!(pages.named("").count(), 4);
+        batches(&mut pages, TimerAction::Cancel, all());
+        assert_eq!(pages.page_bytes(), 0);
     }
 
     #[test]

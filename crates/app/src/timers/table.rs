@@ -92,13 +92,13 @@ impl Table {
     }
 
     /// Runs one batch of the changes, in their order. Returns whether all are complete.
-    pub(super) fn sweep(&mut self) -> bool {
+    pub(super) fn sweep(&mut self, now: Timestamp) -> bool {
         let mut budget = BATCH_COST;
         while let Some((number, sweep)) = self.pages.held.first_sweep::<Sweep>() {
             if sweep.read == 0 {
                 self.change_list(&sweep.change);
             }
-            let left = sweep.advance(&mut self.pages, &mut budget);
+            let left = sweep.advance(&mut self.pages, now, &mut budget);
             self.pages.held.store_sweep(number, left.as_ref());
             if left.is_some() {
                 return false;

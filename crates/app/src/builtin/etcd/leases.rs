@@ -11,6 +11,7 @@ use smr_wire::Timestamp;
 use super::command::{Command, Terms};
 use super::reply::{Leased, Page, Refusal};
 use super::{READ_BYTES, Step};
+use crate::behaviour::Behaviour;
 
 const TICK_MS: u64 = 500;
 
@@ -126,6 +127,12 @@ impl Step<'_> {
     }
 
     pub(super) async fn tick(&mut self) {
+        // The administrator has set the agreed time back.
+        if self.ctx.behaviour() >= Behaviour::V0_4_0
+            && self.head.clock.seen.since(self.ctx.now()) > GAP_MS_MAX
+        {
+            self.head.clock.seen = self.ctx.now();
+        }
         self.clock();
         if self.has_leases().await {
             self.after("tick", TICK_MS, &Command::Tick).await;

@@ -12,6 +12,7 @@ use smr_wire::Slot;
 use super::*;
 use crate::behaviour::Behaviour;
 use crate::host::SlotRules;
+use crate::host::timers::{TimerAction, TimerChange};
 use crate::host::{AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotWork, Strategy};
 
 struct Store {
@@ -19,6 +20,7 @@ struct Store {
     events: Receiver<HostEvent>,
     slot: Slot,
     time: Timestamp,
+    rules: SlotRules,
     /// Of the last operation of the host.
     polls: std::cell::Cell<u64>,
 }
@@ -28,7 +30,14 @@ impl Store {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
         let host = Host::new(Etcd::default(), HostConfig::new(preset::sequential()), sink).unwrap();
-        Store { host, events, slot: Slot(0), time: Timestamp(1_000_000), polls: 0.into() }
+        Store {
+            host,
+            events,
+            slot: Slot(0),
+            time: Timestamp(1_000_000),
+            rules: SlotRules::of(Behaviour::LATEST),
+            polls: 0.into(),
+        }
     }
 
     fn run(&self) -> HostEvent {
@@ -43,7 +52,7 @@ impl Store {
         self.host
             .execute_under(
                 SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings },
-                SlotRules::of(Behaviour::LATEST),
+                self.rules.clone(),
             )
             .unwrap();
         let HostEvent::Executed { mut outcomes, .. } = self.run() else { panic!("not executed") };
@@ -120,6 +129,21 @@ fn the_first_outage_renews_a_lease_and_later_ones_only_stop_its_clock() {
     store.pass(2000);
     store.jump(30_000);
     store.lasts(7000);
+}
+
+#[test]
+fn a_lease_ends_after_the_time_is_set_back() {
+    let (mut store, by_ms) = (Store::leased(0), 900_000);
+    store.pass(6000);
+    store.time.0 -= by_ms;
+    store
+        .rules
+        .timers
+        .changes
+        .push(TimerChange { action: TimerAction::SetBack { by_ms }, selection: Default::default() });
+    store.jump(0);
+    store.rules.timers.changes.clear();
+    store.lasts(4500);
 }
 
 #[test]

@@ -74,6 +74,7 @@ struct Pair {
     slot: u64,
     rules: SlotRules,
     stops: Vec<Place>,
+    ahead_ms: u64,
     chunks: Vec<Chunk>,
 }
 
@@ -85,7 +86,7 @@ impl Pair {
             let jobs = Jobs { done: state.counter("done"), rows: state.table("rows"), events, state };
             Bench { executor: Seeded::new(seed), ..Bench::of(jobs, HostConfig::new(scheduler)) }
         });
-        Pair { hosts, slot: 0, rules: latest(), stops: Vec::new(), chunks: Vec::new() }
+        Pair { hosts, slot: 0, rules: latest(), stops: Vec::new(), ahead_ms: 0, chunks: Vec::new() }
     }
 
     /// Returns the last reply. Only a slot without commands starts timers.
@@ -93,6 +94,7 @@ impl Pair {
         self.slot += 1;
         let mut work = work(self.slot, &vec![""; commands.len()]);
         work.commands.iter_mut().zip(commands).for_each(|(own, given)| own.command = given.as_ref().into());
+        work.time = work.time.plus_ms(self.ahead_ms);
         (work.timers, work.fill) = (commands.is_empty(), true);
         (work.rulings.deadlines, work.rulings.stops) = (Some(Deadlines::new()), self.stops.clone());
         let [first, second] = self.hosts.each_mut().map(|bench| {
@@ -170,7 +172,7 @@ fn paused_timers_wait_until_their_scope_is_gone_or_its_time_has_passed() {
     assert!(pair.hosts[1].host.due().unwrap() <= Timestamp(1006), "after a restore");
     let summary = pair.hosts[0].host.timers();
     assert_eq!((summary.waiting, summary.parked, summary.due), (4, 0, None));
-    assert!(pair.timers().contains(&"a/put: its verb is paused after repeated failures".to_owned()));
+    assert!(pair.timers().contains(&"a/put: its verb is paused".to_owned()));
     assert_eq!([pair.tick(), pair.tick()], [1, 2]);
     assert_eq!(pair.slot(&["cancel c"]), b"true");
     pair.rules.supervision.paused[0].0.command = digest("put a");
@@ -356,4 +358,22 @@ fn a_change_does_not_cancel_the_timers_that_a_later_one_parks() {
     pair.rules.timers.changes.push(TimerChange { action: TimerAction::Cancel, selection });
     assert_eq!(pair.order(TimerAction::Park, verb("count")), 0);
     assert_eq!(pair.timers(), ["/count: the administrator parked it"]);
+}
+
+#[test]
+fn nothing_waits_for_a_wrong_time_once_it_is_set_back() {
+    let (mut pair, by_ms) = (Pair::new(true, preset::auto()), 1 << 35);
+    let claim = |pair: &mut Pair, worker| {
+        let verb = Verb::Consumer("worker".into(), ConsumerVerb::Claim { worker, lease_ms: 9000 });
+        Answer::of(&pair.slot(&[Request { stream: "events".into(), verb }.command()]))
+    };
+    let waiting = |pair: &Pair| HostState::read(&pair.chunks).unwrap().0.waiting().count();
+    pair.ahead_ms = by_ms;
+    pair.slot(&["set a count", "after count", "wait"]);
+    claim(&mut pair, 1);
+    assert_eq!(waiting(&pair), 1);
+    pair.ahead_ms = 0;
+    assert_eq!(pair.order(TimerAction::SetBack { by_ms }, TimerSelection::default()), 2);
+    assert_eq!(claim(&mut pair, 2), Answer::Refused(smr_wire::stream::StreamError::Held { for_ms: 8997 }));
+    assert_eq!((waiting(&pair), pair.is_idle()), (0, true));
 }

@@ -20,7 +20,7 @@ pub(super) struct Consumer {
     pub(super) acknowledged: u64,
     pub(super) epoch: u64,
     pub(super) worker: Option<u64>,
-    until: Timestamp,
+    pub(super) until: Timestamp,
     pub(super) aside: u32,
 }
 

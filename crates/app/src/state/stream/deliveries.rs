@@ -120,6 +120,24 @@ impl Log<'_> {
         }
     }
 
+    /// A lease or pause from before the wrong time may end early, which the epochs make harmless.
+    pub(super) fn set_leases_back(&mut self, by_ms: u64) {
+        let earlier = |time: Timestamp| Timestamp(time.0.saturating_sub(by_ms));
+        let named = self.consumers().map(|(name, it)| (String::from_utf8_lossy(name).into_owned(), it));
+        for (name, consumer) in Vec::from_iter(named) {
+            self.store_consumer(&name, Consumer { until: earlier(consumer.until), ..consumer });
+            let mut holder = self.holder(&name, consumer);
+            holder.renews_by = earlier(holder.renews_by);
+            self.tree.set(&key(HOLDER, name.as_bytes()), &encode(&holder));
+            let all =
+                self.numbered(DELIVERY, &name, 0..=u64::MAX).map(|(number, value)| (number, decode(value)));
+            for (number, mut delivery) in all.collect::<Vec<(u64, Delivery)>>() {
+                delivery.retry_at = delivery.retry_at.map(earlier);
+                self.store_delivery(&name, number, &delivery);
+            }
+        }
+    }
+
     fn hold(&mut self, name: &str, worker: u64, lease_ms: u64, now: Timestamp) -> Result<Lease, StreamError> {
         let before = self.find_consumer(name)?;
         let lease = self.claim(name, worker, lease_ms, now)?;
