@@ -26,6 +26,6 @@ pub use config::Config;
 pub use connect::{Client, StreamFailure, Subscription, Worker};
 pub use follower::{Follower, StreamEvent};
 pub use invocation::{ContactId, Effect, Event, Invocation, Report, Ticket};
-pub use outcome::{Certified, Failure, NO_KEYS, Proven, Trouble, Unknown};
+pub use outcome::{Certified, Failure, NO_KEYS, Proven, Trouble, UNAVAILABLE, Unknown};
 pub use proof::{ProofCheck, ServiceProofs};
 pub use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL};

@@ -18,6 +18,11 @@ use smr_transport::untrusted::one_line;
 /// release 0.3.0. The command was never sent.
 pub const NO_KEYS: &str = "it keeps no idempotency keys before release 0.3.0; the command was not sent";
 
+/// Reason of [`Failure::Forbidden`] for each fault that begins with
+/// [`TRY_LATER`](smr_wire::client::TRY_LATER). The same call may succeed later.
+pub const UNAVAILABLE: &str = "the verb is paused or in quarantine, or too few replicas confirmed the result; \
+                               the command was not executed, and may be repeated later";
+
 /// An answer of the application, verified by the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Certified {
@@ -61,11 +66,12 @@ pub enum Failure {
     #[error("{}", fault(.0))]
     Fault(String),
     /// Certified: the service's list of clients does not allow the command to this client, its state is
-    /// full, or it refuses the idempotency key. The command has had no effect, and will have none.
+    /// full, the verb is paused, or it refuses the idempotency key. The command has had no effect, and will
+    /// have none.
     #[error("the service refuses: {why}")]
     Forbidden {
-        /// [`NO_RIGHTS`](smr_wire::client::NO_RIGHTS), [`READS_ONLY`](smr_wire::client::READS_ONLY) or
-        /// [`STATE_FULL`](smr_wire::client::STATE_FULL). For a call with a key also
+        /// [`NO_RIGHTS`](smr_wire::client::NO_RIGHTS), [`READS_ONLY`](smr_wire::client::READS_ONLY),
+        /// [`UNAVAILABLE`] or [`STATE_FULL`](smr_wire::client::STATE_FULL). For a call with a key also
         /// [`KEY_REUSED`](crate::KEY_REUSED), [`KEYS_FULL`](crate::KEYS_FULL) or [`NO_KEYS`].
         why: &'static str,
     },

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use smr_app::declared::has_traceback;
-use smr_client::{Failure, KEY_REUSED, KEYS_FULL, StreamFailure};
+use smr_client::{Failure, KEY_REUSED, KEYS_FULL, StreamFailure, UNAVAILABLE};
 use smr_wire::Refusal;
 use smr_wire::stream::StreamError;
 use tonic::Status;
@@ -104,7 +104,7 @@ impl From<&Failure> for Error {
             Failure::Fault(_) => Code::Fault,
             Failure::Expired => Code::Expired,
             Failure::Forbidden { why: KEY_REUSED } => Code::KeyReused,
-            Failure::Forbidden { why: KEYS_FULL } => return Code::Busy.because(failure.to_string()),
+            Failure::Forbidden { why: KEYS_FULL | UNAVAILABLE } => Code::Busy,
             Failure::Forbidden { .. } | Failure::Unwelcome { .. } => Code::Forbidden,
             Failure::TooLarge { .. } => Code::TooLarge,
             Failure::Refused(Refusal::Full)

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use super::engine::Mail;
 use super::{Client, ms_of};
 use crate::follower::{Follower, StreamEvent};
-use crate::outcome::Failure;
+use crate::outcome::{Failure, UNAVAILABLE};
 
 /// Most pushes that wait for a subscriber. It reads the events of further ones.
 const PUSHES_MAX: usize = 64;
@@ -38,6 +38,7 @@ impl StreamFailure {
             StreamFailure::Refused(error) => {
                 matches!(error, StreamError::Held { .. } | StreamError::LeaseLost)
             }
+            StreamFailure::Call(Failure::Forbidden { why: UNAVAILABLE }) => true,
             StreamFailure::Call(failure) => !matches!(
                 failure,
                 Failure::Forbidden { .. }
@@ -111,7 +112,7 @@ impl Client {
         let request = delivery::Request { stream: stream.to_owned(), consumer: consumer.to_owned(), verb };
         match self.call(request.command()).await.map(|certified| delivery::Answer::of(&certified.outcome)) {
             Ok(Some(delivery::Answer::Refused(error))) => Err(error.into()),
-            Err(Failure::Forbidden { .. }) if is_always_allowed => Ok(None),
+            Err(Failure::Forbidden { why }) if is_always_allowed && why != UNAVAILABLE => Ok(None),
             answer => Ok(answer?),
         }
     }
@@ -129,6 +130,7 @@ impl Client {
     ) -> Result<(Lease, Option<Backlog>), StreamFailure> {
         match self.delivery(stream, consumer, delivery::Verb::Claim { worker, lease_ms }).await {
             Ok(Some(delivery::Answer::Lease(lease, backlog))) => return Ok((lease, Some(backlog))),
+            Err(failure) if failure.may_pass() => return Err(failure),
             // A full service forbids commands that it does not know.
             Ok(_) | Err(StreamFailure::Call(Failure::Forbidden { .. })) => {}
             Err(failure) => return Err(failure),

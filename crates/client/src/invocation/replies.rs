@@ -1,7 +1,7 @@
 //! Judges the frames of contacts: replies, which must be certified, and hints.
 
 use smr_wire::client::{
-    CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, STATE_FULL, ToContact,
+    CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, STATE_FULL, TRY_LATER, ToContact,
 };
 use smr_wire::idempotency::{KEY_REUSED, KEYS_FULL, freed_by};
 use smr_wire::stream::Push;
@@ -11,7 +11,7 @@ use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
 use super::exchange::Held;
 use super::{Asked, Invocation, Session};
-use crate::outcome::{Certified, Failure, Lie, Trouble};
+use crate::outcome::{Certified, Failure, Lie, Trouble, UNAVAILABLE};
 
 /// Size from which a reply can delay the replies behind it noticeably, in bytes.
 const LARGE_REPLY_BYTES: usize = 16 << 10;
@@ -180,6 +180,9 @@ impl Invocation {
                 Ok(Certified { outcome, slot, number })
             }
             expired if is_expired(&expired) => Err(Failure::Expired),
+            Outcome::Fault(text) if text.starts_with(TRY_LATER) => {
+                Err(Failure::Forbidden { why: UNAVAILABLE })
+            }
             Outcome::Fault(text) => Err([NO_RIGHTS, READS_ONLY, STATE_FULL, KEY_REUSED, KEYS_FULL]
                 .into_iter()
                 .find(|why| *why == text)

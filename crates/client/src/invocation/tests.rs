@@ -982,10 +982,12 @@ fn a_contact_that_learnt_to_read_deadlines_is_noticed_with_the_next_session() {
 #[test]
 fn a_client_learns_for_certain_what_it_may_not_do() {
     let refused = |why: &'static str| [(1, Err(Failure::Forbidden { why }))];
-    for why in [NO_RIGHTS, READS_ONLY, STATE_FULL] {
+    let paused = format!("{}any reason", smr_wire::client::TRY_LATER);
+    let exact = [NO_RIGHTS, READS_ONLY, STATE_FULL].map(|why| (why, why));
+    for (text, why) in exact.into_iter().chain([(paused.as_str(), crate::UNAVAILABLE)]) {
         let mut bench = Bench::open(Config::default(), 1);
         bench.step([call(1)]);
-        bench.certify(bench.asked(), 5, &[(at(1), Outcome::Fault(why.into()))]);
+        bench.certify(bench.asked(), 5, &[(at(1), Outcome::Fault(text.into()))]);
         assert_eq!(bench.done(), refused(why));
     }
     // Without a session, the command is never sent.

@@ -165,7 +165,9 @@ pub(super) async fn call<B: Backend>(
 fn refusal(failure: &Failure, ClientId(key): ClientId) -> Refusal {
     match failure {
         Failure::Forbidden { why: KEY_REUSED } => Reason::KeyReused.because(failure.to_string()),
-        Failure::Forbidden { why: STATE_FULL } => Reason::Conflict.because(failure.to_string()),
+        Failure::Forbidden { why: STATE_FULL | smr_client::UNAVAILABLE } => {
+            Reason::Conflict.because(failure.to_string())
+        }
         Failure::Forbidden { .. } | Failure::Unwelcome { .. } => Reason::Conflict.because(format!(
             "the service does not allow this to the client of trial calls. Its key is {key}"
         )),

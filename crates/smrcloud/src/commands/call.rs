@@ -416,6 +416,9 @@ fn explain(failure: &Failure, name: &str) -> Trouble {
     let trouble = Trouble::new(failure);
     match failure {
         Failure::Forbidden { why: smr_wire::client::STATE_FULL } => trouble.reason("state_full").help(STATE_FULL),
+        Failure::Forbidden { why: smr_client::UNAVAILABLE } => {
+            trouble.reason("try_later").help(format!("`smrcloud status {name}` lists the paused verbs"))
+        }
         Failure::Forbidden { .. } => trouble.reason("forbidden").help(FORBIDDEN),
         Failure::Fault(fault) if has_traceback(fault) => {
             trouble.help(format!("`smrcloud logs {name}` shows the traceback"))
