@@ -13,6 +13,7 @@ pub mod logs;
 pub mod losses;
 pub(crate) mod measuring;
 pub(crate) mod memory;
+pub(crate) mod mistakes;
 mod outliers;
 pub(crate) mod present;
 pub mod problem;

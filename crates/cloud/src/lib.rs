@@ -57,7 +57,7 @@ pub use planner::wish::Wish;
 pub use provider::process::Processes;
 pub use provider::{Handle, Lifetime, Places, Provider, agent, machine};
 pub use reconciler::fuzzing::{Subjects, forget_verdicts};
-pub use recovery::{backup, inspect, rescue, restore, scheduled, timers};
+pub use recovery::{backup, brake, inspect, rescue, restore, scheduled, timers};
 pub use state::disks::Disk;
 pub use state::endpoints::OldEndpoints;
 pub use state::error::DeployError;

@@ -19,6 +19,7 @@ pub(crate) mod deposit;
 pub(crate) mod described;
 pub(crate) mod finish;
 pub(crate) mod fuzzing;
+pub(crate) mod numbered;
 mod ports;
 pub(crate) mod rehearsal;
 mod reversal;

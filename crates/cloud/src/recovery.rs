@@ -1,6 +1,7 @@
 //! Backups, a look at their state, and the ways back from losses that a service does not survive by itself.
 
 pub mod backup;
+pub mod brake;
 pub mod inspect;
 mod placement;
 pub mod rescue;

@@ -41,3 +41,9 @@ pub fn utc(time: Timestamp) -> String {
     let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
     format!("{year}-{month:02}-{:02} {hour:02}:{minute:02}:{second:02}", days + 1)
 }
+
+/// The word that a shell reads as `text`.
+pub fn quoted(text: &str) -> String {
+    let is_plain = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}

@@ -11,11 +11,13 @@ pub mod administrator;
 pub mod adopt;
 pub mod checkpoint;
 mod members;
+pub mod pause;
 mod release;
 pub mod reversal;
 pub mod rights;
 pub mod scheduler;
 pub mod settings;
+pub mod time;
 pub mod timers;
 pub mod upgrade;
 
@@ -99,6 +101,8 @@ orders! {
     Rights(rights::NewRights) = 15,
     Reversal(reversal::Reversal) = 64,
     Timers(timers::TimerOrder) = 65,
+    Pause(pause::PauseOrder) = 66,
+    SetTime(time::SetTime) = 67,
     Adopt(adopt::Adopt) = 68,
 }
 

@@ -15,6 +15,8 @@ use smr_mutate::pins::Pins;
 use smr_replica::erasure::{Erasure, NextKey};
 use smr_replica::idempotency::Keyed;
 use smr_replica::message::{Offer, PeerMessage};
+use smr_replica::orders::pause::{PauseAction, PauseOrder};
+use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Programs, Release, Released};
 use smr_replica::sessions::{LogPosition, Opening, Session};
 use smr_replica::settling::{Account, CommandRun, Finding, Report};
@@ -270,5 +272,9 @@ fn encodings_are_unchanged() {
     let change = TimerChange { action: TimerAction::Cancel, selection };
     let order = smr_replica::TimerOrder::sign(&administrator, genesis.service(), 2, change);
     pins.add("system.timer-order", &Order::from(order), hash);
+    let order = PauseOrder::sign(&administrator, genesis.service(), 3, PauseAction::Resume, "ring".into());
+    pins.add("system.pause-order", &Order::from(order), hash);
+    let order = SetTime::sign(&administrator, genesis.service(), 4, Timestamp(7));
+    pins.add("system.set-time", &Order::from(order), hash);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::builder::ValueParser;
+use smr_cloud::words::quoted;
 use smr_plan::units::Quantity;
 
 pub(crate) const NAME: &str = "smrcloud";
@@ -39,12 +40,6 @@ fn shell_word(path: &Path) -> String {
     let path = path.to_string_lossy();
     let path = if path.contains('/') { path.into_owned() } else { format!("./{path}") };
     quoted(&path)
-}
-
-/// The word that a shell reads as `text`.
-pub(crate) fn quoted(text: &str) -> String {
-    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ mod audit;
 mod backup;
 mod backups;
 mod bench;
+mod brake;
 mod calibrate;
 mod call;
 mod change_words;
@@ -263,6 +264,18 @@ verbs! {
         /// It first shows what is left, which changes nothing. The service continues only after a
         /// confirmation: under its key if enough replicas still have their keys, or else under a new one.
         Rescue: rescue;
+        /// Refuse the calls of a verb, and let its timers wait.
+        ///
+        /// The pause lasts until `resume`, also across restarts and releases. It works while commands hang,
+        /// and needs the administrator's key.
+        Pause: brake;
+        /// End the pause or the quarantine of a verb.
+        Resume: brake;
+        /// Set an agreed time that is ahead back to the clocks.
+        ///
+        /// Correct the clocks first. Timers that were set since the jump keep their remaining delays, and the
+        /// others their times. Waiting commands expire, and clients open new sessions.
+        SetTime: brake;
     }
     "Use an offer" {
         /// Store the token for a provider's offer.

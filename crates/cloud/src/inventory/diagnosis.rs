@@ -6,14 +6,15 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_crypto::threshold::ServiceKey;
-use smr_node::{NodeStatus, ProgramFault, ProgramFaultKind};
+use smr_node::{NodeStatus, ProgramFaultKind};
 use smr_plan::words::counted;
 use smr_plan::{Blueprint, FaultModel, Hazard, ServiceName};
-use smr_replica::vitals::{RiskKind, TimerCounts};
+use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::{BrokenLinks, Link};
 use crate::inventory::memory;
+use crate::inventory::mistakes::Mistake;
 use crate::inventory::outliers::{dissent, wrong_clocks};
 use crate::inventory::problem::{NewIncarnation, Problem, Verdict, Watch};
 use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
@@ -59,7 +60,9 @@ pub struct Diagnosis {
     pub advice: Vec<String>,
     pub service_key: Option<ServiceKey>,
     /// The last mistakes of the program, each of which cost a command its reply.
-    pub program_faults: Vec<ProgramFault>,
+    pub program_faults: Vec<Mistake>,
+    /// By the administrator, or by a quarantine.
+    pub paused: Vec<PausedVerb>,
     #[serde(rename = "supervised")]
     pub watch: Watch,
     /// Replicas on which the service cannot rely now: down, late, without links, or with another history.
@@ -168,7 +171,8 @@ impl Diagnosis {
             summary: String::new(),
             advice: Vec::new(),
             service_key: record.descriptor.as_ref().map(|descriptor| descriptor.service_key),
-            program_faults: program_faults(blueprint, &replicas),
+            program_faults: VitalReports::of(&replicas, blueprint.faults).mistakes(),
+            paused: VitalReports::of(&replicas, blueprint.faults).paused(),
             watch,
             absent,
             is_behind: false,
@@ -183,7 +187,7 @@ impl Diagnosis {
     fn advised(mut self, blueprint: &Blueprint) -> Diagnosis {
         let advice = |problem: &Problem| problem.advice(blueprint, self.watch, self.verdict);
         self.advice = self.problems.iter().filter_map(advice).collect();
-        let differed = self.program_faults.iter().any(|fault| fault.kind != ProgramFaultKind::Endless);
+        let differed = self.program_faults.iter().any(|it| it.fault.kind != ProgramFaultKind::Endless);
         // The cure of different states has this advice already.
         let lacks_advice = differed && !self.do_states_differ();
         self.advice.extend(lacks_advice.then(|| DETERMINISM.to_owned()));
@@ -429,7 +433,7 @@ fn problems(
     }
     problems.extend(shares::problems(record, replicas));
     problems.extend(memory::shortages(blueprint, replicas).map(Problem::Memory));
-    let faults = program_faults(blueprint, replicas);
+    let faults = VitalReports::of(replicas, blueprint.faults).mistakes();
     problems.extend((!faults.is_empty()).then_some(Problem::ProgramFaults(faults)));
     let endless = statuses(replicas).filter(|status| status.endless > 0);
     problems.extend(endless.map(|status| Problem::Endless { replica: status.replica }));
@@ -463,12 +467,6 @@ fn problems(
         record.left_out.contains(&health.replica) && health.status().is_none_or(|status| !status.votes)
     }));
     problems
-}
-
-/// The mistakes of the program that f+1 replicas report, so at least one correct one.
-fn program_faults(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Vec<ProgramFault> {
-    let faults = Reports::of(replicas, blueprint.faults).listed(|status| &status.program_faults);
-    faults.collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }
 
 /// Replicas that ended. Those that a restart does not help come first.

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 use smr_crypto::PublicKey;
-use smr_node::{Cause, ExitReport, ProgramFault, ProgramFaultKind, Stall};
+use smr_node::{Cause, ExitReport, Stall};
 use smr_plan::words::counted;
 use smr_plan::{Blueprint, PlaceName};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::Link;
 use crate::inventory::memory::Shortage;
+use crate::inventory::mistakes::Mistake;
 use crate::state::blueprint::{is_away, is_on_disk, is_pod};
 use crate::state::builds::suspects;
 use crate::state::refusal::{DifferingReplay, Refusal, replay_help};
@@ -89,7 +90,7 @@ pub enum Problem {
     /// A partial restart left out these replicas, and they do not vote again yet.
     LeftOut(Vec<ReplicaId>),
     /// Mistakes of the program, each of which cost a command its reply.
-    ProgramFaults(Vec<ProgramFault>),
+    ProgramFaults(Vec<Mistake>),
     /// A thread of the replica still computes for a command that the service has ended.
     Endless { replica: ReplicaId },
     /// The state or the memory of replicas is near its limit, or beyond it.
@@ -333,7 +334,7 @@ impl Problem {
             Problem::ProgramFaults(faults) => format!(
                 "The program has mistakes, and each cost a command its reply: {}. All replicas must compute the same, and every \
                  command must end. Fix the program, and name the new one in the description.",
-                faults.iter().map(mistake).collect::<Vec<_>>().join("; ")
+                faults.iter().map(Mistake::to_string).collect::<Vec<_>>().join("; ")
             ),
             Problem::Endless { replica } if watch == Watch::Left || blueprint.faults == 0 => format!(
                 "Replica {replica} still computes for a command that the service has ended, at the lowest priority. `smrcloud \
@@ -422,18 +423,4 @@ fn continuation(blueprint: &Blueprint, watch: Watch, verdict: Verdict) -> String
 fn deals_again(blueprint: &Blueprint, watch: Watch) -> String {
     let by_itself = if watch == Watch::Kept { ", which the supervisor does by itself" } else { "" };
     format!("`smrcloud refresh {}` deals new shares{by_itself}.", blueprint.name)
-}
-
-/// What a command did wrong, in words.
-fn mistake(ProgramFault { slot, command, kind, entries }: &ProgramFault) -> String {
-    let command = if command.is_empty() { "a command".to_owned() } else { format!("`{command}`") };
-    let what = match kind {
-        ProgramFaultKind::Endless => "computed without end".to_owned(),
-        ProgramFaultKind::Reply => "gave another reply on each replica".to_owned(),
-        ProgramFaultKind::State => format!(
-            "wrote other values on each replica into {}, which cannot be read until a command writes it",
-            entries.join(", ")
-        ),
-    };
-    format!("{command} in slot {slot} {what}")
 }

@@ -4,13 +4,16 @@
 //! A risk of the service needs the reports of f+1 replicas. A stalled disk is a claim of one replica about
 //! itself, which gains a liar no more than silence does.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
-use smr_node::NodeStatus;
+use smr_node::{NodeStatus, ProgramFault};
 use smr_plan::Blueprint;
-use smr_replica::vitals::{RiskKind, TimerCounts, Vitals};
+use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts, Vitals};
 use smr_transport::untrusted::one_line;
 use smr_wire::Timestamp;
 
+use crate::inventory::mistakes::{self, Mistake};
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
 use crate::state::blueprint::is_on_disk;
@@ -25,6 +28,7 @@ const WITHOUT_CHECKPOINTS: &str = "Backups and releases fail, and the service st
 
 /// Of each report. Comparing them takes quadratic time, and a liar may list any number.
 const FULL_STREAMS_MAX: usize = 16;
+const PAUSED_VERBS_MAX: usize = 128;
 
 /// The end of the year 9999. A later time would take long to format.
 const TIME_MAX: Timestamp = Timestamp(253_402_300_799_000);
@@ -50,6 +54,12 @@ impl Risk {
                 RiskKind::TimeAhead => time_ahead(blueprint, reports.reached(|vitals| vitals.agreed_time)?),
                 RiskKind::TimersOverdue => overdue_timers(blueprint),
                 RiskKind::ExecutionStalled => return Some(Risk::of_execution(blueprint)),
+                RiskKind::FrequentAborts => {
+                    let last = reports.mistakes().pop().map(|it| it.fault.command);
+                    mistakes::frequent_aborts(&blueprint.name, last.as_deref().filter(|it| !it.is_empty()))
+                }
+                RiskKind::VerbQuarantined => mistakes::quarantined(&blueprint.name, &reports.paused())?,
+                RiskKind::VerbPaused => mistakes::paused(&blueprint.name, &reports.paused())?,
                 RiskKind::StreamFull => full_stream(blueprint, &reports)?,
                 RiskKind::TimersWaiting => waiting_timers(blueprint, &reports),
                 RiskKind::TimersParked => parked_timers(blueprint, &reports),
@@ -63,8 +73,8 @@ impl Risk {
         let cause = "The replicas agree, but the program does not finish the decided commands: a handler, a \
                      timer or a migration hangs or is slow.";
         let cure = format!(
-            "`smrcloud logs {name}` has the details. Release a corrected program once the service answers. If \
-             it never does, restore the last backup."
+            "`smrcloud logs {name}` has the details. `smrcloud pause {name} VERB` stops the calls and timers of a \
+             verb. Then release a corrected program."
         );
         Risk { kind: RiskKind::ExecutionStalled, cause: cause.to_owned(), cure }
     }
@@ -77,6 +87,9 @@ impl Risk {
             RiskKind::TimeAhead => "the agreed time is ahead",
             RiskKind::TimersOverdue => "timers are overdue",
             RiskKind::ExecutionStalled => "the program does not finish",
+            RiskKind::FrequentAborts => "slots are aborted often",
+            RiskKind::VerbQuarantined => "a verb is in quarantine",
+            RiskKind::VerbPaused => "a verb is paused",
             RiskKind::StreamFull => "a stream is full",
             RiskKind::TimersWaiting => "timers are waiting",
             RiskKind::TimersParked => "timers are parked",
@@ -131,6 +144,24 @@ impl<'a> VitalReports<'a> {
             waiting: self.reached(|vitals| vitals.timers.counts.waiting)?,
             parked: self.reached(|vitals| vitals.timers.counts.parked)?,
         })
+    }
+
+    /// Oldest first.
+    pub(super) fn mistakes(&self) -> Vec<Mistake> {
+        let mistake = |fault: &ProgramFault| Mistake {
+            fault: fault.clone(),
+            undone: self.reached(|it| it.mistakes.undone.contains(&fault.slot)) == Some(true),
+            exited: self.reached(|it| it.mistakes.exited.contains(&fault.slot)) == Some(true),
+        };
+        BTreeSet::from_iter(self.reports.listed(|status| &status.program_faults))
+            .into_iter()
+            .map(mistake)
+            .collect()
+    }
+
+    pub(super) fn paused(&self) -> Vec<PausedVerb> {
+        let list = |vitals: &'a Vitals| vitals.mistakes.paused.iter().take(PAUSED_VERBS_MAX);
+        self.reports.listed(|status| self.vitals(status).into_iter().flat_map(list)).cloned().collect()
     }
 
     /// The first item that is in the lists of f+1 replicas.
@@ -191,13 +222,13 @@ fn late_checkpoint(Blueprint { name, .. }: &Blueprint) -> Words {
 fn time_ahead(Blueprint { name, .. }: &Blueprint, agreed: Timestamp) -> Words {
     (
         format!(
-            "The agreed time is ahead of the clocks, at {} UTC. It never goes back, so it stands still until \
-             then: no timer fires, and no lease expires.",
+            "The agreed time is ahead of the clocks, at {} UTC. It stands still until then: no timer fires, \
+             and no lease expires.",
             utc(agreed.min(TIME_MAX))
         ),
         format!(
-            "If the clocks are behind, set them. If they were ahead before, wait, or move the state to a new \
-             service: `smrcloud backup {name} FILE`, then `smrcloud restore FILE --name NEW`."
+            "If the clocks are behind, set them. If they were ahead before, `smrcloud set-time {name}` sets the \
+             agreed time back."
         ),
     )
 }

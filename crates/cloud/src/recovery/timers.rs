@@ -2,16 +2,20 @@
 //! offer's OpenAPI document.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_app::Timer;
 use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
+use smr_replica::vitals::{RiskKind, Vitals};
+use tokio::time::{sleep, timeout};
 
 use super::inspect::{InspectError, host_state};
 use crate::provider::Provider;
+use crate::reconciler::numbered::Sender;
 pub use crate::reconciler::timers::TimerOrderError;
-use crate::reconciler::timers::order;
+use crate::reconciler::timers::{complete, order, submit};
 use crate::state::record::Record;
 use crate::state::service::ServiceDir;
 
@@ -22,8 +26,17 @@ const GROUPS_MAX: usize = 100;
 
 const COMMAND_CHARS_MAX: usize = 2000;
 
+/// An action does not wait for a checkpoint behind commands that have computed for this long.
+const STALLED_MS: u64 = 800;
+
+const STALL_POLL: Duration = Duration::from_millis(100);
+
+/// The wait for the last batch at a stalled service. Its open slots take 2 s of that.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Reports the timers that `request` affects in a certified state, and then orders its action.
-/// `on_progress` gets the number of timers that the action has read.
+/// `on_progress` gets the number of timers that the action has read. A stalled service gets the order without
+/// a listing.
 ///
 /// # Errors
 /// [`TimersError`].
@@ -35,7 +48,14 @@ pub async fn run(
     on_progress: impl FnMut(u64),
 ) -> Result<TimerReport, TimersError> {
     let (selection, change) = (request.selection(), request.change()?);
-    let (system, host) = host_state(service, record, provider).await?;
+    let listing = host_state(service, record, provider);
+    let (system, host) = match &change {
+        None => listing.await?,
+        Some(change) => tokio::select! {
+            found = listing => found?,
+            () = stall(service, record) => return order_unlisted(service, record, change.clone()).await,
+        },
+    };
     let counts =
         |timer: &Timer| change.as_ref().map_or_else(|| selection.includes(timer), |it| it.affects(timer));
     let report = TimerReport::of(host.all_timers().filter(counts), request.limit.unwrap_or(LIMIT));
@@ -43,6 +63,33 @@ pub async fn run(
         order(service, record, change, on_progress).await?;
     }
     Ok(TimerReport { slot: system.slot.0, time_ms: system.time.0, ..report })
+}
+
+/// Returns once f+1 replicas report that no checkpoint will form soon.
+async fn stall(service: &ServiceDir, record: &Record) {
+    let is_stalled = |it: &&Vitals| {
+        let risks = [RiskKind::StatesDiffer, RiskKind::CheckpointLate];
+        it.execution_wait_ms >= STALLED_MS || it.is_log_full || risks.into_iter().any(|risk| it.shows(risk))
+    };
+    let mut sender = Sender::new(service, record);
+    loop {
+        sleep(STALL_POLL).await;
+        let reports = sender.vitals().await.unwrap_or_default();
+        if reports.iter().filter(is_stalled).count() > record.blueprint.faults.into() {
+            return;
+        }
+    }
+}
+
+async fn order_unlisted(
+    service: &ServiceDir,
+    record: &Record,
+    change: TimerChange,
+) -> Result<TimerReport, TimersError> {
+    let number = submit(service, record, change).await?;
+    let completed =
+        timeout(COMPLETION_TIMEOUT, complete(service, record, number, drop)).await.ok().transpose()?;
+    Ok(TimerReport { unlisted: true, unfinished: completed.is_none(), ..TimerReport::default() })
 }
 
 /// An action on the timers that meet all the given conditions.
@@ -99,6 +146,10 @@ pub struct TimerReport {
     pub groups: Vec<TimerGroup>,
     /// The parked ones, the waiting ones and the scheduled ones, each by time.
     pub timers: Vec<ListedTimer>,
+    /// The service is stalled, so the action was ordered without a listing. Numbers and lists are empty.
+    pub unlisted: bool,
+    /// The replicas still apply that action. No timer starts until they have finished.
+    pub unfinished: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -12,7 +12,7 @@ pub struct ProgramFault {
     /// The first word of the command; empty if the command is no text.
     pub command: String,
     pub kind: ProgramFaultKind,
-    /// The entries that the command wrote differently on the replicas, as `TABLE/KEY`.
+    /// The entries that the command wrote differently on the replicas, as `TABLE/KEY`, or `TABLE` without a key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<String>,
 }
@@ -42,6 +42,9 @@ impl ProgramFault {
 
 /// The key as text if it is text, and else in hexadecimal digits.
 fn shown(Entry { table, key }: &Entry) -> String {
+    if key.is_empty() {
+        return table.clone();
+    }
     let text = str::from_utf8(key).ok().filter(|text| !text.chars().any(char::is_control));
     let hex = || key.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{table}/{}", text.map_or_else(hex, ToOwned::to_owned))
@@ -56,5 +59,6 @@ mod tests {
         let entry = |key: &[u8]| shown(&Entry { table: "slots".into(), key: key.into() });
         assert_eq!(entry(b"mon-9"), "slots/mon-9");
         assert_eq!(entry(&[0, 255]), "slots/00ff");
+        assert_eq!(entry(b""), "slots");
     }
 }

@@ -5,10 +5,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use smr_app::host::timers::{HeldTimer, TimerSummary};
-use smr_wire::Timestamp;
 use smr_wire::delivery::StreamStatus;
+use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::parameters::config::ENDLESS_MS;
+use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
 
 /// A write to the log that takes this long has cost the replica its votes. It equals the time after which
 /// `status` calls a service stalled, so the cause is known by then.
@@ -31,6 +32,10 @@ const EXECUTION_STALLS_MS: u64 = 3 * ENDLESS_MS;
 
 const OVERDUE_MS: u64 = 30_000;
 
+/// More aborts than it takes to put one verb into quarantine, and the time in which they count.
+const FREQUENT_ABORTS: usize = 5;
+const ABORT_COUNTS_MS: u64 = 60_000;
+
 /// Earlier releases report none of these. The default shows no risk.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -46,8 +51,12 @@ pub struct Vitals {
     /// How far the agreed time is ahead of the replica's clock.
     pub time_ahead_ms: u64,
     pub skew_max_ms: u64,
-    /// The number and the digest of the last [order for timers](crate::TimerOrder).
+    /// The number and the digest of the last [order for timers](crate::TimerOrder), a verb or the time.
     pub timer_order: (u32, smr_crypto::Digest),
+    /// Whether such an order has yet to reach the timers.
+    pub is_changing_timers: bool,
+    pub is_log_full: bool,
+    pub mistakes: MistakeVitals,
     /// Whether this process has admitted a [reversal](crate::Reversal), and no command or release since.
     pub is_reversed: Option<bool>,
     /// For how long the current write to the log has lasted.
@@ -77,6 +86,9 @@ impl Vitals {
             RiskKind::TimeAhead => self.time_ahead_ms > self.skew_max_ms.saturating_mul(2),
             RiskKind::TimersOverdue => self.timer_delay_ms >= OVERDUE_MS,
             RiskKind::ExecutionStalled => self.execution_wait_ms >= EXECUTION_STALLS_MS,
+            RiskKind::FrequentAborts => self.mistakes.recent_aborts >= FREQUENT_ABORTS,
+            RiskKind::VerbQuarantined => self.mistakes.paused.iter().any(PausedVerb::is_quarantine),
+            RiskKind::VerbPaused => !self.mistakes.paused.iter().all(PausedVerb::is_quarantine),
             RiskKind::StreamFull => self.streams.iter().any(|stream| stream.full),
             RiskKind::TimersWaiting => self.timers.counts.waiting > 0,
             RiskKind::TimersParked => self.timers.counts.parked > 0,
@@ -86,6 +98,54 @@ impl Vitals {
     /// Whether the replica cannot vote, because its promises do not reach the disk.
     pub fn is_log_stalled(&self) -> bool {
         self.log_write_ms >= LOG_STALLS_MS
+    }
+}
+
+/// What the log has done about the mistakes of the program.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct MistakeVitals {
+    pub paused: Vec<PausedVerb>,
+    pub recent_aborts: usize,
+    /// The slots of the listed faults whose commands have had no effect.
+    pub undone: Vec<Slot>,
+    /// Those of them in which the process of the program exited.
+    pub exited: Vec<Slot>,
+}
+
+impl MistakeVitals {
+    pub(crate) fn of(confirmation: &Confirmation, now: Timestamp) -> MistakeVitals {
+        let paused = confirmation.quarantines.paused(now).map(|(scope, until)| PausedVerb {
+            until_ms: (until != Quarantines::UNTIL_RESUMED).then_some(until.0),
+            client: scope.caller,
+            one_command: scope.command.is_some(),
+            verb: scope.verb,
+        });
+        let exits = confirmation.mistakes().filter(|(_, mistake)| *mistake == Mistake::Exit);
+        MistakeVitals {
+            paused: paused.collect(),
+            recent_aborts: confirmation.aborts().filter(|at| now.since(*at) < ABORT_COUNTS_MS).count(),
+            undone: confirmation.mistakes().map(|(slot, _)| slot).collect(),
+            exited: exits.map(|(slot, _)| slot).collect(),
+        }
+    }
+}
+
+/// A verb whose calls are refused, and whose timers wait.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct PausedVerb {
+    /// Empty for the commands that are no text.
+    pub verb: String,
+    /// The agreed time at which a quarantine ends. `None` for a pause of the administrator.
+    pub until_ms: Option<u64>,
+    /// It covers only this client.
+    pub client: Option<ClientId>,
+    /// It covers only the arguments that have failed.
+    pub one_command: bool,
+}
+
+impl PausedVerb {
+    pub fn is_quarantine(&self) -> bool {
+        self.until_ms.is_some()
     }
 }
 
@@ -128,6 +188,9 @@ pub enum RiskKind {
     CheckpointLate,
     ExecutionStalled,
     TimeAhead,
+    FrequentAborts,
+    VerbQuarantined,
+    VerbPaused,
     StreamFull,
     TimersWaiting,
     TimersParked,
@@ -142,6 +205,9 @@ impl RiskKind {
         RiskKind::CheckpointLate,
         RiskKind::ExecutionStalled,
         RiskKind::TimeAhead,
+        RiskKind::FrequentAborts,
+        RiskKind::VerbQuarantined,
+        RiskKind::VerbPaused,
         RiskKind::StreamFull,
         RiskKind::TimersWaiting,
         RiskKind::TimersParked,

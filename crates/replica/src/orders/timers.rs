@@ -14,7 +14,7 @@ signed! {
     tag = "SMRCLOUD-TIMER-ORDER-V1";
     /// Changes the selected timers, from the slot with this order on.
     pub struct TimerOrder {
-        /// Above that of each earlier order for timers.
+        /// Above that of each earlier order for timers, a verb or the time.
         pub number: u32,
         pub change: TimerChange,
     }

@@ -40,8 +40,8 @@ pub(crate) fn far_above(system: &SystemState, clock: Timestamp) -> Slot {
     least.plus(clock.0.wrapping_mul(SLOTS_PER_MS).wrapping_sub(least.0) % CYCLE_SLOTS)
 }
 
-/// Makes the orders for timers of all lost histories obsolete, so that no faulty replica can repeat one. An
-/// administrator signs less than one per second, on average.
+/// Makes the orders for timers, verbs and the time of all lost histories obsolete, so that no faulty replica
+/// can repeat one. An administrator signs less than one per second, on average.
 pub(crate) fn skip_timer_orders(system: &mut SystemState, clock: Timestamp) {
     if system.version >= Version::V0_4_0 {
         system.timers.order = system.timers.order.max(u32::try_from(clock.0 / 1000).unwrap_or(0));

@@ -8,7 +8,7 @@ use smr_wire::{Slot, Timestamp};
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::status::Flaw;
-use crate::interface::vitals::Vitals;
+use crate::interface::vitals::{MistakeVitals, Vitals};
 use crate::state::snapshot::Snapshot;
 use crate::state::state_size::StateSize;
 
@@ -18,6 +18,10 @@ impl Replica {
         Vitals {
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
+            is_changing_timers: self.is_changing_timers(),
+            is_log_full: self.system.slot.since(self.checkpoints.stable())
+                >= self.config.consensus.log_slots_max,
+            mistakes: MistakeVitals::of(&self.system.confirmation, clock.max(self.system.time)),
             is_reversed: Some(self.system.programs.rests_since(self.finishing.reversal)),
             are_votes_split: self.checkpoints.are_votes_split(&self.local.group),
             adoption: (self.system.adoption.order, self.system.adoption.slot),
@@ -60,7 +64,7 @@ impl Replica {
             Err(why) => return self.heal(Flaw::NoState(slot, why)),
         };
         self.system.size = StateSize::new(&self.system, application.state_bytes());
-        self.system.idempotency.seal(slot, self.system.time);
+        self.system.idempotency.seal(slot, self.system.steady_time());
         if !self.is_silent() {
             // A vote promises to serve all decisions up to the slot, so they must be on disk first. The
             // others may drop them after the vote.

@@ -86,6 +86,9 @@ impl Replica {
                         }
                         Some(Applied::TimerLag) => self.pace.note_lag(*author),
                         Some(Applied::TimerChange(change)) => changes.push(change),
+                        Some(Applied::SetTime { earliest }) => {
+                            self.set_time_back(batch.time().max(earliest), &mut commands);
+                        }
                         Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => {
                             is_ordered = true;
@@ -172,6 +175,14 @@ impl Replica {
         self.confirms() || (is_other && self.system.version >= Version::V0_4_0)
     }
 
+    /// `commands` precede the order in its batch.
+    fn set_time_back(&mut self, to: Timestamp, commands: &mut Commands) {
+        if self.system.set_time_back(to) {
+            commands.deadlines.values_mut().for_each(|deadline| *deadline = to);
+            self.cases.position.now = self.decided.iter().map(|(_, batch)| batch.time()).fold(to, Ord::max);
+        }
+    }
+
     /// Whether no slot can follow `slot` without a checkpoint.
     fn is_last_with_room(&self, slot: Slot) -> bool {
         self.system.configurations.barrier().is_some_and(|barrier| barrier.slot == slot)
@@ -186,7 +197,7 @@ impl Replica {
         lookups: Vec<Lookup>,
     ) {
         let Admitted { work, rules, members, stops } = admitted;
-        let (history, time, version) = (work.seed, work.time, self.system.version);
+        let (history, time, version) = (work.seed, self.system.steady_time(), self.system.version);
         self.executing
             .insert(work.slot, Executing { batch, members, history, settled, stops, time, lookups, version });
         self.execute(work, rules);
@@ -293,6 +304,7 @@ impl Replica {
             | Applied::TimerBudget(_)
             | Applied::TimerLag
             | Applied::TimerChange(_)
+            | Applied::SetTime { .. }
             | Applied::Rights
             | Applied::Settled(_)
             | Applied::Confirmed(_)

@@ -34,7 +34,7 @@ impl Replica {
     ) -> Option<MemberState> {
         let (place, is_listed) = (self.system.place(), self.system.rights.of(client).is_some());
         let keyed = Keyed::new(client, about, header.key, bytes);
-        let finding = self.system.idempotency.find(client, &header, place.now, &self.config);
+        let finding = self.system.idempotency.find(client, &header, self.system.steady_time(), &self.config);
         let (sessions, CommandId { session, number }) = (&mut self.system.sessions, about);
         let verdict = if finding == Finding::Free || (finding == Finding::Full && !is_listed) {
             let deadline = sessions.deadline(session, header.deadline_ms);
@@ -68,12 +68,13 @@ impl Replica {
     pub(super) fn has_only_new_keys(&self, client: ClientId, call: &Call) -> bool {
         let Call::TimedCommands { commands, .. } = call else { return true };
         commands.iter().filter_map(|timed| timed.keyed()).all(|(header, _)| {
-            let finding = self.system.idempotency.find(client, &header, self.system.time, &self.config);
+            let finding =
+                self.system.idempotency.find(client, &header, self.system.steady_time(), &self.config);
             self.system.version >= Version::V0_3_0 && matches!(finding, Finding::Free | Finding::Full)
         })
     }
 
-    /// Records the outcomes of the `members` of a slot with the agreed time `now`. Adds the replies to its
+    /// Records the outcomes of the `members` of a slot with the steady time `now`. Adds the replies to its
     /// `lookups`, and to earlier ones that have joined these members.
     pub(super) fn end_keys(
         &mut self,

@@ -78,7 +78,13 @@ impl Replica {
 
     /// Whether an order waits that must pass a slot which does not finish.
     pub(super) fn has_urgent_order(&self) -> bool {
-        self.orders.iter().any(|pending| matches!(pending.order, Order::Adopt(_) | Order::Timers(_)))
+        self.is_changing_timers()
+            || self.orders.iter().any(|pending| {
+                matches!(
+                    pending.order,
+                    Order::Adopt(_) | Order::Timers(_) | Order::Pause(_) | Order::SetTime(_)
+                )
+            })
     }
 
     fn is_due(&self, PendingOrder { order, periods, .. }: &PendingOrder) -> bool {
@@ -89,7 +95,11 @@ impl Replica {
                 (self.have_all_announced(order) || *periods >= PERIODS_FOR_KEYS)
                     && self.system.may_become(order, &self.genesis).is_ok()
             }
-            Order::Timers(_) if self.other_program().is_some() || self.reserves_next() => false,
+            Order::Timers(_) | Order::SetTime(_)
+                if self.other_program().is_some() || self.reserves_next() =>
+            {
+                false
+            }
             _ => self.system.version >= order.kind().since(),
         }
     }

@@ -93,7 +93,8 @@ pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
             Some(SystemCommand::TimerCredit { .. }) => version >= Version::V0_4_0,
             Some(_) => false,
             None => {
-                version >= Version::V0_4_0 && matches!(Order::read(&entry.payload), Some(Order::Timers(_)))
+                version >= Version::V0_4_0
+                    && matches!(Order::read(&entry.payload), Some(Order::Timers(_) | Order::SetTime(_)))
             }
         },
     })

@@ -167,10 +167,14 @@ impl Replica {
         let Some(Request { client, call, .. }) = request_of(entry) else { return false };
         let bytes_max = self.config.command_bytes_max.min(READ_BYTES_MAX) as usize;
         let until = self.clock.max(self.system.time).plus_ms(ACTIVE_MS_MIN);
+        let quarantines = &self.system.confirmation.quarantines;
         let is_active = |session| self.system.sessions.is_active(*client, session, until, &self.config);
         self.system.rights.of(*client).is_some()
             && call.commands().next().is_some_and(|(session, _)| is_active(session))
             && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
+            && call
+                .contents()
+                .all(|command| quarantines.refusal(*client, command, self.system.time).is_none())
             && self.has_only_new_keys(*client, call)
     }
 

@@ -37,6 +37,11 @@ impl Replica {
             || self.system.confirmation.carried().any(|work| work.is_timers())
     }
 
+    /// Whether the log has a change of timers whose first slot has not ended here.
+    pub(super) fn is_changing_timers(&self) -> bool {
+        self.system.confirmation.has_changes() || self.pace.changed > self.executed
+    }
+
     pub(super) fn on_timers_due(&mut self) {
         let is_behind = |replica| replica != self.local.me && !self.system.timers.has_credit(replica);
         if !self.may_start_timers() || self.pace.awaited(self.clock).any(is_behind) {
@@ -92,6 +97,8 @@ pub(super) struct Pace {
     lagging: BTreeSet<ReplicaId>,
     /// When this replica has last reported one.
     reported: Timestamp,
+    /// The last admitted slot that begins a change of timers.
+    changed: Slot,
 }
 
 /// A slot that is admitted, and not executed.
@@ -132,6 +139,9 @@ impl Pace {
         }
         self.open.push_back(Open { slot, budget: rules.budget.unwrap_or(0), admitted: now });
         self.was_state_full = rules.is_state_full;
+        if !rules.changes.is_empty() {
+            self.changed = slot;
+        }
         if rules.budget > Some(0) {
             self.lagging.clear();
         }

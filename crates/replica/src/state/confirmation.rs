@@ -17,7 +17,7 @@ mod verdict;
 use std::collections::VecDeque;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::timers::TimerChange;
+use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
 use smr_consensus::Group;
 use smr_consensus::verified::Rules;
 use smr_crypto::{Digest, Signature};
@@ -51,7 +51,9 @@ pub struct Confirmation {
     /// Recent aborts without an observed mistake. Each confirmation takes one back.
     failures: u8,
     pub quarantines: Quarantines,
-    faults: VecDeque<ProgramFault>,
+    faults: VecDeque<(ProgramFault, Mistake)>,
+    /// The agreed times of the last aborts by doubts.
+    aborts: VecDeque<Timestamp>,
     #[borsh(skip)]
     open: VecDeque<Open>,
     /// The digest of the confirmed results since the last checkpoint.
@@ -113,6 +115,28 @@ impl Confirmation {
     pub(crate) fn change_timers(&mut self, change: TimerChange, now: Timestamp) {
         self.changes.push(change);
         self.urge(now);
+    }
+
+    /// Whether a change of timers waits for a slot.
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
+    /// Follows the agreed time back to `now`. The host does so after a checkpoint, when all waiting commands
+    /// rerun.
+    pub(crate) fn set_time_back(&mut self, by_ms: u64, now: Timestamp) {
+        let open = self.open.iter_mut().flat_map(|open| &mut open.started.tasks);
+        for task in open.chain(&mut self.queue) {
+            if let Work::Command(Command { deadline: Some(deadline), .. }) = &mut task.work {
+                *deadline = now;
+            }
+        }
+        self.open.iter_mut().for_each(|open| open.deadline = None);
+        self.quarantines.set_time_back(by_ms);
+        self.aborts.clear();
+        self.is_checkpoint_due = true;
+        let (action, selection) = (TimerAction::SetBack { by_ms }, TimerSelection::default());
+        self.change_timers(TimerChange { action, selection }, now);
     }
 
     /// Limits the time for which the open slots can delay an order of the administrator.
@@ -277,6 +301,16 @@ impl Confirmation {
 
     /// The last culprits, oldest first.
     pub fn faults(&self) -> impl Iterator<Item = &ProgramFault> {
-        self.faults.iter()
+        self.faults.iter().map(|(fault, _)| fault)
+    }
+
+    /// The slots of those culprits, each with its mistake.
+    pub(crate) fn mistakes(&self) -> impl Iterator<Item = (Slot, Mistake)> {
+        self.faults.iter().map(|(fault, mistake)| (fault.slot, *mistake))
+    }
+
+    /// The agreed times of the last aborts by doubts.
+    pub(crate) fn aborts(&self) -> impl Iterator<Item = Timestamp> {
+        self.aborts.iter().copied()
     }
 }

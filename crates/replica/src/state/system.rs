@@ -40,7 +40,7 @@ pub struct SystemState {
     pub version: Version,
     /// The last slot admitted.
     pub slot: Slot,
-    /// Agreed time: never runs backwards.
+    /// Agreed time. Only an [order](crate::orders::time) sets it back.
     pub time: Timestamp,
     /// Digest over all admitted batches. Random numbers of the application are derived from it.
     pub history: Digest,
@@ -186,6 +186,21 @@ impl SystemState {
         self.time = self.time.max(proposed);
         self.history = history_after(&self.history, slot, batch);
         self.expire_adoption();
+    }
+
+    /// Lowers the agreed time. Returns false if it is not later than `to`.
+    pub(crate) fn set_time_back(&mut self, to: Timestamp) -> bool {
+        let by_ms @ 1.. = self.time.since(to) else { return false };
+        self.time = to;
+        self.timers.set_back_ms = self.timers.set_back_ms.saturating_add(by_ms);
+        self.sessions.close_all(self.slot);
+        self.confirmation.set_time_back(by_ms, to);
+        true
+    }
+
+    /// Advances with the agreed time, and never goes back. Idempotency keys age by it.
+    pub(crate) fn steady_time(&self) -> Timestamp {
+        self.time.plus_ms(self.timers.set_back_ms)
     }
 
     /// Adds the replies of an executed slot.
@@ -394,9 +409,13 @@ pub enum Applied {
     TimerLag,
     /// The administrator changes timers in this slot.
     TimerChange(TimerChange),
+    /// The agreed time goes back to that of the batch, or to this one if it is later.
+    SetTime {
+        earliest: Timestamp,
+    },
     /// The log has decided on the next configuration.
     Configures,
-    /// Clients have other rights.
+    /// Clients may give other commands.
     Rights,
     /// A member has announced its next decryption key.
     NextKey,

@@ -28,10 +28,12 @@ pub struct TimerControl {
     granted: u64,
     /// The totals above it.
     credits: BTreeMap<ReplicaId, u64>,
-    /// The number of the last [order](crate::orders::timers) that took effect, or 0.
+    /// The number of the last order for timers, a verb or the time that took effect, or 0.
     pub order: u32,
     /// The signed digest of that order.
     pub order_digest: Digest,
+    /// The sum of the steps by which [orders](crate::orders::time) have set the agreed time back.
+    pub set_back_ms: u64,
 }
 
 impl TimerControl {

@@ -8,6 +8,8 @@ use smr_consensus::{Batch, Message as Ordering, lanes, pbft};
 use smr_crypto::IdentityKey;
 use smr_replica::erasure::NextKey;
 use smr_replica::message::PeerMessage;
+use smr_replica::orders::pause::{PauseAction, PauseOrder};
+use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Release};
 use smr_replica::settling::waits::{Overdue, Reason};
 use smr_replica::settling::{Account, CommandRun, Finding, Report};
@@ -152,6 +154,8 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
             TimerChange { action: TimerAction::Park, selection: Default::default() },
         )
         .into(),
+        PauseOrder::sign(key, service, 2, PauseAction::Resume, "put".into()).into(),
+        SetTime::sign(key, service, 3, smr_wire::Timestamp(7)).into(),
         reconfiguration(genesis).into(),
     ]
 }

@@ -9,13 +9,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use smr_cloud::words::quoted;
 use smr_fuzz::{Budget, Campaign, Finding, History, News, Report, Subject};
 use smr_plan::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_plan::words::WIDTH;
 
 use super::subject::{Builds, RuleFlags, description_in};
 use super::trial::histories_in;
-use crate::arguments::{duration, own_name, quoted};
+use crate::arguments::{duration, own_name};
 use crate::output::{Output, Trouble, fitted};
 
 const SECONDS: Quantity =

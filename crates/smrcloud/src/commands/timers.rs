@@ -90,11 +90,19 @@ impl Timers {
                 .code(Code::Arguments)
         })?;
         let report = send(&service, &request)?;
-        match done.map(|done| format!("{} {done}", counted(report.total))) {
+        match done.map(|done| outcome(&report, done)) {
             Some(done) => output.result(&report, |_| done.clone()).map_err(|lost| lost.but(done))?,
             None => output.result(&report, |report| render(&service, report))?,
         }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn outcome(report: &TimerReport, done: &str) -> String {
+    match (report.unlisted, report.unfinished) {
+        (false, _) => format!("{} {done}", counted(report.total)),
+        (true, false) => format!("the timers are {done}; a stalled service cannot count them"),
+        (true, true) => format!("the log has the order: no timer starts before these are {done}"),
     }
 }
 
@@ -162,6 +170,7 @@ mod tests {
             total: 100_000,
             groups: vec![group],
             timers: vec![timer],
+            ..TimerReport::default()
         };
         let text = render("s", &report);
         assert!(text.lines().all(|line| line.chars().count() <= 80 && !line.contains('\u{1b}')), "{text}");

@@ -389,6 +389,7 @@ fn the_names_of_its_json_fields_stay_as_they_are() {
         "n",
         "name",
         "needed",
+        "paused",
         "program_faults",
         "protocol",
         "risks",
@@ -481,7 +482,7 @@ fn a_replica_left_out_of_a_rescue_is_named_until_it_votes_again() {
 
 #[test]
 fn a_liar_hides_no_readmission_and_no_stall_and_invents_no_fault_of_the_program() {
-    let fault = ProgramFault {
+    let fault = smr_node::ProgramFault {
         slot: Slot(3),
         command: "x".to_owned(),
         kind: smr_node::ProgramFaultKind::Reply,

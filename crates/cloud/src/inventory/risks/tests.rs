@@ -19,6 +19,11 @@ pub(crate) fn showing(kind: RiskKind, count: usize) -> Vec<ReplicaHealth> {
             RiskKind::TimeAhead => (vitals.time_ahead_ms, vitals.agreed_time) = (1, Timestamp(u64::MAX)),
             RiskKind::TimersOverdue => vitals.timer_delay_ms = 90_000,
             RiskKind::ExecutionStalled => vitals.execution_wait_ms = 90_000,
+            RiskKind::FrequentAborts => vitals.mistakes.recent_aborts = 9,
+            RiskKind::VerbPaused => vitals.mistakes.paused.push(PausedVerb::default()),
+            RiskKind::VerbQuarantined => {
+                vitals.mistakes.paused.push(PausedVerb { until_ms: Some(1), ..PausedVerb::default() });
+            }
             RiskKind::TimersWaiting => vitals.timers.counts.waiting = 1,
             RiskKind::TimersParked => vitals.timers.counts.parked = 1,
             RiskKind::StreamFull => vitals.streams.push(StreamStatus {

@@ -178,6 +178,11 @@ fn of_vitals(page: &mut Exposition, vitals: &Vitals) {
     for (state, count) in [("scheduled", scheduled), ("waiting", waiting), ("parked", parked)] {
         timers.value(&[("state", &state)], count);
     }
+    let mut paused = page.gauge("smrcloud_paused_verb", "1 for each verb that is paused or in quarantine.");
+    for it in &vitals.mistakes.paused {
+        let by = if it.is_quarantine() { "quarantine" } else { "administrator" };
+        paused.value(&[("verb", &it.verb), ("by", &by)], 1_u8);
+    }
     let write_ms = vitals.log_write_ms.max(vitals.checkpoint_write_ms);
     for (name, help, ms) in [
         ("smrcloud_checkpoint_wait_seconds", "Wait for a stable checkpoint.", vitals.checkpoint_wait_ms),

@@ -1,6 +1,7 @@
-//! Pauses verbs that keep failing, since each culprit delays all other commands.
+//! Pauses verbs that keep failing, since each culprit delays all other commands. The administrator can
+//! pause a verb too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::host::tentative::{Call, Scope, verb_of};
@@ -20,6 +21,8 @@ const VERBS_MAX: usize = 64;
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Quarantines {
     verbs: BTreeMap<String, Record>,
+    /// The verbs that the administrator has paused.
+    ordered: BTreeSet<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -33,15 +36,28 @@ struct Record {
 }
 
 impl Quarantines {
+    /// Most verbs that the administrator can pause. Each slot carries them to the host.
+    pub const ORDERED_MAX: usize = 64;
+
+    /// The end of the administrator's pauses.
+    pub(crate) const UNTIL_RESUMED: Timestamp = Timestamp(u64::MAX);
+
     /// The commands that do not start at `now`, each until a time.
     pub fn paused(&self, now: Timestamp) -> impl Iterator<Item = (Scope, Timestamp)> {
         let current = self.verbs.values().filter(move |record| now < record.until);
-        current.map(|record| (record.scope.clone(), record.until))
+        let current = current.filter(|record| !self.ordered.contains(&record.scope.verb));
+        let ordered = self.ordered.iter().cloned().map(|verb| Scope { verb, caller: None, command: None });
+        let ordered = ordered.map(|scope| (scope, Quarantines::UNTIL_RESUMED));
+        ordered.chain(current.map(|record| (record.scope.clone(), record.until)))
     }
 
     /// The fault of a command that is paused.
-    pub(super) fn refusal(&self, caller: ClientId, command: &[u8], now: Timestamp) -> Option<String> {
-        let Record { scope, until, .. } = self.verbs.get(&*verb_of(command))?;
+    pub(crate) fn refusal(&self, caller: ClientId, command: &[u8], now: Timestamp) -> Option<String> {
+        let verb = verb_of(command);
+        if self.ordered.contains(&*verb) {
+            return Some(format!("{TRY_LATER}the administrator has paused its verb"));
+        }
+        let Record { scope, until, .. } = self.verbs.get(&*verb)?;
         (now < *until && scope.covers(caller, command)).then(|| {
             let seconds = until.since(now).div_ceil(1000);
             format!("{TRY_LATER}it failed repeatedly, and is in quarantine for another {seconds} s")
@@ -76,6 +92,23 @@ impl Quarantines {
     /// Forgets all culprits, since another program runs.
     pub(crate) fn lift(&mut self) {
         self.verbs.clear();
+    }
+
+    /// Has no effect beyond [`Quarantines::ORDERED_MAX`].
+    pub(crate) fn pause(&mut self, verb: &str) {
+        if self.ordered.len() < Quarantines::ORDERED_MAX {
+            self.ordered.insert(verb.to_owned());
+        }
+    }
+
+    /// Also forgets the culprits of the verb.
+    pub(crate) fn resume(&mut self, verb: &str) {
+        self.ordered.remove(verb);
+        self.verbs.remove(verb);
+    }
+
+    pub(super) fn set_time_back(&mut self, by_ms: u64) {
+        self.verbs.values_mut().for_each(|record| record.until.0 = record.until.0.saturating_sub(by_ms));
     }
 
     fn add(&mut self, record: Record) {

@@ -114,9 +114,10 @@ impl Started {
         self.tasks.is_empty() && self.changes.is_empty() && self.stops.is_empty()
     }
 
-    /// Whether `next` can share the slot.
+    /// Whether `next` can share the slot. No task joins a change of timers, since it might hang.
     pub(super) fn takes(&self, next: &Task) -> bool {
-        self.tasks.first().is_none_or(|first| !first.is_alone && !next.is_alone)
+        self.changes.is_empty()
+            && self.tasks.first().is_none_or(|first| !first.is_alone && !next.is_alone)
             && !(next.work.is_timers() && self.works().any(Work::is_timers))
     }
 

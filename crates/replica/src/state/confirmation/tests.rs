@@ -206,3 +206,41 @@ fn a_snapshot_restores_the_state_at_its_checkpoint() {
     assert!(log.aborts(&[0, 1], &log.suspecting(&[0])) && log.state.takes_checkpoint(false));
     assert_eq!(borsh::from_slice::<Confirmation>(&smr_wire::encode(&log.state)).unwrap(), log.state);
 }
+
+#[test]
+fn a_pause_outlasts_a_release_and_resuming_also_ends_a_quarantine() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.state.quarantines.pause("put");
+    log.state.quarantines.lift();
+    (0..2).for_each(|_| log.fails("spin a"));
+    assert!(log.admit(&["put a", "spin a"]).is_empty());
+    ["put", "spin"].into_iter().for_each(|verb| log.state.quarantines.resume(verb));
+    assert_eq!(log.admit(&["put a", "spin a"]).len(), 2);
+}
+
+#[test]
+fn a_change_of_timers_shares_no_slot_with_the_command_that_hangs() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.admit(&["spin a"]);
+    log.state
+        .change_timers(TimerChange { action: TimerAction::Cancel, selection: Default::default() }, log.now);
+    assert!(log.state.abort() && log.admit(&[]).is_empty() && !log.state.has_changes());
+    assert_eq!(log.admit(&[]), ["spin a"]);
+}
+
+#[test]
+fn no_deadline_and_no_quarantine_keeps_a_wrong_time() {
+    let (mut log, by_ms) = (Log::new(ProtocolName::Paxos), 1 << 35);
+    log.now.0 += by_ms;
+    (0..2).for_each(|_| log.fails("spin a"));
+    let (key, deadline) = ((caller(b"b"), CommandId::opening(1)), Some(log.now.plus_ms(9000)));
+    log.state.push(Work::Command(Command { key, bytes: b"put b".into(), deadline, is_reader: false }));
+    log.admit(&[]);
+    log.state.urge(log.now);
+    log.now.0 -= by_ms;
+    log.state.set_time_back(by_ms, log.now);
+    assert_eq!(log.state.deadline(), Some(log.now.plus_ms(URGED_MS)));
+    assert!(!log.state.may_start(true) && log.state.abort() && log.admit(&[]).is_empty());
+    assert_eq!(log.faults.last().unwrap(), EXPIRED);
+    assert!(log.state.quarantines.paused(log.now).map(|(_, until)| until.since(log.now)).eq([60_000]));
+}

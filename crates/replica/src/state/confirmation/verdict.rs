@@ -18,13 +18,15 @@ const ATTEMPTS_MAX: u8 = 3;
 /// Most doublings of the timeouts.
 const FAILURES_MAX: u8 = 3;
 
-/// Most culprits that the state lists.
+/// Most culprits that the state lists, and most aborts.
 const FAULTS_MAX: usize = 16;
 
 const UNCONFIRMED: &str = "too few replicas confirmed its result in time";
 
 impl Confirmation {
     pub(super) fn judge(&mut self, finding: Finding, now: Timestamp) {
+        self.aborts.push_front(now);
+        self.aborts.truncate(FAULTS_MAX);
         let open = self.open.front_mut().expect("doubts count only for an open slot");
         let Finding::Mistake { common, is_sole, is_certain } = finding else {
             self.failures = FAILURES_MAX.min(self.failures + 1);
@@ -46,11 +48,8 @@ impl Confirmation {
             Mistake::Changes => FaultKind::State(entries),
             Mistake::Reply => FaultKind::Reply,
         };
-        self.faults.push_back(ProgramFault {
-            slot,
-            command: call.map(|call| call.verb).unwrap_or_default(),
-            kind,
-        });
+        let command = call.map(|call| call.verb).unwrap_or_default();
+        self.faults.push_back((ProgramFault { slot, command, kind }, mistake));
         if self.faults.len() > FAULTS_MAX {
             self.faults.pop_front();
         }

@@ -201,6 +201,12 @@ impl Sessions {
         }
     }
 
+    pub(crate) fn close_all(&mut self, slot: Slot) {
+        while let Some(&id) = self.sessions.keys().next() {
+            self.give_up(id, slot);
+        }
+    }
+
     pub fn has(&self, client: ClientId, id: SessionId) -> bool {
         self.sessions.get(&id).is_some_and(|session| session.client == client)
     }

@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde_json::Value;
+use smr_cloud::words::quoted;
 use smr_plan::ServiceName;
 
 use super::template::{GITIGNORE, Language, PACKAGE_JSON, SDK, description_file};
-use crate::arguments::{own_name, quoted};
+use crate::arguments::own_name;
 use crate::output::Trouble;
 
 /// A project that is written.
