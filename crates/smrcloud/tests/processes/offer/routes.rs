@@ -159,6 +159,19 @@ async fn conditions_and_repeats(scene: &Scene, token: &str) {
 }
 
 #[test]
+#[ignore = "needs root, bubblewrap and curl; .ci/run runs it"]
+fn a_change_of_a_restored_copy_does_not_name_the_original() {
+    let (scene, _server) = Scene::start(Project::new(), "");
+    let ann = scene.customer("ann", "");
+    scene.kv("ann", "shop", "faults = 0");
+    scene.run("ann", "backup shop shop.backup");
+    scene.run("ann", "restore shop.backup --name copy");
+    assert_eq!(scene.json("ann", "apply copy --dry-run")["name"], "copy");
+    let submission = scene.ask(&ann, "GET /v1/services/copy/submission", "").body;
+    assert!(!submission["description"].as_str().expect("a description").contains("shop"), "{submission}");
+}
+
+#[test]
 #[ignore = "needs root and bubblewrap, and installs schemathesis; .ci/full runs it"]
 fn extended_schemathesis_finds_no_fault_in_the_api() {
     let (scene, _server) = Scene::start(Project::new(), "");
