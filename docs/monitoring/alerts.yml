@@ -73,6 +73,30 @@ groups:
           summary: "the agreed time of {{ $labels.service }} is ahead of the clocks, so no timer fires"
           description: "Check the clocks. `smrcloud status {{ $labels.service }}` shows the time, and the cure."
 
+      - alert: SmrcloudFrequentAborts
+        expr: service:risk:confirmed{risk="frequent_aborts"}
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.service }} keeps aborting slots, which delays all commands"
+          description: "`smrcloud status {{ $labels.service }}` names the verb that failed last, and how to pause it."
+
+      - alert: SmrcloudVerbQuarantined
+        expr: service:risk:confirmed{risk="verb_quarantined"}
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "a verb of {{ $labels.service }} keeps failing, and its calls are refused"
+          description: "`smrcloud status {{ $labels.service }}` names it. Release a corrected program."
+
+      - alert: SmrcloudVerbPaused
+        expr: service:risk:confirmed{risk="verb_paused"}
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the administrator has paused a verb of {{ $labels.service }}"
+          description: "`smrcloud status {{ $labels.service }}` names it, and `smrcloud resume` ends the pause."
+
       - alert: SmrcloudTimersOverdue
         expr: service:risk:confirmed{risk="timers_overdue"}
         for: 5m

@@ -94,6 +94,9 @@ tests:
       - { series: 'smrcloud_service_risk{job="smrcloud", service="timers_waiting", risk="timers_waiting"}', values: 1x20 }
       - { series: 'smrcloud_service_risk{job="smrcloud", service="timers_parked", risk="timers_parked"}', values: 1x20 }
       - { series: 'smrcloud_service_risk{job="smrcloud", service="stream_full", risk="stream_full"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="frequent_aborts", risk="frequent_aborts"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="verb_quarantined", risk="verb_quarantined"}', values: 1x20 }
+      - { series: 'smrcloud_service_risk{job="smrcloud", service="verb_paused", risk="verb_paused"}', values: 1x20 }
     promql_expr_test:
       - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -109,3 +112,6 @@ tests:
           - { labels: '{alertname="SmrcloudTimersWaiting", service="timers_waiting"}', value: 1 }
           - { labels: '{alertname="SmrcloudTimersParked", service="timers_parked"}', value: 1 }
           - { labels: '{alertname="SmrcloudStreamFull", service="stream_full"}', value: 1 }
+          - { labels: '{alertname="SmrcloudFrequentAborts", service="frequent_aborts"}', value: 1 }
+          - { labels: '{alertname="SmrcloudVerbQuarantined", service="verb_quarantined"}', value: 1 }
+          - { labels: '{alertname="SmrcloudVerbPaused", service="verb_paused"}', value: 1 }
