@@ -6,10 +6,11 @@ It takes times and ids from the standard library, as ordinary programs do.
 """
 
 import json
+import os
 import sys
 from dataclasses import dataclass
 from datetime import timedelta
-from time import time_ns
+from time import sleep, time_ns
 from typing import Any
 from uuid import uuid4
 
@@ -143,5 +144,22 @@ def permit_jobs(ctx: Context, prefix: str) -> str:
 def job_runs(ctx: Context, prefix: str) -> str:
     return json.dumps(dict(runs.scan(ctx, prefix, prefix + "~")))
 
+
+def err(ctx: Context, mistake: str) -> str:
+    """Changes the journal, the stream, a balance and the timers, with one mistake."""
+    own = {mistake: os.getpid()}
+    record(ctx, "err", mistake)
+    balances.put(ctx, f"err{own.get('key', 0)}", own.get("value", 0))
+    ctx.set_timer("err", timedelta(seconds=own.get("delay", 0)), "remind", "err")
+    while mistake in ("sleep", "spin", "poll"):
+        if mistake == "poll":
+            runs.get(ctx, str(uuid4()))
+        if mistake != "spin":
+            sleep(0.05)
+    return str(own.get("reply"))
+
+
+for number in range(32):
+    app.command(f"err{number} MISTAKE")(err)
 
 app.run()

@@ -25,7 +25,7 @@ def after_step(service: Service, random: Random) -> None:
     _events_arrive(service, audit)
     _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})
     _patients_are_whole(service)
-    verify_no_masked_fault(service.status()[1], service.logs())
+    verify_no_masked_fault(service.status()[1], service.logs(), model.culprits)
 
 
 def serves(service: Service, health: Health) -> Any:

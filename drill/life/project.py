@@ -45,11 +45,16 @@ def describe(folder: Path, version: Version, protocol: str) -> None:
 
 
 def describe_command(folder: Path, command: list[str], protocol: str) -> None:
+    settings = 'checkpoint_slots = 16\nidempotency_ms = "7 d"\ncommand_ms = 1000'
+    describe_application(folder, f"command = {json.dumps(command)}", protocol, settings=settings)
+
+
+def describe_application(folder: Path, application: str, protocol: str, *, settings: str = "") -> None:
     (folder / DESCRIPTION).write_text(f"""\
 name = "{NAME}"
 
 [application]
-command = {json.dumps(command)}
+{application}
 fuzz = "off"
 
 [wish]
@@ -60,6 +65,5 @@ faults = 1
 name = "{protocol}"
 
 [settings]
-checkpoint_slots = 16
-idempotency_ms = "7 d"
+{settings}
 """)

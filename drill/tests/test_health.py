@@ -20,9 +20,10 @@ def test_a_better_report_or_a_split_is_a_violation(health: Health, code: int) ->
 
 
 @pytest.mark.parametrize(
-    ("faults", "heals", "logs"), [(["slot 7"], 0, ""), ([], 1, ""), ([], 0, "a thread panicked")]
+    ("faults", "heals", "logs"), [(["err0", "deposit"], 0, ""), ([], 1, ""), ([], 0, "a thread panicked")]
 )
 def test_a_fault_that_no_client_sees_is_a_violation(faults: list[str], heals: int, logs: str) -> None:
-    status = {"group": {"program_faults": faults}, "replicas": [{"id": 0, "heals": heals}]}
+    blamed = [{"command": verb} for verb in faults]
+    status = {"group": {"program_faults": blamed}, "replicas": [{"id": 0, "heals": heals}]}
     with pytest.raises(Violation):
-        verify_no_masked_fault(status, logs)
+        verify_no_masked_fault(status, logs, ["err0"])

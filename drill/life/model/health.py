@@ -1,5 +1,6 @@
 """Judges the service's own reports: `status --check`, and the logs of its replicas."""
 
+from collections.abc import Collection
 from enum import Enum
 from typing import Any
 
@@ -25,10 +26,10 @@ class Health(Enum):
         return problem
 
 
-def verify_no_masked_fault(status: Any, logs: str) -> None:
+def verify_no_masked_fault(status: Any, logs: str, culprits: Collection[str] = ()) -> None:
     """Replication hides these faults from clients, and no step is a reason for one."""
-    faults = status["group"]["program_faults"]
-    require(not faults, f"`status` blames the correct program: {faults}")
+    faults = [fault for fault in status["group"]["program_faults"] if fault["command"] not in culprits]
+    require(not faults, f"`status` blames a correct command: {faults}")
     for replica in status["replicas"]:
         require(not replica["heals"], f"replica {replica['id']} had another state than the certified one")
     for line in logs.splitlines():

@@ -30,6 +30,8 @@ class Model:
     subscriber: Subscriber = field(default_factory=Subscriber)
     consumer: Consumer = field(default_factory=Consumer)
     ward: Ward = field(default_factory=Ward)
+    # The verbs of the commands that made a mistake on purpose.
+    culprits: list[str] = field(default_factory=list)
 
     @property
     def version(self) -> Version:

@@ -1,0 +1,1 @@
+"""Measures what the mistakes of a program cost other clients."""
