@@ -53,6 +53,7 @@ spec:
                     files: {type: array, items: {type: string}, description: Further files and folders of the command.}
                     env: {type: object, additionalProperties: {type: string}}
                     transport: {type: string, enum: [unix, tcp]}
+                    confirm: {type: boolean}
                     fuzz: {type: string, enum: [warn, required, 'off']}
                 wish:
                   description: What the service must survive and deliver.

@@ -12,6 +12,7 @@
 //! The model is the reconfigurator of Oxide's control plane.
 
 mod agents;
+mod cancellation;
 mod certificates;
 mod creation;
 pub(crate) mod crossing;

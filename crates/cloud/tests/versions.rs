@@ -239,7 +239,12 @@ async fn a_program_that_cannot_finish_is_replaced_only_on_request() {
 }
 
 async fn a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent() {
-    let mut site = Site::new("crash", PROGRAM);
+    for confirm in [true, false] {
+        replay_under_changed_code(Site::new("crash", &format!("{PROGRAM}\nconfirm = {confirm}"))).await;
+    }
+}
+
+async fn replay_under_changed_code(mut site: Site) {
     let closed = site.dir.path().join("closed");
     let book_and_change = async |site: &Site, deployed, command| {
         assert_eq!(call(&deployed, command).await, "booked");

@@ -15,7 +15,7 @@ use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use crate::declaration::Declared;
+use crate::declaration::{Declared, Keeper};
 use crate::link::{Link, Recipe};
 use crate::migration;
 use crate::note::{self, Note, OnNote};
@@ -63,6 +63,12 @@ impl Remote {
     #[must_use]
     pub fn is_atomic(&self) -> bool {
         self.recipe.declared.is_atomic
+    }
+
+    /// Whether the application keeps its state by `snapshot` and `restore`.
+    #[must_use]
+    pub fn has_own_snapshot(&self) -> bool {
+        self.recipe.declared.keeper != Keeper::Host
     }
 
     /// Why the first command failed that did.

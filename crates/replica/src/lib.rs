@@ -93,6 +93,7 @@ pub use orders::Order;
 pub use orders::administrator::NewAdministrator;
 pub use orders::adopt::Adopt;
 pub use orders::checkpoint::CheckpointOrder;
+pub use orders::interruption::Interruption;
 pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
 pub use orders::scheduler::NewScheduling;

@@ -10,6 +10,7 @@
 pub mod administrator;
 pub mod adopt;
 pub mod checkpoint;
+pub mod interruption;
 mod members;
 pub mod pause;
 mod release;
@@ -104,6 +105,7 @@ orders! {
     Pause(pause::PauseOrder) = 66,
     SetTime(time::SetTime) = 67,
     Adopt(adopt::Adopt) = 68,
+    Interruption(interruption::Interruption) = 72,
 }
 
 impl Order {

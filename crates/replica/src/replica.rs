@@ -448,7 +448,9 @@ impl Replica {
 
     pub fn status(&self) -> Status {
         let ordering = self.engine.status();
-        let behind = self.transfer.is_wanted() || ordering.highest.since(self.executed) > 2 * self.window();
+        // No replica gets past an open slot, and `up` releases a correction only to replicas that are ready.
+        let reached = if self.confirming.awaits_others() { self.system.slot } else { self.executed };
+        let behind = self.transfer.is_wanted() || ordering.highest.since(reached) > 2 * self.window();
         // A replica that resumes gets the key from the log, and waits for an endpoint certificate again.
         let finds_key = self.returns && (self.keys.present().is_some() || self.executed < ordering.decided);
         let phase = if self.halted.is_some() {
@@ -474,7 +476,7 @@ impl Replica {
             next_agreed: self.system.configurations.last().agreed.clone(),
             rights: self.system.rights.clone(),
             programs: self.system.programs.clone(),
-            unreleased: self.other_program().is_some(),
+            unreleased: self.is_unreleased(),
             epoch: self.system.epoch(),
             voters: self.local.group.clone(),
             // The state may have reached the next configuration already.
@@ -484,7 +486,7 @@ impl Replica {
             not_restarted: self.restarting.refused,
             not_reconfigured: self.not_reconfigured(),
             reshares: self.system.resharing.pending.is_some(),
-            finished: self.finished().filter(|_| self.finishing.is_asked()),
+            finished: self.finished().filter(|_| self.should_finish()),
             view: ordering.view,
             primary: ordering.primary,
             decided: ordering.decided,

@@ -86,6 +86,9 @@ impl Packed {
                 let is_atomic = self.started.get().is_some_and(|(remote, _)| remote.is_atomic());
                 self.started.get().iter().flat_map(|(_, files)| &files.warning).for_each(|why| warn(why));
                 let is_asked = arguments.any(|flag| flag == atomicity::FLAG);
+                if is_asked && self.started.get().is_some_and(|(remote, _)| remote.has_own_snapshot()) {
+                    output::to_stderr(atomicity::OWN_SNAPSHOT);
+                }
                 let declared = if is_atomic && is_asked { Declared::Atomic } else { Declared::NotAtomic };
                 Ok(output::print(&declared.answer(&name)).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
             }

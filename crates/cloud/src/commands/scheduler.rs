@@ -19,7 +19,8 @@ const SLOTS_MIN: u32 = 4;
 /// `auto` is advised if this share of the recent slots with several commands was bound by execution.
 const BOUND_PERCENT: u64 = 75;
 
-/// Starts the described program once, and asks whether it is atomic. Packs are written below `scratch`.
+/// Starts the described program once, and asks whether it is atomic. Also returns the warning of an own
+/// `snapshot`. Packs are written below `scratch`.
 ///
 /// # Errors
 /// The program is missing, does not start, or cannot be served.
@@ -28,11 +29,12 @@ pub async fn described_atomicity(
     blueprint: &Blueprint,
     options: &DeployOptions,
     scratch: &Path,
-) -> Result<Atomicity, DeployError> {
+) -> Result<(Atomicity, Option<String>), DeployError> {
     let described =
         Described::packed_in(&scratch.join("packs"), &home.service(&blueprint.name), blueprint, options)
             .await?;
-    Ok(described.ask().await?.atomicity)
+    let answer = described.ask().await?;
+    Ok((answer.atomicity, blueprint.own_snapshot_warning().filter(|it| answer.warnings.contains(it))))
 }
 
 /// Whether the running program is atomic. `None` unless f+1 replicas agree.

@@ -59,7 +59,7 @@ impl<'a> Reports<'a> {
     /// The last releases of the service.
     pub(crate) fn released(&self) -> Option<&'a [Released]> {
         let lists = self.equal(|status| status.programs.released.as_slice());
-        lists.max_by_key(|released| Released::number_after(released.last()))
+        lists.max_by_key(|released| released.last().map(|last| (last.number, last.from)))
     }
 
     /// The last rights of clients. `None` also before the version that has them.

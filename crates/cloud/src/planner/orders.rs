@@ -48,7 +48,9 @@ impl Round<'_> {
     /// Has the log name the builds that the replicas run. Returns whether that was due.
     pub(super) fn order_builds(&mut self) -> Planned<bool> {
         let kept = self.wanted.runs.as_ref().map(|runs| runs.program.digests()).unwrap_or_default();
+        let cancelled = self.cancelled();
         release_orders::next(&self.record.blueprint, &kept, self.replicas)
+            .filter(|due| cancelled.is_none_or(|cancelled| cancelled.builds != due.builds))
             .map_or(Ok(false), |due| self.order_release(due).map(|()| true))
     }
 

@@ -122,8 +122,12 @@ impl Round<'_> {
                 // Builds that stay would execute commands before the log names the others, so the old program
                 // has to order that. A replica that lags may still catch up, and then keeps its store.
                 let keeps_some = (1..builds.all().count()).contains(&builds.new_since(&kept.program).count());
-                if keeps_some || reverses.is_some() || self.rest().is_none_or(|rest| !rest.behind.is_empty())
-                {
+                // Only running replicas show whether the log has cancelled an interrupted release.
+                let is_clear = |rest: Rest| {
+                    rest.behind.is_empty()
+                        && kept.before.as_ref().is_none_or(|before| before.slot == rest.slot)
+                };
+                if keeps_some || reverses.is_some() || !self.rest().is_some_and(is_clear) {
                     return self.start_all(up);
                 }
                 self.stop_all();
@@ -232,9 +236,14 @@ impl Round<'_> {
             return Err(error.into());
         }
         self.push(Step::Select(Runs::only(before.program.clone())));
+        self.note_return(&error, up);
+        up.enter(Phase::Start)
+    }
+
+    /// Notes that this round selects the previous program again.
+    pub(super) fn note_return(&mut self, error: &DeployError, up: &mut Startup) {
         self.record.blueprint.is_confined = up.was_confined.unwrap_or(self.record.blueprint.is_confined);
         (up.shortfalls.unchanged, up.selection) = (Some(error.to_string()), Some(Progress::GoingBack));
-        up.enter(Phase::Start)
     }
 
     /// A replica that is out of reach continues, and learns from the log that it needs another program.

@@ -67,6 +67,12 @@ impl Round<'_> {
         let diagnosis = self.observe();
         self.repair(&diagnosis);
         if !self.is_zone {
+            if self.follow_cancellation() {
+                self.report(News::Failed(format!(
+                    "returning to the old program: {}",
+                    DeployError::Cancelled
+                )));
+            }
             let planned = self.send_orders().and_then(|()| self.change_members());
             self.tolerate(planned);
         }

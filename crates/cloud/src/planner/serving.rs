@@ -62,6 +62,10 @@ impl Round<'_> {
     pub(super) fn serve(&mut self, up: &mut Startup) -> Planned {
         up.fallback = self.fallback_to_previous();
         let diagnosis = self.observe();
+        if self.follow_cancellation() {
+            self.note_return(&DeployError::Cancelled, up);
+            return Err(Wait::Performed.into());
+        }
         // The operator may have put the old code back for a replica whose replay differed earlier.
         let silent = &self.those(ReplicaHealth::replay_differs) - &up.started;
         for replica in &silent {

@@ -30,13 +30,16 @@ const NAME_CHARS_MAX: usize = 64;
 pub(super) struct Started {
     pub(super) name: String,
     pub(super) declared: Declared,
+    pub(super) has_own_snapshot: bool,
     /// Says that the packages do not fit the machine.
     pub(super) warning: Option<String>,
 }
 
 impl Started {
-    pub(super) fn plain(name: String, declared: Declared) -> Started {
-        Started { name, declared, warning: None }
+    pub(super) fn new(name: String, declared: Declared, stderr: &[u8]) -> Started {
+        let has_own_snapshot =
+            String::from_utf8_lossy(stderr).lines().any(|line| line == atomicity::OWN_SNAPSHOT);
+        Started { name, declared, has_own_snapshot, warning: warning(stderr) }
     }
 }
 
@@ -100,8 +103,7 @@ fn answer_of(output: &Output) -> Result<Started, String> {
 fn pack_answer(output: &[u8], stderr: &[u8]) -> Result<Started, String> {
     let output = String::from_utf8_lossy(output);
     let (name, declared) = Declared::split(&output);
-    let answer =
-        printed_name(name.as_bytes()).map(|name| Started { name, declared, warning: warning(stderr) });
+    let answer = printed_name(name.as_bytes()).map(|name| Started::new(name, declared, stderr));
     answer.ok_or_else(|| format!("its name must have 1 to {NAME_CHARS_MAX} printable characters"))
 }
 

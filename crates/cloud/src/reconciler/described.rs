@@ -43,13 +43,15 @@ pub(crate) struct Described {
     /// By build, for the packs that were written for a service.
     syncing: BTreeMap<usize, Syncing>,
     warnings: Vec<String>,
+    /// For a program that has its own `snapshot`.
+    snapshot_warning: Option<String>,
 }
 
 /// What the builds of a program report about their application.
 pub(crate) struct Answer {
     pub(crate) name: String,
     pub(crate) atomicity: Atomicity,
-    /// A sentence for each part of the code that stays installed.
+    /// A sentence for each part of the code that stays installed, and for an own `snapshot`.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -116,6 +118,7 @@ impl Described {
             current,
             syncing: BTreeMap::new(),
             warnings,
+            snapshot_warning: blueprint.own_snapshot_warning(),
         })
     }
 
@@ -177,13 +180,12 @@ impl Described {
 
     async fn ask_build(&self, build: usize, file: &Path) -> Result<Answer, DeployError> {
         let mut warnings = Vec::new();
-        let Started { name, declared, .. } = match (&self.packing, &self.application) {
+        let Started { name, declared, has_own_snapshot, .. } = match (&self.packing, &self.application) {
             (Some(dir), _) => self.ask_in_each_image(build, file, dir, &mut warnings).await?,
-            (None, Application::Builtin(name)) => Started::plain(name.clone(), Declared::NotAtomic),
-            (None, application) => {
-                Started::plain(application_name(application, file).await?, declared(file).await)
-            }
+            (None, Application::Builtin(name)) => Started::new(name.clone(), Declared::NotAtomic, &[]),
+            (None, application) => declared(application_name(application, file).await?, file).await,
         };
+        warnings.extend(self.snapshot_warning.clone().filter(|_| has_own_snapshot));
         let atomicity = match declared {
             Declared::AtomicWithOwnSnapshot => {
                 return Err(DeployError::AtomicWithOwnSnapshot { program: self.shown(build) });
@@ -270,13 +272,13 @@ async fn application_name(application: &Application, program: &Path) -> Result<S
     Err(DeployError::NotAnApplication { program: program.to_owned(), why })
 }
 
-/// Whether a program is atomic. It creates its application for the answer, which may work only on the
-/// machines of its replicas. So a failure is no error here.
-async fn declared(program: &Path) -> Declared {
-    match timeout(NAME_TIMEOUT, asking(program).arg(atomicity::FLAG).output()).await {
-        Ok(Ok(output)) => Declared::split(&String::from_utf8_lossy(&output.stdout)).1,
-        _ => Declared::NotAtomic,
-    }
+/// Whether a program is atomic, and whether it has its own `snapshot`. It creates its application for the
+/// answer, which may work only on the machines of its replicas. So a failure is no error here.
+async fn declared(name: String, program: &Path) -> Started {
+    let Ok(Ok(output)) = timeout(NAME_TIMEOUT, asking(program).arg(atomicity::FLAG).output()).await else {
+        return Started::new(name, Declared::NotAtomic, &[]);
+    };
+    Started::new(name, Declared::split(&String::from_utf8_lossy(&output.stdout)).1, &output.stderr)
 }
 
 fn is_script(program: &Path) -> Result<bool, FileError> {

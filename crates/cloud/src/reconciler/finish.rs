@@ -9,7 +9,8 @@ use std::time::Duration;
 use smr_crypto::{IdentityKey, PublicKey};
 use smr_node::operator::{Client, OperatorError, Order};
 use smr_node::{NodeStatus, Public};
-use smr_replica::{CheckpointOrder, Reversal, Version};
+use smr_replica::confirmation::Interrupted;
+use smr_replica::{CheckpointOrder, Interruption, Reversal, Version};
 use smr_transport::tls::ChannelKey;
 use smr_wire::{ServiceId, Slot};
 use tokio::sync::watch;
@@ -25,6 +26,9 @@ use crate::state::service::ServiceDir;
 
 /// How long a service may take to finish before it is stopped.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long unconfirmed commands may delay a checkpoint for a release. They are aborted then.
+pub(super) const INTERRUPT_AFTER: Duration = Duration::from_secs(2);
 
 /// Free disk space that is needed, because each replica writes a snapshot. A replica whose disk is full ends.
 const ROOM_BYTES: u64 = 64 << 20;
@@ -50,8 +54,9 @@ enum Finishing {
     Unable,
 }
 
-/// Orders all running replicas to finish, and waits for at most `time_limit`. Returns whether enough have
-/// finished. Their directories show that once they have ended. The other replicas have to fetch the state.
+/// Orders all running replicas to finish, and waits for `time_limit`, and longer if an abort can help. Returns
+/// whether enough have finished. Their directories show that once they have ended. The other replicas have to
+/// fetch the state.
 pub(crate) async fn finish(
     service: &ServiceDir,
     record: &Record,
@@ -72,7 +77,11 @@ pub(super) async fn finish_with(
     // Without the administrator's key no replica accepts the order, but replicas can still be stopped.
     let channel = service.administrator().ok()?;
     let (signer, faults) = (service.signer(record).ok(), record.blueprint.faults);
-    let finisher = Arc::new(Finisher { channel, signer, faults, reversal, statuses: Mutex::default() });
+    // An abort needs a new process of the program, and a further checkpoint.
+    let time_limit = time_limit + if record.blueprint.confirms() { TIMEOUT } else { Duration::ZERO };
+    let interrupts_at = Instant::now() + INTERRUPT_AFTER;
+    let finisher =
+        Arc::new(Finisher { channel, signer, faults, reversal, interrupts_at, statuses: Mutex::default() });
     let mut running = Vec::new();
     for kept in &record.replicas {
         let Ok(seen) = provider.look(&kept.handle).await else { continue };
@@ -132,6 +141,7 @@ struct Finisher {
     faults: u16,
     /// Replicas have finished only with a checkpoint after this order.
     reversal: Option<Reversal>,
+    interrupts_at: Instant,
     /// The last report of each replica, by its identity key.
     statuses: Mutex<BTreeMap<PublicKey, NodeStatus>>,
 }
@@ -142,6 +152,12 @@ impl Finisher {
         let mut statuses = self.statuses.lock().expect("no holder panics");
         statuses.insert(member.identity, status);
         checkpoint_order(self.signer.as_ref()?, Reports::new(statuses.values(), self.faults))
+    }
+
+    fn interruption(&self) -> Option<Interruption> {
+        let signer = self.signer.as_ref().filter(|_| Instant::now() >= self.interrupts_at)?;
+        let statuses = self.statuses.lock().expect("no holder panics");
+        interruption(signer, Reports::new(statuses.values(), self.faults), Interrupted::AreRefused)
     }
 }
 
@@ -169,6 +185,9 @@ async fn follow(
         let is_finished = status.finished.is_some();
         if let Some(order) = finisher.order(member, status).filter(|_| !is_finished) {
             client.order(order).await?;
+            if let Some(interruption) = finisher.interruption() {
+                client.submit(interruption).await?;
+            }
         }
         sleep(LOOK).await;
     }
@@ -182,6 +201,17 @@ pub(crate) fn checkpoint_order((key, service): &Signer, reports: Reports<'_>) ->
     let reports = reports.only(|status| status.version >= Version::V0_2_0);
     let last = reports.reached(|status| status.programs.last_checkpoint()).flatten()?;
     Some(Order::Checkpoint(CheckpointOrder::sign(key, *service, last)))
+}
+
+/// Lets the service abort the commands that delay a checkpoint. `None` if too few replicas know the order.
+pub(super) fn interruption(
+    (key, service): &Signer,
+    reports: Reports<'_>,
+    tasks: Interrupted,
+) -> Option<Interruption> {
+    let reports = reports.only(|status| status.version >= Version::V0_4_0);
+    let last = reports.reached(|status| status.programs.last_checkpoint()).flatten()?;
+    Some(Interruption::sign(key, *service, last, tasks))
 }
 
 /// The largest number of replicas that have finished after the same slot, and that slot.

@@ -11,12 +11,14 @@ use smr_app::host::release::Report;
 use smr_node::NodeStatus;
 use smr_node::operator::{Client, NodePhase, OperatorError, Order};
 use smr_remote::limits::ANSWER_TIMEOUT as START_TIMEOUT;
+use smr_replica::Interruption;
+use smr_replica::confirmation::Interrupted;
 use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
 
 use super::administrator::Administrator;
-use super::finish::checkpoint_order;
+use super::finish::{INTERRUPT_AFTER, checkpoint_order, interruption};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::inventory::reports::Reports;
 use crate::planner::news::Progress;
@@ -221,11 +223,13 @@ impl Administrator<'_> {
         let asked = ask_all(self.service, record, ASK_TIMEOUT, |_| true, order).await.ok()?;
         let mut clients: Vec<_> =
             asked.into_iter().filter_map(|(id, client)| Some((id, client.ok()?))).collect();
-        let (began, mut order) = (Instant::now(), None);
+        let (began, mut order, mut abort) = (Instant::now(), None, None);
         while began.elapsed() < CHECKPOINT_TIMEOUT {
             let (mut statuses, mut marks) = (Vec::new(), Vec::new());
             for (replica, mut client) in std::mem::take(&mut clients) {
-                let Ok((status, marked)) = look(&mut client, order.clone()).await else { continue };
+                let Ok((status, marked)) = look(&mut client, order.clone(), abort.clone()).await else {
+                    continue;
+                };
                 statuses.push((replica, status));
                 marks.extend(marked);
                 clients.push((replica, client));
@@ -243,21 +247,29 @@ impl Administrator<'_> {
             if statuses.iter().filter(works).count() < needed(&record.blueprint) {
                 return None;
             }
-            order =
-                checkpoint_order(&signer, Reports::new(statuses.iter().map(|(_, status)| status), faults));
+            let reports = Reports::new(statuses.iter().map(|(_, status)| status), faults);
+            order = checkpoint_order(&signer, reports.clone());
+            // One order aborts once, so a long command that is correct can end afterwards.
+            if abort.is_none() && began.elapsed() >= INTERRUPT_AFTER {
+                abort = interruption(&signer, reports, Interrupted::RunAgain);
+            }
             sleep(POLL).await;
         }
         None
     }
 }
 
-/// Sends the order for a checkpoint. Returns the status, and the slot that the checkpoint must cover.
+/// Sends the orders for a checkpoint. Returns the status, and the slot that the checkpoint must cover.
 async fn look(
     client: &mut Client,
     order: Option<Order>,
+    abort: Option<Interruption>,
 ) -> Result<(NodeStatus, Option<Slot>), OperatorError> {
     if let Some(order) = order {
         client.order(order).await?;
+    }
+    if let Some(abort) = abort {
+        client.submit(abort).await?;
     }
     Ok((client.status().await?, client.snapshot(Slot(0)).await?.marked))
 }

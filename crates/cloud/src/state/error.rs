@@ -222,9 +222,15 @@ pub enum DeployError {
     #[error("too few replicas have finished what they were asked under it. {REPLACE}")]
     Unfinished,
     #[error(
-        "too few replicas have reversed migration `{migration}`, and the earlier program cannot start without that. \
-         Release a version that has this migration, with `--replace-program` if the current one cannot finish, or \
-         restore a backup"
+        "the replicas did not get equal states from the migrations of the new one, so they have cancelled its \
+         release, and the state is unchanged. A migration must not depend on the machine's clock, files or \
+         random numbers: correct it, and release again"
+    )]
+    Cancelled,
+    #[error(
+        "too few replicas have reversed migration `{migration}` with equal results, and the earlier program \
+         cannot start without that. Release a version that has this migration and a deterministic reverse, with \
+         `--replace-program` if the current one cannot finish, or restore a backup"
     )]
     Unreversed { migration: String },
     /// The new program cannot continue with the state of the service.

@@ -6,6 +6,9 @@ use smr_app::Application;
 /// The argument after the verb `name`.
 pub const FLAG: &str = "--atomic";
 
+/// A program with its own `snapshot` also prints this line, to its standard error.
+pub const OWN_SNAPSHOT: &str = "has its own snapshot";
+
 const ATOMIC: &str = "is atomic";
 
 const WITHOUT_STATE: &str = "is atomic without containers";

@@ -64,7 +64,11 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
         Some(comparison::VERB) => comparison::run(arguments, &Applications::of(name, make)),
         Some("name") => {
             let is_asked = arguments.next().is_some_and(|flag| flag == atomicity::FLAG);
-            println!("{}", if is_asked { Declared::of(&make()).answer(name) } else { name.to_owned() });
+            let application = is_asked.then(make);
+            if application.as_ref().is_some_and(|application| application.state().is_none()) {
+                eprintln!("{}", atomicity::OWN_SNAPSHOT);
+            }
+            println!("{}", application.as_ref().map_or(Declared::NotAtomic, Declared::of).answer(name));
             ExitCode::SUCCESS
         }
         _ => {

@@ -172,6 +172,7 @@ impl Replica {
     }
 
     pub(super) fn on_confirmed(&mut self, results: Vec<(Slot, Digest)>) {
+        self.system.confirmation.ends_release();
         for (slot, result) in results {
             self.confirming.pending.get_mut(&slot).expect("an open slot has not ended").fate =
                 Fate::Confirmed(result);
@@ -187,12 +188,16 @@ impl Replica {
             let running = members.iter_mut().filter(|member| member.state.position().is_some());
             running.for_each(|member| member.state = MemberState::Carried);
             pending.fate = Fate::Aborted;
+            self.finishing.note_aborted(*slot);
             if let Some((work, rules)) = &mut pending.ungiven {
                 starting::make_idle(work, rules);
                 pending.fate = Fate::Idle;
             }
         }
         self.confirming.exchange.close(self.system.slot);
+        if self.system.confirmation.ends_release() {
+            self.system.programs.cancel(self.system.slot);
+        }
         self.report(Observation::Aborted(self.system.slot));
     }
 

@@ -22,7 +22,6 @@ use crate::orders::Order;
 use crate::parameters::version::Version;
 use crate::replies::{Block, Member, MemberState};
 use crate::state::confirmation::{Stop, Work};
-use crate::state::programs::Begins;
 use crate::state::rights::Right;
 use crate::state::sessions::Key;
 use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
@@ -99,7 +98,7 @@ impl Replica {
                         Some(Applied::Confirmed(results)) => self.on_confirmed(results),
                         Some(Applied::Aborted) => self.on_aborted(),
                         Some(Applied::Released) => {
-                            migrates |= self.confirms_release(payload);
+                            migrates |= self.confirms() || self.system.confirmation.is_release_tentative;
                             self.on_applied(Applied::Released);
                         }
                         Some(Applied::Fill) | None => {}
@@ -166,13 +165,6 @@ impl Replica {
             self.inbox.push_back(EngineEvent::Executed(slot));
         }
         self.continue_finishing();
-    }
-
-    /// Whether the migrations of the release in `payload` are a task, so that the log confirms them.
-    fn confirms_release(&self, payload: &[u8]) -> bool {
-        let is_other =
-            matches!(Order::read(payload), Some(Order::Release(it)) if it.begins != Begins::AtOnce);
-        self.confirms() || (is_other && self.system.version >= Version::V0_4_0)
     }
 
     /// `commands` precede the order in its batch.

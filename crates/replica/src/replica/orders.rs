@@ -78,7 +78,8 @@ impl Replica {
 
     /// Whether an order waits that must pass a slot which does not finish.
     pub(super) fn has_urgent_order(&self) -> bool {
-        self.is_changing_timers()
+        self.hurries_to_checkpoint()
+            || self.is_changing_timers()
             || self.orders.iter().any(|pending| {
                 matches!(
                     pending.order,
@@ -91,6 +92,7 @@ impl Replica {
         match order {
             // It only permits a checkpoint. `open_slots` offers it when one is needed.
             Order::Checkpoint(_) => false,
+            Order::Interruption(order) => self.needs_interruption(order),
             Order::Reconfigure(order) => {
                 (self.have_all_announced(order) || *periods >= PERIODS_FOR_KEYS)
                     && self.system.may_become(order, &self.genesis).is_ok()

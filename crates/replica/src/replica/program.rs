@@ -18,7 +18,7 @@ use super::program_end::has_commands;
 use crate::interface::effect::{Effect, WhichHost};
 use crate::interface::status::Halt;
 use crate::orders::Order;
-use crate::state::programs::{OtherProgram, Right, Running};
+use crate::state::programs::{Cancelled, OtherProgram, Right, Running};
 use crate::state::system::SystemState;
 
 /// The program of this replica, and its part in the service.
@@ -46,6 +46,17 @@ impl Replica {
         self.other_program_in(&self.system)
     }
 
+    /// Whether the log names another program, or may still cancel the release of this one.
+    pub(super) fn is_unreleased(&self) -> bool {
+        self.other_program().is_some() || self.system.confirmation.is_release_tentative
+    }
+
+    /// Whether the administrator may wait for this replica to finish.
+    pub(super) fn should_finish(&self) -> bool {
+        let is_cancelled = Cancelled::last(&self.system.programs.released).is_some();
+        self.finishing.is_asked() || (is_cancelled && self.other_program().is_some())
+    }
+
     /// Whether this replica executes the next slot in the place of the program that the log names.
     pub(super) fn replaces_program(&self) -> bool {
         let running = self.releasing.running;
@@ -61,7 +72,7 @@ impl Replica {
     /// not know that yet, or its replay is not confirmed.
     pub(super) fn takes_no_commands(&self) -> bool {
         let replays = self.replaying.withholds_votes() || self.confirming.is_outvoted();
-        self.finishing.is_asked() || self.restoring.is_some() || self.other_program().is_some() || replays
+        self.finishing.is_asked() || self.restoring.is_some() || self.is_unreleased() || replays
     }
 
     /// Notes the state that the application restores. It rests if another program is named there.
@@ -144,13 +155,17 @@ mod tests {
     use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
     use smr_consensus::{Entry, ProtocolName};
     use smr_crypto::{Digest, Verifier};
+    use smr_wire::client::{CommandId, TRY_LATER};
     use smr_wire::{Call, ReplicaId, Request, Timestamp};
 
     use super::*;
-    use crate::common::{ADMINISTRATOR, genesis, key, secrets};
+    use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
     use crate::interface::effect::{Event, Input, Timer};
     use crate::orders::reversal::Reversal;
+    use crate::state::confirmation::{Command, Confirm, Doubt, Interrupted, Mistake, Observed, Work};
     use crate::state::programs::{Begins, Release, Right};
+    use crate::state::system::SystemCommand;
+    use crate::{Interruption, Version};
 
     const fn build(seed: u8) -> Digest {
         Digest([seed; 32])
@@ -158,10 +173,14 @@ mod tests {
 
     /// A replica with program 2 that has restored the state after slot 8. Program 1 executes from there on.
     fn resting() -> Replica {
-        let genesis = Arc::new(genesis(ProtocolName::Paxos, 1));
+        restored(Version::LATEST, 2)
+    }
+
+    fn restored(version: Version, program: u8) -> Replica {
+        let genesis = Arc::new(genesis_at(version, ProtocolName::Paxos, 1));
         let (incarnation, verifier) = (key(21).public(), Arc::new(Verifier::new(8)));
         let replica = Replica::new(genesis.clone(), ReplicaId(1), secrets(1), incarnation, verifier);
-        let mut replica = replica.running(Running { program: build(2), right: Right::Released });
+        let mut replica = replica.running(Running { program: build(program), right: Right::Released });
         let mut system = SystemState { slot: Slot(8), ..SystemState::new(&genesis) };
         assert!(system.programs.release(&release(&replica, 1, Begins::AtOnce), Slot(5)));
         system.programs.note_checkpoint(Slot(8));
@@ -178,11 +197,20 @@ mod tests {
     }
 
     /// The slots of effects on the application, after `slot` was decided.
-    fn decides(replica: &mut Replica, slot: u64, body: Option<EntryBody>) -> Vec<(&'static str, u64)> {
+    fn decides(
+        replica: &mut Replica,
+        slot: u64,
+        body: impl IntoIterator<Item = EntryBody>,
+    ) -> Vec<(&'static str, u64)> {
         let entries = body.into_iter().map(Entry::new).collect();
         replica.decided.push_back((Slot(slot), Batch::new(Timestamp(slot), entries)));
         replica.admit_decided();
+        replica.continue_confirming();
         let of_application = |effect| match effect {
+            Effect::Execute(work, rules) if rules.reverses.as_deref() == Some("m") => {
+                Some(("reverses", work.slot.0))
+            }
+            Effect::Checkpoint { slot, .. } => Some(("checkpoint", slot.0)),
             Effect::Execute(work, _) => Some(("executes", work.slot.0)),
             Effect::Restore { slot, .. } => Some(("restores", slot.0)),
             _ => None,
@@ -190,37 +218,105 @@ mod tests {
         replica.effects.drain(..).filter_map(of_application).collect()
     }
 
-    #[test]
-    fn a_program_executes_nothing_before_its_release_and_everything_after_it() {
-        let mut replica = resting();
+    /// As [`decides`], for an entry that these replicas have offered.
+    fn orders(
+        replica: &mut Replica,
+        authors: &[u16],
+        entry: &impl borsh::BorshSerialize,
+    ) -> Vec<(&'static str, u64)> {
+        let entry = SystemEntry::sign(&replica.local, smr_wire::encode(entry));
+        let by =
+            |author: &u16| EntryBody::System(SystemEntry { author: ReplicaId(*author), ..entry.clone() });
+        decides(replica, replica.system.slot.next().0, authors.iter().map(by))
+    }
+
+    fn confirm(slot: u64) -> SystemCommand {
+        let result = Digest::default();
+        let digest = Confirm::chained(Digest::default(), &result);
+        SystemCommand::Confirm(Confirm { slot: Slot(slot), results: vec![result], digest, votes: Vec::new() })
+    }
+
+    fn differs(slot: u64) -> SystemCommand {
+        let observed = Some(Observed { mistake: Mistake::Changes, suspects: Vec::new() });
+        SystemCommand::Doubt(Doubt { slot: Slot(slot), observed, has_waited: true })
+    }
+
+    fn command(replica: &Replica) -> Work {
+        let client = Request::sign(&key(50), replica.service, Call::Open { nonce: 1, window: 1 }).client;
+        let key = (client, CommandId::opening(1));
+        Work::Command(Command { key, bytes: b"hang".to_vec(), deadline: None, is_reader: false })
+    }
+
+    /// Program 2 in the first slot of its release, 11.
+    fn released(version: Version) -> Replica {
+        let mut replica = restored(version, 2);
         assert!(decides(&mut replica, 9, None).is_empty());
         assert_eq!(replica.status().executed, Slot(9));
-        let command = Order::from(release(&replica, 2, Begins::After(Slot(8))));
-        let entry = SystemEntry::sign(&replica.local, smr_wire::encode(&command));
-        assert_eq!(decides(&mut replica, 10, Some(EntryBody::System(entry))), [("restores", 10)]);
+        let release = Order::from(release(&replica, 2, Begins::After(Slot(8))));
+        assert_eq!(orders(&mut replica, &[1], &release), [("restores", 10)]);
         assert_eq!(decides(&mut replica, 11, None), [("executes", 11)]);
+        replica
+    }
+
+    #[test]
+    fn a_program_executes_nothing_before_its_release_and_takes_commands_once_that_is_confirmed() {
+        assert!(!released(Version::V0_3_0).takes_no_commands());
+        let mut replica = released(Version::LATEST);
+        assert!(replica.status().unreleased && replica.takes_no_commands());
+        orders(&mut replica, &[1], &confirm(11));
+        assert!(!replica.status().unreleased && !replica.takes_no_commands());
+    }
+
+    #[test]
+    fn migrations_that_differ_cancel_their_release_and_carried_commands_wait_for_the_old_program() {
+        let mut replica = released(Version::LATEST);
+        replica.system.confirmation.push(command(&replica));
+        assert_eq!(orders(&mut replica, &[0, 1], &differs(11)), [("restores", 12), ("checkpoint", 12)]);
+        let programs = &replica.system.programs;
+        let cancelled = Cancelled { slot: Slot(12), builds: &[build(2)] };
+        assert_eq!((Cancelled::last(&programs.released), programs.next_number()), (Some(cancelled), 3));
+        assert_eq!(replica.other_program().map(|other| other.needs), Some(build(1)));
+        assert!(decides(&mut replica, 13, None).is_empty() && replica.is_barred());
+    }
+
+    fn reverse(replica: &mut Replica) -> Vec<(&'static str, u64)> {
+        let order = Order::from(Reversal::sign(&key(ADMINISTRATOR), replica.service, Slot(8), "m".into()));
+        orders(replica, &[1], &order)
     }
 
     #[test]
     fn only_the_named_program_reverses_migrations_and_a_checkpoint_follows() {
-        let reversal = |replica: &Replica| {
-            let order =
-                Order::from(Reversal::sign(&key(ADMINISTRATOR), replica.service, Slot(8), "m".into()));
-            Some(EntryBody::System(SystemEntry::sign(&replica.local, smr_wire::encode(&order))))
-        };
         let mut other = resting();
-        let body = reversal(&other);
-        assert!(decides(&mut other, 9, body).is_empty() && other.is_barred());
-        let mut named = resting();
-        named.releasing =
-            Releasing { running: Running { program: build(1), right: Right::Released }, resting: None };
-        let entries = reversal(&named).into_iter().map(Entry::new).collect();
-        named.decided.push_back((Slot(9), Batch::new(Timestamp(9), entries)));
-        named.admit_decided();
-        let [Effect::Execute(_, rules), Effect::Checkpoint { slot: Slot(9), .. }] = &named.effects[..] else {
-            panic!("{:?}", named.effects);
+        assert!(reverse(&mut other).is_empty() && other.is_barred());
+        assert_eq!(reverse(&mut restored(Version::V0_3_0, 1)), [("reverses", 9), ("checkpoint", 9)]);
+        for (entry, is_reversed) in [(confirm(9), true), (differs(9), false)] {
+            let mut named = restored(Version::LATEST, 1);
+            assert_eq!(reverse(&mut named), [("reverses", 9)]);
+            orders(&mut named, &[0, 1], &entry);
+            assert_eq!(named.system.programs.rests_after(), Some(Slot(10)));
+            assert_eq!(named.vitals(Timestamp(1)).is_reversed, Some(is_reversed));
+        }
+    }
+
+    #[test]
+    fn an_interruption_aborts_commands_and_timers_but_no_migration() {
+        let interrupt = |replica: &mut Replica, last, tasks| {
+            let order = Interruption::sign(&key(ADMINISTRATOR), replica.service, Slot(last), tasks);
+            orders(replica, &[1], &Order::from(order)).iter().any(|(effect, _)| *effect == "checkpoint")
         };
-        assert_eq!(rules.reverses.as_deref(), Some("m"));
+        assert!(!interrupt(&mut released(Version::LATEST), 8, Interrupted::AreRefused));
+        let carried = |tasks| -> Vec<Work> {
+            let mut replica = restored(Version::LATEST, 1);
+            replica.config.confirm = 1;
+            replica.system.confirmation.push(command(&replica));
+            replica.system.confirmation.push(Work::Timers { budget: 1, parked: Vec::new() });
+            decides(&mut replica, 9, None);
+            assert_eq!([7, 9, 8].map(|last| interrupt(&mut replica, last, tasks)), [false, false, true]);
+            replica.system.confirmation.carried().cloned().collect()
+        };
+        assert!(matches!(carried(Interrupted::RunAgain)[..], [Work::Command(_), Work::Timers { .. }]));
+        let refused = carried(Interrupted::AreRefused);
+        assert!(matches!(&refused[..], [Work::Refused { why, .. }] if why.starts_with(TRY_LATER)));
     }
 
     #[test]

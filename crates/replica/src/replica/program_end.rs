@@ -5,6 +5,7 @@
 //!   Finish --> requests and timed commands are refused
 //!     CheckpointOrder --> ordered once no command waits; a checkpoint follows its slot
 //!     without one     --> fill markers open slots up to the next regular checkpoint
+//!     Interruption    --> aborts the commands that do not end, and refuses all carried ones
 //!   checkpoint stable --Keep--> Kept: finished after its slot
 //! ```
 //!
@@ -21,7 +22,9 @@ use smr_wire::Slot;
 
 use super::Replica;
 use crate::orders::Order;
+use crate::orders::interruption::Interruption;
 use crate::parameters::version::Version;
+use crate::state::confirmation::Interrupted;
 use crate::state::programs::Begins;
 use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 
@@ -57,6 +60,13 @@ impl Finishing {
     /// Notes that `slot` has a command, or that an earlier command ended in it.
     pub(super) fn note_command(&mut self, slot: Slot) {
         self.commands = self.commands.max(slot);
+    }
+
+    /// Notes that `slot` has no effect.
+    pub(super) fn note_aborted(&mut self, slot: Slot) {
+        if self.reversal == slot {
+            self.reversal = Slot(0);
+        }
     }
 
     /// Notes that a snapshot after `slot` was begun.
@@ -142,7 +152,28 @@ impl Replica {
     fn needs_checkpoint(&self) -> bool {
         let Finishing { commands, cut, .. } = self.finishing;
         let is_wanted = (self.finishing.is_asked() && commands > cut) || self.on_demand.needs_slots(cut);
-        is_wanted && !self.system.confirmation.is_checkpoint_due()
+        // A checkpoint that is due counts for the administrator only if the marker precedes it.
+        is_wanted && !(self.system.confirmation.is_checkpoint_due() && self.on_demand.is_marked())
+    }
+
+    /// Whether open slots delay the checkpoint for which the administrator has signed this order.
+    pub(super) fn needs_interruption(&self, order: &Interruption) -> bool {
+        let is_wanted = match order.tasks {
+            Interrupted::AreRefused => self.finishing.is_asked(),
+            Interrupted::RunAgain => {
+                self.on_demand.is_marked() && self.on_demand.needs_slots(self.finishing.cut)
+            }
+        };
+        is_wanted && self.system.confirmation.may_interrupt()
+    }
+
+    /// Whether the administrator waits for entries that may lie beyond the backlog: the last commands, a marker
+    /// or an interruption.
+    pub(super) fn hurries_to_checkpoint(&self) -> bool {
+        let mut orders = self.orders.iter().map(|pending| &pending.order);
+        self.finishing.is_asked()
+            || !self.on_demand.is_marked()
+            || orders.any(|order| matches!(order, Order::Interruption(it) if self.needs_interruption(it)))
     }
 
     /// The order for a checkpoint, if the service would follow it now, and if it is known what the checkpoint

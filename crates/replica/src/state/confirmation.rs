@@ -9,6 +9,7 @@
 
 mod doubt;
 mod quarantine;
+mod release;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp};
 use self::doubt::Doubts;
 pub use self::doubt::{Doubt, Mistake, Observed, SUSPECTS_MAX, Suspect};
 pub use self::quarantine::Quarantines;
+pub use self::release::Interrupted;
 use self::task::Task;
 pub use self::task::{Command, Started, Stop, Work};
 use crate::state::sessions::Key;
@@ -54,6 +56,8 @@ pub struct Confirmation {
     faults: VecDeque<(ProgramFault, Mistake)>,
     /// The agreed times of the last aborts by doubts.
     aborts: VecDeque<Timestamp>,
+    /// Whether an abort may still cancel the last release.
+    pub(crate) is_release_tentative: bool,
     #[borsh(skip)]
     open: VecDeque<Open>,
     /// The digest of the confirmed results since the last checkpoint.

@@ -12,6 +12,10 @@
 //!
 //! A release has no effect if a command lies between s and r. So the new program executes no command that the
 //! old one has answered. Until slot r, the old program may continue instead.
+//!
+//! From release 0.4.0 on, the migrations of p are a task that needs a [confirmation](crate::confirmation). If
+//! they are the culprit of an abort, the log *cancels* the release: it names the old program again, and the
+//! checkpoint after the abort has the application's state after s.
 
 use std::fmt;
 
@@ -44,9 +48,18 @@ pub struct Programs {
 pub struct Released {
     /// Its first slot.
     pub from: Slot,
+    /// The return from a cancelled release has the number of that release.
     pub number: u32,
     /// The builds of this version. Their answers are equal.
     pub builds: Vec<Digest>,
+}
+
+/// A release whose program has answered nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Cancelled<'a> {
+    /// A checkpoint follows it, and the previous program continues from there.
+    pub slot: Slot,
+    pub builds: &'a [Digest],
 }
 
 signed! {
@@ -109,6 +122,15 @@ impl Released {
     /// The number of the release that follows `last`.
     pub fn number_after(last: Option<&Released>) -> u32 {
         last.map_or(1, |last| last.number.saturating_add(1))
+    }
+}
+
+impl Cancelled<'_> {
+    /// The last one of the `released`, if it was cancelled.
+    pub fn last(released: &[Released]) -> Option<Cancelled<'_>> {
+        let [.., tried, back] = released else { return None };
+        let slot = Slot(back.from.0.saturating_sub(1));
+        (tried.number == back.number).then_some(Cancelled { slot, builds: &tried.builds })
     }
 }
 
@@ -179,10 +201,21 @@ impl Programs {
             // Earlier commands were not counted.
             self.command = slot;
         }
-        self.released.push(Released { from: slot.next(), number: *number, builds: builds.clone() });
+        self.list(Released { from: slot.next(), number: *number, builds: builds.clone() });
+        true
+    }
+
+    /// Cancels the last release in `slot`.
+    pub(crate) fn cancel(&mut self, slot: Slot) {
+        if let [.., previous, last] = &self.released[..] {
+            self.list(Released { from: slot.next(), number: last.number, builds: previous.builds.clone() });
+        }
+    }
+
+    fn list(&mut self, released: Released) {
+        self.released.push(released);
         let surplus = self.released.len().saturating_sub(LISTED_MAX);
         self.released.drain(..surplus);
-        true
     }
 
     /// Notes that `slot` has a command.

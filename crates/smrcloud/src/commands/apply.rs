@@ -86,7 +86,7 @@ impl Apply {
             let warning = match known {
                 Some(_) => services::runtime()?.block_on(atomicity::running_warning(&asked.name)),
                 None if asked.relies_on_atomicity() => atomicity::described(&asked, &self.description)?
-                    .map_or_else(Some, |program| asked.scheduler_warning(program)),
+                    .map_or_else(Some, |(program, _)| asked.scheduler_warning(program)),
                 None => None,
             };
             warning.iter().for_each(|warning| output.warning(warning));

@@ -11,13 +11,16 @@ use crate::input::directory_of;
 use crate::output::Trouble;
 use crate::services;
 
+/// With the warning of an own `snapshot`.
+type Answer = (Atomicity, Option<String>);
+
 /// Asks the program that a description names. The inner error is a warning: the program may not be built yet.
 pub(super) fn described(
     blueprint: &Blueprint,
     description: &Path,
-) -> Result<Result<Atomicity, String>, Trouble> {
+) -> Result<Result<Answer, String>, Trouble> {
     if let Application::Builtin(_) = blueprint.application {
-        return Ok(Ok(Atomicity::NotAtomic));
+        return Ok(Ok((Atomicity::NotAtomic, None)));
     }
     let unknown =
         |why: String| Ok(Err(format!("It is unknown whether the program is atomic: {}", one_line(&why))));

@@ -84,11 +84,11 @@ fn with_scheduler(planned: &Blueprint, description: &Path) -> Result<Blueprint, 
     let mut blueprint =
         here.as_ref().map_or_else(|| planned.clone(), |here| planned.for_existing_service(&here.blueprint));
     match atomicity::described(&blueprint, description)? {
-        Ok(program) => {
+        Ok((program, own_snapshot)) => {
             if here.is_none() {
                 blueprint = blueprint.for_new_service(program);
             }
-            blueprint.warnings.extend(blueprint.scheduler_warning(program));
+            blueprint.warnings.extend(blueprint.scheduler_warning(program).into_iter().chain(own_snapshot));
         }
         Err(unknown) => blueprint.warnings.push(unknown),
     }
@@ -206,7 +206,9 @@ fn asked(
     let mut plain = description.clone();
     (plain.wishes, plain.places) = (Wishes::default(), Vec::new());
     let blueprint = description.wishes.load_per_s.and_then(|_| smr_plan::plan(&plain, facts).ok());
-    blueprint.map(|blueprint| atomicity::described(&blueprint, file)).transpose()
+    blueprint
+        .map(|blueprint| Ok(atomicity::described(&blueprint, file)?.map(|(program, _)| program)))
+        .transpose()
 }
 
 /// The memory of this machine.

@@ -13,6 +13,9 @@ use crate::processes::until;
 /// How long others may wait for a command without end: the stated limit of 5 s, and 3 s.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
+const CONFIRMED: &str = "";
+const UNCONFIRMED: &str = "confirm = false";
+
 fn client(deployed: &Deployed, seed: u8) -> Client {
     let config = Config { deadline_ms: 60_000, ..Config::default() };
     Client::connect(deployed.descriptor(), IdentityKey::from_seed(&[seed; 32]), config).expect("a client")
@@ -33,8 +36,8 @@ async fn book(client: Client, stop: Arc<AtomicBool>, booked: Arc<AtomicU32>) -> 
     longest
 }
 
-async fn make_mistakes(kind: Kind, times: u32) {
-    let deployed = Deployed::up_example(kind, "careless");
+async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
+    let deployed = Deployed::up_example_with(kind, "careless", lines);
     let (stop, booked) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
     let load = tokio::spawn(book(client(&deployed, 1), stop.clone(), booked.clone()));
     let careless = client(&deployed, 2);
@@ -43,6 +46,14 @@ async fn make_mistakes(kind: Kind, times: u32) {
         Err(failure) => failure.to_string(),
     };
     for time in 0..times {
+        if lines == CONFIRMED {
+            for command in ["pid", "poison x", "scatter", "spin"] {
+                let reply = call(command.into()).await;
+                assert!(reply.contains("has had no effect"), "{command}: {reply}");
+            }
+            assert_eq!(call("who x".into()).await, "free");
+            continue;
+        }
         let began = Instant::now();
         let reply = call("pid".into()).await;
         // With crash faults, the contact answers before the others have executed the command.
@@ -84,13 +95,19 @@ async fn make_mistakes(kind: Kind, times: u32) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn mistakes_of_a_program_cost_only_the_commands_that_make_them() {
-    make_mistakes(PBFT.on_disk(), 2).await;
+    make_mistakes(PBFT.on_disk(), CONFIRMED, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn without_confirm_the_log_settles_mistakes_afterwards() {
+    make_mistakes(PBFT.on_disk(), UNCONFIRMED, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_group_that_only_crashes_settles_mistakes_as_well() {
-    make_mistakes(PAXOS.on_disk(), 1).await;
+    make_mistakes(PAXOS.on_disk(), UNCONFIRMED, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,7 +129,7 @@ async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn different_states_fail_the_check_and_the_advised_rescue_brings_checkpoints_back() {
-    let deployed = Deployed::up_example(PAXOS.on_disk(), "careless");
+    let deployed = Deployed::up_example_with(PAXOS.on_disk(), "careless", UNCONFIRMED);
     let succeeds = |words: &[&str]| {
         let output = deployed.run(words);
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -115,10 +115,15 @@ impl Deployed {
 
     /// Deploys a program of `crates/smr/examples`, under the name `kv`.
     pub(crate) fn up_example(kind: Kind, name: &str) -> Deployed {
+        Deployed::up_example_with(kind, name, "")
+    }
+
+    /// The same, with further `lines` in `[application]`.
+    pub(crate) fn up_example_with(kind: Kind, name: &str, lines: &str) -> Deployed {
         let deployed = Deployed::described(kind);
         let text = std::fs::read_to_string(deployed.description()).expect("a description");
-        let text =
-            text.replace("builtin = \"kv\"", &format!("program = \"{}\"", super::example(name).display()));
+        let program = format!("program = \"{}\"\n{lines}", super::example(name).display());
+        let text = text.replace("builtin = \"kv\"", &program);
         std::fs::write(deployed.description(), text).expect("a description");
         deployed.up_again();
         deployed

@@ -3,6 +3,7 @@
 mod comparison;
 pub(super) mod confined;
 mod containers;
+mod corrections;
 mod rehearsal;
 mod releases;
 pub(super) mod sdk;

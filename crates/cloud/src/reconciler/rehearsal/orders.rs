@@ -7,7 +7,7 @@ use smr_transport::untrusted::one_line;
 use crate::planner::news::Progress;
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::reversal::is_reversed;
-use crate::reconciler::timers::order;
+use crate::reconciler::timers::{order, submit};
 use crate::state::record::Record;
 
 impl Administrator<'_> {
@@ -15,7 +15,8 @@ impl Administrator<'_> {
     pub(crate) async fn advance_time(&self, record: &Record) {
         let converts = |migration: &MigrationReport| migration.kind == MigrationKind::Convert;
         if self.report.as_ref().is_some_and(|report| report.migrations.iter().any(converts)) {
-            self.order_task(record).await;
+            // Commands that hang may precede the task. The replicas finish only after it.
+            let _ = submit(self.service, record, empty_task()).await;
         }
     }
 
@@ -23,15 +24,8 @@ impl Administrator<'_> {
     /// that state would not find the migrations to reverse.
     pub(crate) async fn end_reversal(&self, record: &Record) {
         if is_reversed(self.service, record).await == Some(true) {
-            self.order_task(record).await;
+            let _ = order(self.service, record, empty_task(), drop).await;
         }
-    }
-
-    /// An order for no timer is a task that changes nothing.
-    async fn order_task(&self, record: &Record) {
-        let none = TimerSelection { name: Some("a".into()), prefix: "b".into(), ..TimerSelection::default() };
-        // A release is safe without it, and earlier format versions have no such order.
-        let _ = order(self.service, record, parking(none), drop).await;
     }
 
     /// Call it once the next program runs: a release that fails must park nothing, and the previous program
@@ -49,6 +43,12 @@ impl Administrator<'_> {
             }
         }
     }
+}
+
+/// An order for no timer is a task that changes nothing. A release is safe without it, and earlier format
+/// versions have no such order.
+fn empty_task() -> TimerChange {
+    parking(TimerSelection { name: Some("a".into()), prefix: "b".into(), ..TimerSelection::default() })
 }
 
 fn parking(selection: TimerSelection) -> TimerChange {

@@ -82,7 +82,8 @@ impl Replica {
     fn enqueue(&mut self, Admitted { work, rules, members, .. }: &mut Admitted) -> usize {
         let confirmation = &mut self.system.confirmation;
         // The order stays in force until its checkpoint, so the log may contain it twice.
-        if let Some(first) = rules.reverses.take().filter(|_| confirmation.is_idle()) {
+        let is_first = confirmation.is_idle() && !confirmation.is_checkpoint_due();
+        if let Some(first) = rules.reverses.take().filter(|_| is_first) {
             confirmation.push(Work::Reversal(first.into()));
         }
         rules.timers.changes.drain(..).for_each(|change| confirmation.change_timers(change, work.time));

@@ -33,6 +33,7 @@ impl Confirmation {
             return open.count_attempt();
         };
         let (mistake, slot) = (common.mistake, open.slot);
+        let task = if open.started.works().any(Work::is_migration) { "migration" } else { "" };
         let calls: Vec<Call> = common.suspects.iter().map(|suspect| suspect.root.call.clone()).collect();
         let Some((call, entries)) = open.blame(common, is_sole) else {
             if is_certain {
@@ -48,7 +49,7 @@ impl Confirmation {
             Mistake::Changes => FaultKind::State(entries),
             Mistake::Reply => FaultKind::Reply,
         };
-        let command = call.map(|call| call.verb).unwrap_or_default();
+        let command = call.map_or_else(|| task.to_owned(), |call| call.verb);
         self.faults.push_back((ProgramFault { slot, command, kind }, mistake));
         if self.faults.len() > FAULTS_MAX {
             self.faults.pop_front();
@@ -61,7 +62,7 @@ impl Open {
         if self.started.has_several() {
             return self.isolate(|_| true);
         }
-        let Some(task) = self.started.tasks.first_mut().filter(|task| !task.work.is_migration()) else {
+        let Some(task) = self.started.tasks.first_mut() else {
             return;
         };
         (task.is_alone, task.attempts) = (true, task.attempts.saturating_add(1));
