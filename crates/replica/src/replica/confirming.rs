@@ -278,7 +278,11 @@ impl Replica {
             Base::Restored(chunks) => Some(chunks.clone()),
             Base::After(end) => end.chunks(),
         };
-        let Some(chunks) = chunks else { return self.execute_again() };
+        let Some(chunks) = chunks else {
+            // Results that the administrator has accepted may change once more.
+            self.retract(Slot(0)..=self.confirming.accepted);
+            return self.execute_again();
+        };
         let slot = self.draining.expect("a checkpoint follows an abort");
         self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });
         for aborted in std::mem::take(&mut self.confirming.pending).into_keys() {

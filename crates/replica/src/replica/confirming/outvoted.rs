@@ -103,7 +103,11 @@ impl Replica {
         if !is_coming && self.system.may_repair(self.clock.max(self.system.time)) {
             self.offer_system(&SystemCommand::Repair { last: self.system.size.slot() });
         }
-        let decided = self.engine.status().decided;
+        // The slot of a restart certificate follows the decided ones.
+        let ordering = self.engine.status();
+        let restarts =
+            ordering.sealed.is_some_and(|seal| seal.order.is_some() && seal.slot == ordering.decided);
+        let decided = ordering.decided.plus(restarts.into());
         if let Some(checkpoint) =
             self.checkpoints.believed(first..=decided, self.trusted_source(), &self.local)
             && let Some(vote) = self.checkpoints.sign(checkpoint, &self.local)
