@@ -431,12 +431,15 @@ impl<A: Application> Inner<A> {
 
     /// The command of `ticket` and its context. `None` if a restore has dropped it.
     fn begins(self: &Arc<Self>, ticket: Ticket) -> Option<Begun> {
-        let (activity, now, behaviour) = self.queue().begins(ticket)?;
+        let mut queue = self.queue();
+        let (activity, now, behaviour) = queue.begins(ticket)?;
+        let is_paused = queue.is_paused(&activity);
+        drop(queue);
         let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, behaviour });
         let PendingCommand { caller, place, times, .. } = activity.pending();
         let decided = times.map_or(now, |times| times.decided);
         let context = Context::hosted(*caller, now, place.clone(), surroundings);
-        Some(Begun { context: context.decided_at(decided), activity, atomic: self.atomic.clone() })
+        Some(Begun { context: context.decided_at(decided), activity, atomic: self.atomic.clone(), is_paused })
     }
 
     fn ended(self: &Arc<Self>, ticket: Ticket, end: TaskEnd<Reply>) {
@@ -470,11 +473,15 @@ struct Begun {
     context: Context,
     activity: Arc<Activity>,
     atomic: Option<Arc<Atomic>>,
+    is_paused: bool,
 }
 
 /// Executes a command from the top, unless a restore has dropped it.
 async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Reply {
-    let Some(Begun { context, activity, atomic }) = begins else { return Ok(Vec::new()) };
+    let Some(Begun { context, activity, atomic, is_paused }) = begins else { return Ok(Vec::new()) };
+    if is_paused {
+        return Err(CommandFault::ReadsOnly);
+    }
     let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
     if let Some(request) = stream::Request::of(command).filter(|_| context.has_rules_of_0_3_0()) {

@@ -209,6 +209,13 @@ impl ExecutionQueue {
         Some((activity, open.time, open.behaviour))
     }
 
+    /// Whether a command of an earlier slot must not rerun in its block. The log has checked the others.
+    pub(super) fn is_paused(&self, activity: &Activity) -> bool {
+        let PendingCommand { place, caller, command, .. } = activity.pending();
+        place.slot != activity.block()
+            && self.open[self.place_of(activity.block())].paused.iter().any(|it| it.covers(*caller, command))
+    }
+
     /// A command has spawned `pending`, which runs in the same block.
     pub(super) fn spawned(&mut self, parent: Ticket, pending: PendingCommand) -> Arc<Activity> {
         self.busy += 1;
@@ -512,6 +519,7 @@ impl ExecutionQueue {
         let mut open = OpenSlot::new(slot, time, commands.len(), reply_bytes_max, limits, behaviour);
         open.keeps_results = !is_tentative || rules.is_replay;
         open.awaited_end = is_tentative.then_some(coverage);
+        open.paused.extend(rules.supervision.paused.iter().map(|(scope, _)| scope.clone()));
         self.open.push_back(open);
         if skips {
             // The commands of earlier final slots may still need the marker.

@@ -30,7 +30,8 @@ pub struct Supervision {
     pub mode: SlotMode,
     /// Timers of this slot that are parked without running.
     pub parked: Vec<ParkedTimer>,
-    /// Timers in these scopes wait, each until an agreed time.
+    /// Timers in these scopes wait, each until an agreed time. A waiting command that would rerun ends with
+    /// [`ReadsOnly`](super::CommandFault::ReadsOnly), the fault of all commands that are not allowed.
     pub paused: Vec<(Scope, Timestamp)>,
 }
 

@@ -122,6 +122,11 @@ impl TimerPages {
     pub(crate) fn put_earlier(&mut self, KeyedTimer { key, mut timer }: KeyedTimer, by_ms: u64) {
         let earlier = |time: Timestamp| Timestamp(time.0.saturating_sub(by_ms));
         (timer.due, timer.set) = (earlier(timer.due), timer.set.map(earlier));
+        self.put_moved(KeyedTimer { key, timer });
+    }
+
+    /// Adds a removed timer again, whose times are no longer those of its key.
+    pub(crate) fn put_moved(&mut self, KeyedTimer { key, timer }: KeyedTimer) {
         let (kind, rest, _) = split_key(&key).expect(CHECKED);
         let key = time_key(timer.due, timer.set, kind, rest);
         match timer.state {

@@ -14,9 +14,12 @@ pub struct ParkedTimer {
     pub index: u32,
     /// The timer at that index is parked only if it has this [`Call::command`].
     pub command: Option<Digest>,
-    /// For the operator.
-    pub reason: String,
+    /// For the operator. `None` if no mistake is proven: then the timer is only postponed.
+    pub reason: Option<String>,
 }
+
+/// The delay of a timer whose result too few replicas have confirmed, in ms.
+pub(super) const POSTPONED_MS: u64 = 60_000;
 
 /// Judges the due timers of one slot, in their order.
 #[derive(Debug)]
@@ -51,7 +54,9 @@ impl<'a> Restraints<'a> {
             None => parked.index as usize == index && pause.is_none(),
         };
         if let Some(found) = self.parked.iter().position(is_it) {
-            return Some(TimerState::parked(&self.parked.remove(found).reason));
+            return Some(
+                self.parked.remove(found).reason.as_ref().map_or(TimerState::Scheduled, TimerState::parked),
+            );
         }
         self.paused += usize::from(pause.is_some());
         pause.map(|pause| TimerState::Paused { scope: pause.digest })

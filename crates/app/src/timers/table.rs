@@ -10,7 +10,7 @@ use smr_wire::{ClientId, Timestamp};
 
 use super::DUE_MAX;
 use super::change::TimerChange;
-use super::restraints::{Pauses, Restraints};
+use super::restraints::{POSTPONED_MS, Pauses, Restraints};
 use super::summary::Hint;
 use super::sweep::{BATCH_COST, CHANGE_FACTOR, Sweep, read_cost};
 use crate::place::Place;
@@ -59,6 +59,12 @@ impl Table {
                 return taken;
             };
             let restraint = restraints.judge(&next.timer, taken.len(), now);
+            if restraint == Some(TimerState::Scheduled) {
+                self.remove(&next, &source);
+                (next.timer.due, next.timer.state) = (now.plus_ms(POSTPONED_MS), TimerState::Scheduled);
+                self.pages.put_moved(next);
+                break;
+            }
             if let Some(state @ TimerState::Paused { .. }) = restraint {
                 cost += CHANGE_FACTOR * read_cost(&next.timer);
                 self.remove(&next, &source);

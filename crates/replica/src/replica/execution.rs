@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use smr_app::declared::decode;
 use smr_app::reply_room::ReplyRoom;
-use smr_app::{CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork};
+use smr_app::{
+    CommandFault, CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork,
+};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
 use smr_crypto::Digest;
-use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TimedCommand};
+use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TRY_LATER, TimedCommand};
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
 use super::confirming::{Admitted, Report};
@@ -376,8 +378,14 @@ impl Replica {
             let (client, about) = self.key_of(slot, &members, &late);
             let stop =
                 stops.iter().find(|it| (it.place.slot, it.place.position) == (late.slot, late.position));
-            let outcome =
-                stop.map_or_else(|| outcome_of(late.outcome, version), |it| Outcome::Fault(it.why.clone()));
+            let outcome = match (stop, late.outcome) {
+                (Some(stop), _) => Outcome::Fault(stop.why.clone()),
+                // It was allowed when it began to wait.
+                (None, CommandOutcome::Fault(CommandFault::ReadsOnly)) if version >= Version::V0_4_0 => {
+                    Outcome::Fault(format!("{TRY_LATER}its verb was paused while it waited"))
+                }
+                (None, outcome) => outcome_of(outcome, version),
+            };
             self.system.sessions.ended(about.session, about.number, &outcome, &self.config);
             let ran = Some((late.slot, late.position));
             woken.push(Member { client, about, state: MemberState::Ended(outcome), ran });

@@ -10,6 +10,7 @@
 mod doubt;
 mod quarantine;
 mod release;
+mod repairs;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use self::doubt::Doubts;
 pub use self::doubt::{Doubt, Mistake, Observed, SUSPECTS_MAX, Suspect};
 pub use self::quarantine::Quarantines;
 pub use self::release::Interrupted;
+use self::repairs::Repairs;
 use self::task::Task;
 pub use self::task::{Command, Started, Stop, Work};
 use crate::state::sessions::Key;
@@ -53,6 +55,7 @@ pub struct Confirmation {
     /// Recent aborts without an observed mistake. Each confirmation takes one back.
     failures: u8,
     pub quarantines: Quarantines,
+    repairs: Repairs,
     faults: VecDeque<(ProgramFault, Mistake)>,
     /// The agreed times of the last aborts by doubts.
     aborts: VecDeque<Timestamp>,
@@ -245,6 +248,20 @@ impl Confirmation {
             self.confirmed = Digest::default();
         }
         follows
+    }
+
+    /// Whether `replica` would get a checkpoint: the last one lacks a confirmed slot, and its turn has come.
+    pub(crate) fn may_repair(&self, replica: ReplicaId, now: Timestamp) -> bool {
+        self.confirmed != Digest::default() && self.repairs.allows(replica, now)
+    }
+
+    /// Counts an ordered request for a checkpoint. Returns whether it gets one.
+    pub(crate) fn repair(&mut self, author: ReplicaId, now: Timestamp) -> bool {
+        let is_granted = self.may_repair(author, now);
+        if is_granted {
+            self.repairs.count(author, now);
+        }
+        is_granted
     }
 
     pub(crate) fn is_checkpoint_due(&self) -> bool {

@@ -131,9 +131,6 @@ pub enum SystemCommand {
     } = 23,
 }
 
-/// Shortest time between a checkpoint and one that a single replica asks for, in ms of agreed time.
-const REPAIR_MS: u64 = 2000;
-
 /// Most bytes of a system command, so that its entry has room for author and signature.
 pub const SYSTEM_COMMAND_BYTES_MAX: usize = SYSTEM_ENTRY_BYTES_MAX - 128;
 
@@ -271,7 +268,7 @@ impl SystemState {
                 return self.adopt_offered(author, last, rules.group.model, genesis);
             }
             SystemCommand::Repair { last } => {
-                return (last == self.size.slot() && self.may_repair(self.time))
+                return (last == self.size.slot() && self.confirmation.repair(author, self.time))
                     .then_some(Applied::Checkpoint);
             }
             SystemCommand::Report(_) | SystemCommand::Overdue(_)
@@ -324,11 +321,6 @@ impl SystemState {
             Progress::Broken { dealers, .. } if !dealers.is_empty() => Some(Applied::CoresBroken(dealers)),
             _ => Some(Applied::CeremonyProgressed),
         }
-    }
-
-    /// Whether a single replica gets a checkpoint at `now`.
-    pub(crate) fn may_repair(&self, now: Timestamp) -> bool {
-        self.version >= Version::V0_4_0 && now.since(self.size.time()) >= REPAIR_MS
     }
 
     /// A command in the current attempt. Replicas cannot deal themselves if trusted cores do: f+1 of 2f+1

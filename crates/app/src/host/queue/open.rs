@@ -7,6 +7,7 @@ use smr_wire::{Slot, Timestamp};
 
 use crate::application::Place;
 use crate::behaviour::Behaviour;
+use crate::call::Scope;
 use crate::host::activity::{Activity, May};
 use crate::host::tentative::end::Coverage;
 use crate::host::{CommandFault, CommandOutcome, HostEvent, LateOutcome};
@@ -20,6 +21,7 @@ pub(super) struct OpenSlot {
     pub(super) behaviour: Behaviour,
     /// Whether a replica may ask what its commands did: to settle a difference, or to name one in a replay.
     pub(super) keeps_results: bool,
+    pub(super) paused: Vec<Scope>,
     /// `Some` until a tentative slot has its end.
     pub(super) awaited_end: Option<Coverage>,
     outcomes: Vec<Option<CommandOutcome>>,
@@ -79,6 +81,7 @@ impl OpenSlot {
             time,
             behaviour,
             keeps_results: true,
+            paused: Vec::new(),
             awaited_end: None,
             outcomes: vec![None; commands],
             late: BTreeMap::new(),

@@ -202,11 +202,22 @@ fn a_culprit_is_parked_also_if_its_quarantine_pauses_earlier_timers() {
     {
         let mut pair = Pair::new(true, preset::auto());
         pair.slot(&["set a put x", "set b put x", "set c put x", "set d count"]);
-        pair.rules.supervision.parked = vec![ParkedTimer { index: 1, command, reason: "it hung".into() }];
+        pair.rules.supervision.parked =
+            vec![ParkedTimer { index: 1, command, reason: Some("it hung".into()) }];
         pair.rules.supervision.paused = vec![(scope(paused), Timestamp(5000))];
         assert_eq!(pair.tick(), done);
         assert_eq!(pair.timers().contains(&"b/put: it hung".to_owned()), done < 4);
     }
+}
+
+#[test]
+fn a_timer_without_a_proven_mistake_is_postponed_and_not_parked() {
+    let mut pair = Pair::new(true, preset::auto());
+    pair.slot(&["set a put x"]);
+    pair.rules.supervision.parked = vec![ParkedTimer { index: 0, command: None, reason: None }];
+    assert_eq!(pair.tick(), 0);
+    let host = &pair.hosts[0].host;
+    assert!(host.timers().parked == 0 && host.due() >= Some(Timestamp(60_000)));
 }
 
 #[test]

@@ -199,6 +199,20 @@ fn a_waiting_command_reruns_only_after_a_checkpoint_where_the_log_can_stop_it() 
 }
 
 #[test]
+fn a_waiting_command_of_a_paused_verb_does_not_run_when_it_is_woken() {
+    for is_atomic in [false, true] {
+        let mut bench = bench(is_atomic, 0);
+        bench.end(1, &["take a"]);
+        let mut rules = under(Tentative);
+        let scope = crate::call::Scope { verb: "take".into(), caller: None, command: None };
+        rules.supervision.paused = vec![(scope, smr_wire::Timestamp(u64::MAX))];
+        bench.host.execute_under(work(2, &["add a 1"]), rules).unwrap();
+        let [HostEvent::Executed { late, .. }] = &bench.run()[..] else { panic!() };
+        assert_eq!(late[0].outcome, CommandOutcome::Fault(CommandFault::ReadsOnly));
+    }
+}
+
+#[test]
 fn ends_that_are_not_taken_are_bounded_and_have_no_own_snapshot() {
     let mut bench = Bench::new(HostConfig { queue_slots_max: 2, ..HostConfig::new(preset::auto()) });
     for slot in 1..4 {

@@ -100,7 +100,8 @@ impl Replica {
         // Peers answer it with their stable checkpoint.
         self.broadcast(PeerMessage::HistoryQuery { first, digests: Vec::new() });
         let is_coming = self.draining.is_some() || self.system.confirmation.is_checkpoint_due();
-        if !is_coming && self.system.may_repair(self.clock.max(self.system.time)) {
+        if !is_coming && self.system.confirmation.may_repair(self.local.me, self.clock.max(self.system.time))
+        {
             self.offer_system(&SystemCommand::Repair { last: self.system.size.slot() });
         }
         // The slot of a restart certificate follows the decided ones.

@@ -67,15 +67,10 @@ impl Quarantines {
     /// Counts a culprit.
     pub(super) fn strike(&mut self, call: &Call, now: Timestamp) {
         self.expire(now);
-        let exact = Scope { verb: call.verb.clone(), caller: Some(call.caller), command: Some(call.command) };
-        let Some(record) = self.verbs.get_mut(&call.verb) else {
-            return self.add(Record { scope: exact, until: now, pause_ms: 0 });
-        };
-        let wider = widened(&record.scope, call);
-        // Commands that are no text have nothing else in common.
-        let is_all = wider.verb.is_empty() && wider.caller.is_none() && wider.command.is_none();
-        record.scope = if is_all { exact } else { wider };
-        record.pause(now);
+        match self.verbs.get_mut(&call.verb) {
+            Some(record) => record.pause(call, now),
+            None => self.add(Record { scope: exact(call), until: now, pause_ms: 0 }),
+        }
     }
 
     /// Renews a recent quarantine that covers all `suspects`, whichever of them is the culprit.
@@ -85,7 +80,7 @@ impl Quarantines {
             && record.pause_ms > 0
             && suspects.iter().all(|call| widened(&record.scope, call) == record.scope)
         {
-            record.pause(now);
+            suspects.iter().for_each(|call| record.pause(call, now));
         }
     }
 
@@ -125,12 +120,22 @@ impl Quarantines {
 }
 
 impl Record {
-    fn pause(&mut self, now: Timestamp) {
+    fn pause(&mut self, call: &Call, now: Timestamp) {
+        let wider = widened(&self.scope, call);
+        // Commands that are no text have nothing else in common.
+        let is_all = wider.verb.is_empty() && wider.caller.is_none() && wider.command.is_none();
+        // Otherwise one caller could renew a quarantine of all callers for ever.
+        let has_expired = self.pause_ms > 0 && now >= self.until;
+        self.scope = if is_all || has_expired { exact(call) } else { wider };
         if now >= self.until {
             self.pause_ms = (2 * self.pause_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
         }
         self.until = now.plus_ms(self.pause_ms);
     }
+}
+
+fn exact(call: &Call) -> Scope {
+    Scope { verb: call.verb.clone(), caller: Some(call.caller), command: Some(call.command) }
 }
 
 /// The scope of the verb of `call` that keeps what it shares with `scope`.

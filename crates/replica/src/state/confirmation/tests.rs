@@ -187,6 +187,16 @@ fn a_quarantine_doubles_up_to_an_hour_and_is_forgotten() {
 }
 
 #[test]
+fn one_caller_cannot_renew_a_quarantine_for_all() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    ["spin 1 a", "spin 2 m"].into_iter().for_each(|culprit| log.fails(culprit));
+    assert!(log.is_paused("spin 9 c"));
+    log.now = log.now.plus_ms(60_000);
+    ["spin 3 m", "spin 4 m"].into_iter().for_each(|culprit| log.fails(culprit));
+    assert!(log.is_paused("spin 9 m") && !log.is_paused("spin 9 c"));
+}
+
+#[test]
 fn with_trusted_cores_a_quarantine_needs_all_replicas() {
     let mut log = Log::new(ProtocolName::Minbft);
     (0..3).for_each(|_| log.fails("spin a"));

@@ -67,7 +67,7 @@ impl Open {
         };
         (task.is_alone, task.attempts) = (true, task.attempts.saturating_add(1));
         if task.attempts == ATTEMPTS_MAX {
-            self.refuse(0, None, UNCONFIRMED, format!("{TRY_LATER}{UNCONFIRMED}"));
+            self.refuse(0, None, None, format!("{TRY_LATER}{UNCONFIRMED}"));
         }
     }
 
@@ -88,18 +88,17 @@ impl Open {
                 return None;
             }
             (Some((index, culprit)), _) => {
-                self.refuse(
-                    *index,
-                    Some(&culprit.root),
-                    &mistake.to_string(),
-                    fault(mistake, &culprit.entries),
-                );
+                self.refuse(*index, Some(&culprit.root), Some(mistake), fault(mistake, &culprit.entries));
                 *culprit
             }
             (None, Some(first)) => {
                 let alike = suspects.iter().filter(|it| it.root.call.verb == first.root.call.verb);
-                let stop =
-                    |it: &Suspect| Stop { place: it.root.place.clone(), why: fault(mistake, &it.entries) };
+                // Waiting commands cannot run alone. Their clients may repeat them, and then they can.
+                let why = match is_sole {
+                    true => fault(mistake, &first.entries),
+                    false => format!("{TRY_LATER}it was woken together with a command that failed"),
+                };
+                let stop = |it: &Suspect| Stop { place: it.root.place.clone(), why: why.clone() };
                 self.started.stops.extend(alike.map(stop));
                 first
             }
@@ -108,7 +107,7 @@ impl Open {
                     Work::Command(command) => Some(Call::of(command.key.0, &command.bytes)),
                     _ => None,
                 };
-                self.refuse(0, None, &mistake.to_string(), fault(mistake, &[]));
+                self.refuse(0, None, Some(mistake), fault(mistake, &[]));
                 return Some((call, Vec::new()));
             }
         };
@@ -123,8 +122,8 @@ impl Open {
         self.started.tasks = tasks.flat_map(split).collect();
     }
 
-    /// Keeps a task from running again. A timer is parked with `reason`, and a client gets `why`.
-    fn refuse(&mut self, index: usize, root: Option<&Root>, reason: &str, why: String) {
+    /// Keeps a task from running again. A client gets `why`. A timer is parked for its `mistake`, or postponed.
+    fn refuse(&mut self, index: usize, root: Option<&Root>, mistake: Option<Mistake>, why: String) {
         let tasks = &mut self.started.tasks;
         match &mut tasks[index].work {
             Work::Command(command) => tasks[index].work = Work::Refused { key: command.key, why },
@@ -132,7 +131,7 @@ impl Open {
                 parked.push(ParkedTimer {
                     index: root.and_then(|root| root.place.path.first().copied()).unwrap_or_default(),
                     command: root.map(|root| root.call.command),
-                    reason: reason.to_owned(),
+                    reason: mistake.map(|mistake| mistake.to_string()),
                 });
                 // From the same state, the same timers start.
                 tasks[index].is_alone = true;
