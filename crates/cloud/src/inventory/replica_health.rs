@@ -153,6 +153,11 @@ impl ReplicaHealth {
     }
 }
 
+/// Whether a replica in this phase votes for its own state.
+pub(crate) fn can_be_source(phase: NodePhase) -> bool {
+    !matches!(phase, NodePhase::Healing | NodePhase::Halted | NodePhase::Rejoining)
+}
+
 pub(crate) fn needed_program(cause: Cause) -> Option<Digest> {
     if let Cause::OtherProgram { needs } = cause { Some(needs) } else { None }
 }

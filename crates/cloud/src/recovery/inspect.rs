@@ -12,7 +12,7 @@ use smr_replica::message::Offer;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 
-use self::inspection::Reader;
+use self::inspection::{Admitted, Reader};
 pub use self::inspection::{
     Container, Direction, Entry, Inspection, Listing, PendingTimer, Query, Selection, Subject, WaitingCommand,
 };
@@ -91,8 +91,7 @@ async fn certified(
 /// [`InspectError`].
 pub fn inspect_backup(backup: &Backup, query: &Query) -> Result<Inspection, InspectError> {
     let (host, application) = HostState::read(&backup.application).map_err(unreadable)?;
-    let at = (backup.system.slot, backup.system.time);
-    Reader::new(&backup.record().blueprint, at, query, &host, application).finish()
+    Reader::new(&backup.record().blueprint, &Admitted::of(&backup.system), query, &host, application).finish()
 }
 
 /// The sections of a state, while they arrive. The first ones are kept until they have all that precedes the
@@ -132,7 +131,7 @@ impl<'a> Arriving<'a> {
         let snapshot = Snapshot::of_sections(self.first.clone());
         let (system, chunks) = snapshot.read(self.genesis).map_err(unreadable)?;
         let (host, application) = HostState::read(&chunks).map_err(unreadable)?;
-        Ok(Reader::new(&self.record.blueprint, (system.slot, system.time), self.query, &host, application))
+        Ok(Reader::new(&self.record.blueprint, &Admitted::of(&system), self.query, &host, application))
     }
 
     fn finish(mut self) -> Result<Inspection, InspectError> {

@@ -1,4 +1,4 @@
-//! Continues a service that has lost more replicas than it survives.
+//! Continues a service that has lost more replicas than it survives, or that its program has stalled.
 //!
 //! ```text
 //!   stores of the replicas (fetching) --> certificates checked (reading) --> what is proven? (judgement)
@@ -10,6 +10,7 @@
 //!
 //! Nothing changes before the decision. Afterwards the files of the old service are kept aside.
 
+pub mod adoption;
 mod execution;
 mod fetching;
 pub mod judgement;
@@ -17,6 +18,7 @@ mod reading;
 mod results;
 mod same_key;
 pub mod statement;
+mod upgrade;
 pub mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +33,7 @@ use smr_node::backup::RestoreError;
 use smr_node::clock;
 use smr_node::files::{self, FileError, Secrecy};
 use smr_node::identity::IdentityError;
+use smr_node::replay::Endless;
 use smr_plan::{Application, Blueprint, Durability, ServiceName};
 use smr_replica::initial_state::InitialState;
 use smr_replica::{Genesis, Snapshot};
@@ -47,6 +50,7 @@ use crate::planner::news::Progress;
 use crate::provider::machine::Location;
 use crate::provider::{Handle, Left, Provider, ProviderError};
 use crate::recovery::placement::{Contradiction, at_places_of, drained, inherited, spots};
+use crate::state::builds::{Builds, Runs};
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -74,6 +78,8 @@ pub enum Log {
     Executed,
     /// They are executed, and may get other results than the replicas have stored.
     Accepted,
+    /// The same under this release of SMRCloud, which the service then keeps. A Rust program contains its own.
+    Stalled,
     /// The program cannot execute them.
     GivenUp,
 }
@@ -101,6 +107,8 @@ pub struct Report {
     pub judgement: Judgement,
     /// The state with which the service can continue.
     pub result: Option<Outcome>,
+    /// The command from which that state leaves out the commands of the log.
+    pub endless: Option<Endless>,
     /// Why it cannot continue, or not yet.
     pub obstacle: Option<String>,
     pub key: Key,
@@ -131,6 +139,8 @@ pub struct Outcome {
 pub struct Examined {
     pub report: Report,
     found: Option<Snapshot>,
+    /// The program with this release of SMRCloud, if the service continues with that.
+    upgraded: Option<Builds>,
     genesis: Genesis,
     record: Record,
     directories: Directories,
@@ -190,7 +200,7 @@ pub async fn examine(
     let stores = Stores::read(service, &record, directories, genesis, &choices.without);
     let mut judgement = judge(Size::of(stores.group()), &stores.remains);
     // If a program gives each replica another state, only a single replay leads to a common one.
-    judgement.is_needed |= matches!(choices.log, Log::Accepted);
+    judgement.is_needed |= matches!(choices.log, Log::Accepted | Log::Stalled);
     let mut report = Report {
         name: name(),
         service: stores.genesis.service(),
@@ -198,20 +208,27 @@ pub async fn examine(
         has_signed_votes: stores.group().model != FaultModel::Crash && stores.group().size() > 1,
         replicas: stores.remains.iter().map(|(replica, left)| (*replica, Store::of(left))).collect(),
         result: None,
+        endless: None,
         obstacle: None,
         key: choices.key,
         new_key_because: None,
         judgement,
     };
     let draft = Draft(service.rescued().join("draft"));
+    let upgraded = match choices.log == Log::Stalled && blueprint.application.is_separate() {
+        true => upgrade::repacked(&Programs::of(service), &options.binary, &draft.0)?,
+        false => None,
+    };
     let state = if report.judgement.is_needed {
-        let found = execution::state(service, options, &stores, &report.judgement, choices.log, &draft.0);
+        let program = |index| execution::program(service, options, upgraded.as_ref(), index);
+        let found = execution::state(program, &stores, &report.judgement, choices.log, &draft.0);
         found.await.map_err(|why| report.obstacle = Some(why)).ok()
     } else {
         None
     };
     if let Some(state) = &state {
         report.result = Some(Outcome { slot: state.last, digest: state.snapshot.digest() });
+        report.endless.clone_from(&state.endless);
         let keys = report.judgement.keys.iter().copied();
         let lost = same_key::obstacle(&stores.directories, &record, &stores.genesis, &state.snapshot, keys);
         if let Some(why) = lost.filter(|_| choices.key == Key::Kept) {
@@ -222,6 +239,7 @@ pub async fn examine(
     Ok(Examined {
         report,
         found,
+        upgraded,
         genesis: stores.genesis,
         record,
         directories: stores.directories,
@@ -371,13 +389,21 @@ impl Examined {
         interrupted: impl Future<Output = ()>,
         aside: &Path,
     ) -> Result<(Deployed, Option<PathBuf>), RescueError> {
-        let Examined { found, genesis, record, directories, blueprint, .. } = self;
+        let Examined { found, upgraded, genesis, record, directories, blueprint, .. } = self;
         let (service, state) = (home.service(&record.blueprint.name), found.expect("it was checked"));
         let draft = Draft(aside.join("new"));
         let new = Home::at(draft.0.clone()).service(service.name());
         {
             let _lock = lock_unchanged(&service, &record)?;
-            same_key::create(&new, (&service, &directories), (&record, &blueprint), &genesis, &state)?;
+            same_key::create(
+                &new,
+                (&service, &directories),
+                (&record, &blueprint),
+                &genesis,
+                &state,
+                upgraded.as_ref(),
+            )?;
+            upgraded.map_or(Ok(()), |builds| Programs::of(&new).run(&Runs::only(builds)))?;
             directories.keep_in(aside)?;
             exchange(&new.path(), &service.path(), &before(aside))?;
         }
@@ -401,7 +427,7 @@ impl Examined {
         interrupted: impl Future<Output = ()>,
         aside: &Path,
     ) -> Result<(Deployed, Option<PathBuf>), RescueError> {
-        let Examined { report, found, genesis, record, mut blueprint, .. } = self;
+        let Examined { report, found, upgraded, genesis, record, mut blueprint, .. } = self;
         let service = home.service(&report.name);
         let state = found.expect("it was checked");
         let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
@@ -423,7 +449,11 @@ impl Examined {
         if !matches!(blueprint.application, Application::Builtin(_)) {
             let old = Programs::at(before(aside).join(crate::state::programs::DIR));
             let runs = old.runs()?.ok_or_else(|| DeployError::NoProgram { name: report.name.clone() })?;
-            let builds = runs.program.all().map(|build| old.file(build)).collect::<Result<Vec<_>, _>>()?;
+            let builds = upgraded
+                .unwrap_or(runs.program)
+                .all()
+                .map(|build| old.file(build))
+                .collect::<Result<Vec<_>, _>>()?;
             if blueprint.application.is_separate() {
                 (options.packs, options.application) = (builds, Some(genesis.application.clone()));
             } else {

@@ -1,6 +1,8 @@
 //! `smrcloud rescue`: reports what is left of a service that lost more replicas than it survives, and
 //! continues it after a confirmation.
 
+mod running;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -40,6 +42,13 @@ pub(crate) struct Rescue {
     /// It also gives one state to replicas whose states differ, though none is lost.
     #[arg(long, conflicts_with = "from_checkpoint")]
     pub(super) accept_replay: bool,
+    /// Give all replicas of the running service the state of this one, because their states differ.
+    #[arg(long, value_name = "REPLICA", conflicts_with_all = ["without", "from_checkpoint", "accept_replay", "new_key", "to", "check"])]
+    pub(super) adopt: Option<u16>,
+    /// Stop a service that its program has stalled, and continue as with --accept-replay, under this release of
+    /// SMRCloud.
+    #[arg(long, conflicts_with_all = ["adopt", "from_checkpoint", "check"])]
+    pub(super) stalled: bool,
     /// Make a new service key, though enough shares of the old one are left.
     #[arg(long)]
     pub(super) new_key: bool,
@@ -64,6 +73,12 @@ impl Rescue {
         if let Some(file) = &self.check {
             return check(Path::new(&self.service), file, output);
         }
+        if let Some(replica) = self.adopt {
+            return self.adopt_state(ReplicaId(replica), output);
+        }
+        if self.stalled {
+            self.stop_stalled(output)?;
+        }
         let (service, record) = services::service(&self.service)?;
         let (home, provider, runtime) =
             (services::home()?, transfer_words::places(output)?, services::runtime()?);
@@ -77,6 +92,7 @@ impl Rescue {
         let choices = Choices {
             without: self.without.iter().copied().map(ReplicaId).collect(),
             log: match (self.from_checkpoint, self.accept_replay) {
+                _ if self.stalled => Commands::Stalled,
                 (true, _) => Commands::GivenUp,
                 (false, true) => Commands::Accepted,
                 (false, false) => Commands::Executed,
@@ -90,7 +106,8 @@ impl Rescue {
         let examined = examined.ok_or_else(interrupted)?.map_err(trouble)?;
         let report = examined.report.clone();
         let is_possible = examined.check();
-        if self.yes {
+        // The consent to stop a stalled service covers no loss of replicas or of its key.
+        if self.yes || (self.stalled && report.judgement.lost.is_empty() && report.key == choices.key) {
             output.progress(&rescue_words::report(&report))?;
             is_possible.map_err(trouble)?;
         } else {

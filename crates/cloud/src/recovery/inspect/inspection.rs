@@ -8,6 +8,8 @@ use smr_app::host::HostState;
 use smr_app::host::timers::TimerStateKind;
 use smr_app::state::{Chunk, PageReader, stream_entry};
 use smr_plan::{Blueprint, ServiceName};
+use smr_replica::confirmation::{Command, Work};
+use smr_replica::system::SystemState;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::InspectError;
@@ -128,6 +130,25 @@ pub struct WaitingCommand {
     pub command: Shown,
 }
 
+/// What an inspection shows of the state beside that of the application.
+pub(super) struct Admitted<'a> {
+    slot: Slot,
+    time: Timestamp,
+    /// The commands that wait for a later slot.
+    carried: Vec<&'a Command>,
+}
+
+impl<'a> Admitted<'a> {
+    pub(super) fn of(system: &'a SystemState) -> Admitted<'a> {
+        let command = |work: &'a Work| if let Work::Command(command) = work { Some(command) } else { None };
+        Admitted {
+            slot: system.slot,
+            time: system.time,
+            carried: system.confirmation.carried().filter_map(command).collect(),
+        }
+    }
+}
+
 /// Reads the chunks of an application in their order, and keeps only what the query lists.
 pub(super) struct Reader<'a> {
     query: &'a Query,
@@ -144,20 +165,20 @@ impl<'a> Reader<'a> {
     /// `application` are the first chunks of the application.
     pub(super) fn new(
         blueprint: &Blueprint,
-        (slot, time): (Slot, Timestamp),
+        admitted: &Admitted<'_>,
         query: &'a Query,
         host: &HostState,
         application: &[Chunk],
     ) -> Reader<'a> {
         let inspection = Inspection {
             name: blueprint.name.clone(),
-            slot,
-            time_ms: time.0,
+            slot: admitted.slot,
+            time_ms: admitted.time.0,
             containers: None,
             snapshot_bytes: None,
             entries: None,
             timers: (!matches!(query.subject, Subject::Container(_))).then(|| timers(host, query)),
-            waiting: (query.subject == Subject::Overview).then(|| waiting(host, query)),
+            waiting: (query.subject == Subject::Overview).then(|| waiting(host, admitted, query)),
         };
         let (pages, rest) =
             PageReader::begin(application).map_or((None, &[][..]), |(pages, rest)| (Some(pages), rest));
@@ -249,14 +270,16 @@ fn timers(host: &HostState, query: &Query) -> Listing<PendingTimer> {
     })
 }
 
-fn waiting(host: &HostState, query: &Query) -> Listing<WaitingCommand> {
+fn waiting(host: &HostState, admitted: &Admitted<'_>, query: &Query) -> Listing<WaitingCommand> {
     let mut first = First::new(query);
-    host.waiting().enumerate().for_each(|(index, waiting)| first.add(index, || waiting));
-    first.listing(|_, waiting| WaitingCommand {
-        slot: waiting.slot,
-        deadline_ms: waiting.deadline.map(|deadline| deadline.0),
-        caller: waiting.caller,
-        command: Shown::of_command(waiting.command),
+    let begun = host.waiting().map(|it| (it.slot, it.deadline, it.caller, it.command));
+    let carried = admitted.carried.iter().map(|it| (admitted.slot, it.deadline, it.key.0, &it.bytes[..]));
+    begun.chain(carried).enumerate().for_each(|(index, waiting)| first.add(index, || waiting));
+    first.listing(|_, (slot, deadline, caller, command)| WaitingCommand {
+        slot,
+        deadline_ms: deadline.map(|deadline| deadline.0),
+        caller,
+        command: Shown::of_command(command),
     })
 }
 

@@ -7,9 +7,9 @@ use smr_consensus::Batch;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::Digest;
 use smr_node::identity::stored_identity;
-use smr_node::replay::{DIFFERS, Draft, VERB, result};
+use smr_node::replay::{DIFFERS, Draft, Endless, VERB, accept_changes, endless, result};
 use smr_replica::system::SystemState;
-use smr_replica::{Configuration, Snapshot};
+use smr_replica::{Configuration, Snapshot, Version};
 use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 use tokio::process::Command;
@@ -18,6 +18,7 @@ use super::Log;
 use super::judgement::{Certified, Judgement, Proven};
 use super::reading::Stores;
 use super::results::Expected;
+use crate::state::builds::{Builds, Runs};
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
 use crate::state::refusal::CAUSE;
@@ -32,6 +33,7 @@ pub(super) struct State {
     pub(super) snapshot: Snapshot,
     /// The last slot with commands in it.
     pub(super) last: Slot,
+    pub(super) endless: Option<Endless>,
 }
 
 /// A state with its certificate, which has no votes if a program has computed the state.
@@ -39,8 +41,7 @@ type Found = (CheckpointCertificate, Snapshot);
 
 /// The newest proven state, or in words why there is none. `dir` is used for drafts.
 pub(super) async fn state(
-    service: &ServiceDir,
-    options: &DeployOptions,
+    program: impl FnOnce(usize) -> Result<PathBuf, String>,
     stores: &Stores,
     judgement: &Judgement,
     log: Log,
@@ -49,8 +50,8 @@ pub(super) async fn state(
     let proven = undisputed(judgement)?;
     let certified = certified(stores, proven)?;
     let last = proven.log.last().map(|(slot, _)| *slot).filter(|_| log != Log::GivenUp);
-    let (certificate, snapshot) = match (certified, last) {
-        (Some(certified), None) => certified,
+    let ((certificate, snapshot), endless) = match (certified, last) {
+        (Some(certified), None) => (certified, None),
         (None, None) => return Err("there is no checkpoint yet, so all would be given up".to_owned()),
         (certified, Some(last)) => {
             let system = match &certified {
@@ -66,13 +67,20 @@ pub(super) async fn state(
             let draft = Draft { genesis: &stores.genesis, me, keys, state: certified, slots };
             remove_tree(dir).map_err(|error| error.to_string())?;
             draft.write_with(dir, expected.results).map_err(|error| error.to_string())?;
-            run(&program(service, options, me.index())?, dir, me.index(), keys, dispute).await?;
+            if log != Log::Executed {
+                // Replicas store the results of a slot before they answer from it, since release 0.3.0.
+                let stored =
+                    stores.results().iter().map(|(_, results)| results.slot).max().unwrap_or_default();
+                let answered = if system.version >= Version::V0_3_0 { stored } else { last };
+                accept_changes(dir, answered).map_err(|error| error.to_string())?;
+            }
+            run(&program(me.index())?, dir, me.index(), keys, dispute).await?;
             let found = result(dir, &stores.genesis).map_err(|error| error.to_string())?;
             let found = found.filter(|(certificate, _)| certificate.checkpoint.slot >= last);
-            found.ok_or("the program has left no state")?
+            (found.ok_or("the program has left no state")?, endless(dir).map_err(|error| error.to_string())?)
         }
     };
-    Ok(State { snapshot, last: last.unwrap_or(certificate.checkpoint.slot) })
+    Ok(State { snapshot, last: last.unwrap_or(certificate.checkpoint.slot), endless })
 }
 
 fn undisputed(judgement: &Judgement) -> Result<&Proven, String> {
@@ -121,9 +129,14 @@ fn slots(stores: &Stores, proven: &Proven) -> Vec<(Slot, Batch)> {
 }
 
 /// The program of a replica, which executes its slots as before.
-fn program(service: &ServiceDir, options: &DeployOptions, index: usize) -> Result<PathBuf, String> {
+pub(super) fn program(
+    service: &ServiceDir,
+    options: &DeployOptions,
+    upgraded: Option<&Builds>,
+    index: usize,
+) -> Result<PathBuf, String> {
     let programs = Programs::of(service);
-    match programs.runs().map_err(|error| error.to_string())? {
+    match upgraded.cloned().map(Runs::only).or(programs.runs().map_err(|error| error.to_string())?) {
         Some(runs) => programs.file_for(index, &runs, None).map_err(|error| error.to_string()),
         None => Ok(options.binary.clone()),
     }

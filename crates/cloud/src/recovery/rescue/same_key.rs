@@ -18,10 +18,11 @@ use smr_replica::rescue::with_members;
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};
 use smr_wire::ReplicaId;
 
-use super::RescueError;
 use super::fetching::Directories;
+use super::{RescueError, upgrade};
 use crate::recovery::placement;
 use crate::state::blueprint::counts_on_tpms;
+use crate::state::builds::Builds;
 use crate::state::programs;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
@@ -71,9 +72,10 @@ pub(super) fn create(
     (record, blueprint): (&Record, &Blueprint),
     genesis: &Genesis,
     state: &Snapshot,
+    upgraded: Option<&Builds>,
 ) -> Result<(), RescueError> {
     let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
-    let (system, application) = state.read(genesis).map_err(|error| unreadable(&error))?;
+    let (mut system, application) = state.read(genesis).map_err(|error| unreadable(&error))?;
     let application = crate::recovery::after_loss(&blueprint.application, &application)
         .map_err(|error| unreadable(&error))?;
     let current = system.configurations.current();
@@ -110,6 +112,9 @@ pub(super) fn create(
     let order = Reconfiguration::sign(&signer, service, current.number, before, next_members);
     members::write(&new.path(), &order)?;
     administrator::write_later(&new.path(), genesis, &signer.public())?;
+    if let Some(builds) = upgraded {
+        upgrade::apply(&mut system, builds, blueprint, genesis, &signer);
+    }
     let system = with_members(system, order, genesis, clock());
     let restored = Restored::certify(genesis, system, &application, &identities);
     for (&replica, identity) in &identities {

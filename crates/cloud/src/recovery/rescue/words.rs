@@ -1,5 +1,6 @@
 //! The report of a rescue, for people.
 
+use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 
 use super::judgement::{About, Conflict, Judgement, Proven};
@@ -124,6 +125,14 @@ fn outlook(report: &Report) -> Vec<String> {
     let replaced =
         if report.judgement.lost.is_empty() { "" } else { ", with new replicas for the lost ones" };
     let mut lines = vec![format!("The service can continue after slot {}{replaced}.", result.slot)];
+    lines.extend(report.endless.iter().map(|endless| {
+        format!(
+            "`{}` in slot {} does not end. The commands from that slot on are left out, since no store has a result of \
+             them. Their timers stay due.",
+            one_line(&endless.verb),
+            endless.slot
+        )
+    }));
     let Judgement { keys, keys_needed, .. } = &report.judgement;
     match (report.key, &report.new_key_because) {
         (Key::Kept, _) => {

@@ -85,7 +85,12 @@ impl At<'_> {
     }
 
     pub(super) fn rescue(&self, arguments: rescue::Rescue) -> Result<ExitCode, Trouble> {
-        refuse_flags([("--to", arguments.to.is_some()), ("--check", arguments.check.is_some())])?;
+        refuse_flags([
+            ("--to", arguments.to.is_some()),
+            ("--check", arguments.check.is_some()),
+            ("--adopt", arguments.adopt.is_some()),
+            ("--stalled", arguments.stalled),
+        ])?;
         let rescue::Rescue {
             service, yes: confirm, without, from_checkpoint, accept_replay, new_key, ..
         } = arguments;

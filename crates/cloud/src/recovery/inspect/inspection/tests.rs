@@ -39,7 +39,8 @@ fn inspected(query: &Query, own: Option<&[Chunk]>) -> Result<Inspection, Inspect
     blueprint.application = Application::Builtin("bank".to_owned());
     let (host, application) = HostState::read(&state).unwrap();
     let (first, rest) = own.unwrap_or(application).split_at(1);
-    let mut reader = Reader::new(&blueprint, (Slot(1), Timestamp(100)), query, &host, first);
+    let admitted = Admitted { slot: Slot(1), time: Timestamp(100), carried: Vec::new() };
+    let mut reader = Reader::new(&blueprint, &admitted, query, &host, first);
     rest.chunks(1).for_each(|chunk| reader.read(chunk));
     reader.finish()
 }
