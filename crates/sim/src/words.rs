@@ -547,7 +547,7 @@ fn system(command: &SystemCommand) -> String {
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
         SystemCommand::Doubt(doubt) => format!("doubts s{}", doubt.slot),
-        SystemCommand::Adopt { .. } => "adopt".to_owned(),
+        SystemCommand::Adopt { .. } => "offers its state to all".to_owned(),
         SystemCommand::Repair { last } => format!("asks for a later checkpoint than s{last}"),
         SystemCommand::Resized { last } => format!("finds the size of the state after s{last} outdated"),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),

@@ -259,7 +259,7 @@ verbs! {
         /// This fetches the current record and the program from the agents, and starts a supervisor here. The
         /// service continues meanwhile. The previous machine changes nothing from then on.
         Adopt: adopt;
-        /// Continue a service that lost more replicas than it survives.
+        /// Continue a service that lost too many replicas, or has stalled.
         ///
         /// It first shows what is left, which changes nothing. The service continues only after a
         /// confirmation: under its key if enough replicas still have their keys, or else under a new one.

@@ -13,6 +13,7 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 use crate::inventory::links::Link;
 use crate::inventory::memory::Shortage;
 use crate::inventory::mistakes::Mistake;
+use crate::inventory::stalls::last_resort;
 use crate::state::blueprint::{is_away, is_on_disk, is_pod};
 use crate::state::builds::suspects;
 use crate::state::refusal::{DifferingReplay, Refusal, replay_help};
@@ -197,10 +198,14 @@ impl Problem {
             Problem::Broken { replica, last } => {
                 // The supervisor notices a restored directory by itself. No operator can repair a log.
                 let then = match last.cause {
-                    Cause::Unfit => " Once that is fixed, `smrcloud up` with its description starts it.".to_owned(),
+                    Cause::Unfit => {
+                        " Once that is fixed, `smrcloud up` with its description starts it.".to_owned()
+                    }
                     Cause::DirectoryLost if blueprint.faults > 0 && !is_stopped => {
-                        let minutes = usize::try_from(replace_after(blueprint, *replica).as_secs() / 60).ok()?;
-                        let by_itself = format!(", which the supervisor does after {}", counted(minutes, "minute"));
+                        let minutes =
+                            usize::try_from(replace_after(blueprint, *replica).as_secs() / 60).ok()?;
+                        let by_itself =
+                            format!(", which the supervisor does after {}", counted(minutes, "minute"));
                         let by_itself = if watch == Watch::Kept { by_itself } else { String::new() };
                         format!(
                             " Or `smrcloud replace {name} {replica}` replaces it with a new replica{by_itself}."
@@ -213,7 +218,9 @@ impl Problem {
             }
             Problem::Ended { last: Some(last), .. } if last.is_out_of_memory() => return None,
             Problem::Ended { replica, last } => match last.as_ref()?.cause {
-                Cause::DiskFull => format!("The disk of replica {replica} is full. Make room, and it continues."),
+                Cause::DiskFull => {
+                    format!("The disk of replica {replica} is full. Make room, and it continues.")
+                }
                 Cause::NoApplication => format!(
                     "The application of replica {replica} does not start. `smrcloud logs {name} {replica}` \
                      shows its output."
@@ -245,7 +252,13 @@ impl Problem {
             }
             Problem::Memory(shortage) => shortage.advice(),
             Problem::Refused(refusal) => format!("{} {}", refusal.facts(blueprint), refusal.help(blueprint)),
-            Problem::ReplayDiffers(differing) if is_stopped => format!("{} {}", differing.facts(), replay_help(blueprint)),
+            Problem::ReplayDiffers(differing) if is_stopped => format!(
+                "{} If another replica still runs with the earlier results, `smrcloud rescue {} --adopt REPLICA` gives \
+                 its state to all. Otherwise: {}",
+                differing.facts(),
+                blueprint.name,
+                replay_help(blueprint)
+            ),
             Problem::ReplayDiffers(differing) => format!(
                 "{} A replica fetches the next checkpoint by itself if the others have kept its history. If that does not \
                  happen: {}",
@@ -271,18 +284,24 @@ impl Problem {
                 names(replicas)?,
                 deals_again(blueprint, watch)
             ),
-            Problem::Unadmitted(NewIncarnation { replica, .. }) if watch == Watch::Left && !is_stopped => format!(
-                "Replica {replica} lost its votes and must be readmitted: `smrcloud up` with the description does that."
-            ),
+            Problem::Unadmitted(NewIncarnation { replica, .. }) if watch == Watch::Left && !is_stopped => {
+                format!(
+                    "Replica {replica} lost its votes and must be readmitted: `smrcloud up` with the description does that."
+                )
+            }
             Problem::CoresLost | Problem::Unadmitted(_) => return None,
-            Problem::OutOfReach(replicas) if replicas.iter().all(|replica| is_pod(blueprint, *replica)) => format!(
-                "{} cannot be reached; `kubectl describe pod` shows more. No command is needed once the pod runs and its address leads to it.",
-                names(replicas)?
-            ),
-            Problem::OutOfReach(replicas) if replicas.iter().any(|replica| is_away(blueprint, *replica)) => format!(
-                "{} cannot be reached, and neither can the machine there: it is down or cut off. Check that machine and the network. No command is needed once it is back.",
-                names(replicas)?
-            ),
+            Problem::OutOfReach(replicas) if replicas.iter().all(|replica| is_pod(blueprint, *replica)) => {
+                format!(
+                    "{} cannot be reached; `kubectl describe pod` shows more. No command is needed once the pod runs and its address leads to it.",
+                    names(replicas)?
+                )
+            }
+            Problem::OutOfReach(replicas) if replicas.iter().any(|replica| is_away(blueprint, *replica)) => {
+                format!(
+                    "{} cannot be reached, and neither can the machine there: it is down or cut off. Check that machine and the network. No command is needed once it is back.",
+                    names(replicas)?
+                )
+            }
             Problem::OutOfReach(replicas) => format!(
                 "{} can be asked only where `smrcloud up` was run: in another container, or on another machine that shares this \
                  directory. `smrcloud status {name}` shows more there.",
@@ -307,7 +326,8 @@ impl Problem {
                 format!("{} {is} cut off from a quorum{continues}. {CHECK_NETWORK}", names(replicas)?)
             }
             Problem::LinksBroken(links) => {
-                let links: Vec<String> = links.iter().map(|Link(one, other)| format!("{one}-{other}")).collect();
+                let links: Vec<String> =
+                    links.iter().map(|Link(one, other)| format!("{one}-{other}")).collect();
                 format!("These links between replicas are down: {}. {CHECK_NETWORK}", links.join(", "))
             }
             Problem::Lagging(replicas) => format!(
@@ -366,11 +386,16 @@ impl Problem {
                 )
             }
             Problem::Changing { replicas, replaced } => {
-                let replaced = names(replaced).map(|names| format!(", with new ones for {}", names.to_lowercase()));
-                let (replaced, then) = (replaced.unwrap_or_default(), continuation(blueprint, watch, verdict));
+                let replaced =
+                    names(replaced).map(|names| format!(", with new ones for {}", names.to_lowercase()));
+                let (replaced, then) =
+                    (replaced.unwrap_or_default(), continuation(blueprint, watch, verdict));
                 format!("Its members are being changed: it is to have {replicas} replicas{replaced}. {then}")
             }
-            Problem::Refreshing => format!("Its replicas get new shares of the service key. {}", continuation(blueprint, watch, verdict)),
+            Problem::Refreshing => format!(
+                "Its replicas get new shares of the service key. {}",
+                continuation(blueprint, watch, verdict)
+            ),
             Problem::Abandoned { replica, place } => format!(
                 "A former replica {replica} stays at {place}, which was out of reach, with its data and keys. {} \
                  stops and erases it once the machine is back. If that is lost for good: `smrcloud drain {name} \
@@ -384,9 +409,12 @@ impl Problem {
                 if watch == Watch::Kept { "The supervisor" } else { "A supervisor" }
             ),
             Problem::LeftOut(replicas) => rescued_without(replicas)?,
-            Problem::Stalled => "Enough replicas run, but they do not agree on anything: are they cut off from each other, or very busy? If it \
-                                 lasts, `replica.log` in the directory of each replica has the details."
-                .to_owned(),
+            Problem::Stalled => format!(
+                "Enough replicas run, but they do not agree on anything: are they cut off from each other, or very busy? If it \
+                 lasts, `replica.log` in the directory of each replica has the details. If a mistake of the program is the \
+                 cause: {}",
+                last_resort(blueprint)
+            ),
         })
     }
 }

@@ -16,7 +16,7 @@ use smr_wire::Timestamp;
 use crate::inventory::mistakes::{self, Mistake};
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
-use crate::state::blueprint::is_on_disk;
+use crate::inventory::stalls::{common_state, last_resort};
 use crate::words::{names, utc};
 
 /// The usual reason why a command differs between replicas, and its cure.
@@ -49,8 +49,8 @@ impl Risk {
             let (cause, cure) = match kind {
                 RiskKind::DiskStalled => stalled_disks(blueprint, replicas)?,
                 _ if !reports.reached(|vitals| vitals.shows(kind))? => return None,
-                RiskKind::StatesDiffer => differing_states(blueprint),
-                RiskKind::CheckpointLate => late_checkpoint(blueprint),
+                RiskKind::StatesDiffer => differing_states(blueprint, replicas),
+                RiskKind::CheckpointLate => late_checkpoint(blueprint, replicas),
                 RiskKind::TimeAhead => time_ahead(blueprint, reports.reached(|vitals| vitals.agreed_time)?),
                 RiskKind::TimersOverdue => overdue_timers(blueprint),
                 RiskKind::ExecutionStalled => return Some(Risk::of_execution(blueprint)),
@@ -69,12 +69,13 @@ impl Risk {
         RiskKind::ALL.iter().filter_map(risk).collect()
     }
 
-    pub(super) fn of_execution(Blueprint { name, .. }: &Blueprint) -> Risk {
+    pub(super) fn of_execution(blueprint @ Blueprint { name, .. }: &Blueprint) -> Risk {
         let cause = "The replicas agree, but the program does not finish the decided commands: a handler, a \
                      timer or a migration hangs or is slow.";
         let cure = format!(
             "`smrcloud logs {name}` has the details. `smrcloud pause {name} VERB` stops the calls and timers of a \
-             verb. Then release a corrected program."
+             verb. Then release a corrected program. If the service takes no order: {}",
+            last_resort(blueprint)
         );
         Risk { kind: RiskKind::ExecutionStalled, cause: cause.to_owned(), cure }
     }
@@ -190,31 +191,22 @@ fn stalled_disks(Blueprint { name, faults, .. }: &Blueprint, replicas: &[Replica
     Some((cause, cure))
 }
 
-fn differing_states(blueprint: &Blueprint) -> Words {
-    let name = &blueprint.name;
+fn differing_states(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Words {
     let cause = format!(
         "No checkpoint forms, because the replicas have different states: the program is not deterministic, \
-         for example in a key or the time of a timer. {WITHOUT_CHECKPOINTS}"
+         for example in a key or in its own snapshot. {WITHOUT_CHECKPOINTS}"
     );
-    let repair = if is_on_disk(blueprint) {
-        format!(
-            "If `smrcloud backup` fails too, `smrcloud down {name}` and `smrcloud rescue {name} --accept-replay` \
-             give all replicas one state, in which the values that differed are new. Then release a corrected \
-             program."
-        )
-    } else {
-        "Read out the data while the service answers, and begin a new one with a corrected program."
-            .to_owned()
-    };
-    (cause, format!("{repair} {DETERMINISM}"))
+    (cause, format!("{} Then release a corrected program. {DETERMINISM}", common_state(blueprint, replicas)))
 }
 
-fn late_checkpoint(Blueprint { name, .. }: &Blueprint) -> Words {
+fn late_checkpoint(blueprint @ Blueprint { name, .. }: &Blueprint, replicas: &[ReplicaHealth]) -> Words {
     (
         format!("No checkpoint forms, because too few replicas vote for the same one. {WITHOUT_CHECKPOINTS}"),
         format!(
             "Bring back each replica that is down or behind; `smrcloud logs {name}` shows what holds it up. \
-             With all votes, the checkpoint forms, or `status` reports that the states differ."
+             With all votes, the checkpoint forms, or `status` reports that the states differ. If a replica \
+             stays away: {}",
+            common_state(blueprint, replicas)
         ),
     )
 }

@@ -139,7 +139,7 @@ const NOTE_BYTES_MAX: usize = 4096;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Endless {
-    /// The first slot that has not ended.
+    /// The slot in which it runs.
     pub slot: Slot,
     /// The first word of the command.
     pub verb: String,
@@ -219,9 +219,9 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let identity = Identity::create_or_open(keys)?;
     let place = identity.identity().public();
     let Opened { store, found, incarnation, .. } = recovery::open(dir, &genesis, me, place, true)?;
-    let (initial, scheduling) = match &found.checkpoint {
-        Some((_, state)) => (Vec::new(), state.read(&genesis)?.0.configurations.current().scheduling.clone()),
-        None => (initial_state::read(dir, &genesis)?, genesis.scheduling.clone()),
+    let (initial, configuration) = match &found.checkpoint {
+        Some((_, state)) => (Vec::new(), state.read(&genesis)?.0.configurations.current().clone()),
+        None => (initial_state::read(dir, &genesis)?, Configuration::first(&genesis)),
     };
     let order = members::read(keys, &genesis)?.filter(|_| found.checkpoint.is_some());
     let found = Found { initial, order, ..found };
@@ -235,7 +235,9 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let replica = replica?.running(running);
     let mut offline = Offline { last, void_from: last.next(), accepts_changes: running.right == Right::All };
     let (slot, snapshot) = loop {
-        match Run::start(replica.clone(), offline, (&genesis, &scheduling), applications)?.finish(answered)? {
+        match Run::start(replica.clone(), offline, (&genesis, &configuration), applications)?
+            .finish(answered)?
+        {
             Ending::State(slot, snapshot) => break (slot, snapshot),
             Ending::Endless(endless) => {
                 write_note(&dir.join(ENDLESS_FILE), &endless)?;

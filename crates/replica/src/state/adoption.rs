@@ -35,6 +35,11 @@ impl Adoption {
     pub fn source(&self) -> Option<ReplicaId> {
         self.term.map(|term| term.source)
     }
+
+    /// Ends the term of an outvoted replica, which reaches no further checkpoint.
+    pub(crate) fn withdraw(&mut self, outvoted: ReplicaId) {
+        self.term.take_if(|term| term.source == outvoted);
+    }
 }
 
 impl SystemState {
@@ -118,6 +123,10 @@ mod tests {
             state.adoption.source().is_some()
         };
         assert!(lasts(50, &|_| ()) && !lasts(51, &|_| ()));
+        assert_eq!(
+            [1, 2].map(|it| lasts(50, &|state| state.adoption.withdraw(ReplicaId(it)))),
+            [true, false]
+        );
         assert!(lasts(51, &|state| _ = state.next_configuration(&genesis)));
         let release = Release::sign(&administrator, service, 1, Begins::AtOnce, vec![Digest::default()]);
         assert!(!lasts(50, &|state| assert!(state.programs.release(&release, Slot(0)))));

@@ -101,7 +101,8 @@ impl Rescue {
             to: self.to.as_deref().map(at_places).transpose()?,
         };
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
-        let interrupted = || Trouble::new("it was interrupted, and nothing was changed");
+        let since = if self.stalled { " since the service was stopped" } else { "" };
+        let interrupted = || Trouble::new(format!("it was interrupted, and nothing was changed{since}"));
         let examined = runtime.block_on(stop.unless_asked(examine(&service, &provider, &options, &choices)));
         let examined = examined.ok_or_else(interrupted)?.map_err(trouble)?;
         let report = examined.report.clone();
@@ -112,7 +113,8 @@ impl Rescue {
             is_possible.map_err(trouble)?;
         } else {
             output.result(&report, rescue_words::report)?;
-            let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, output)));
+            let flags = if self.stalled { "--stalled --yes" } else { "--yes" };
+            let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, flags, output)));
             if is_possible.is_err() || !is_wanted().ok_or_else(interrupted)? {
                 return Ok(ExitCode::SUCCESS);
             }
@@ -144,10 +146,10 @@ fn trouble(error: RescueError) -> Trouble {
 }
 
 /// Whether the user confirms the rescue on a terminal.
-async fn is_wanted(report: &Report, output: Output) -> bool {
+async fn is_wanted(report: &Report, flags: &str, output: Output) -> bool {
     if !output.is_interactive() {
         output.note(&format!(
-            "\nNothing was changed. `smrcloud rescue {} --yes` continues the service.",
+            "\nNothing was changed. `smrcloud rescue {} {flags}` continues the service.",
             report.name
         ));
         return false;

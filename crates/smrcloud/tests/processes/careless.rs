@@ -144,4 +144,11 @@ async fn different_states_fail_the_check_and_the_advised_rescue_brings_checkpoin
     assert_eq!(succeeds(&["call", "kv", "who", "mon"]), b"Ann\n");
     // It needs a new checkpoint.
     succeeds(&["inspect", "kv"]);
+    for cure in [&["rescue", "kv", "--stalled"][..], &["rescue", "kv", "--adopt", "1"]] {
+        succeeds(&["call", "kv", "scatter"]);
+        assert!(!deployed.run(cure).status.success(), "it needs consent");
+        succeeds(&[cure, &["--yes"]].concat());
+        succeeds(&["inspect", "kv"]);
+        assert_eq!(succeeds(&["call", "kv", "who", "mon"]), b"Ann\n");
+    }
 }

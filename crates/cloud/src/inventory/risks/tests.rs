@@ -1,3 +1,4 @@
+use smr_replica::Version;
 use smr_wire::Slot;
 use smr_wire::delivery::StreamStatus;
 
@@ -53,6 +54,20 @@ fn each_risk_of_the_service_needs_f_plus_1_reports_and_has_its_own_advice() {
         assert_eq!((two.verdict, two.spare, two.risks[0].kind), (verdict, 1, kind));
         assert_eq!(two.advice, [two.risks[0].advice()]);
         assert!(two.summary.ends_with(two.risks[0].headline()), "{}", two.summary);
+    }
+}
+
+#[test]
+fn differing_states_name_a_replica_that_can_be_the_source_or_else_the_rescue() {
+    let mut blueprint = blueprint("kv", 1);
+    blueprint.durability = smr_plan::Durability::Disk;
+    for (version, advice) in
+        [(Version::V0_4_0, "rescue kv --adopt 1`"), (Version::V0_3_0, "rescue kv --stalled`")]
+    {
+        let mut replicas = four_with(|status| status.version = version);
+        replicas[0] = gone(0);
+        let (_, cure) = differing_states(&blueprint, &replicas);
+        assert!(cure.contains(advice), "{cure}");
     }
 }
 

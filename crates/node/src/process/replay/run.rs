@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use smr_app::{AnyHost, HostConfig, HostEvent, WhichCommand};
 use smr_replica::config::ENDLESS_MS;
 use smr_replica::effect::WhichHost;
-use smr_replica::{Effect, Event, Genesis, Input, Offline, Replica, Scheduling, Snapshot};
+use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Snapshot};
 use smr_uds::Workers;
 use smr_wire::Slot;
 
@@ -21,14 +21,13 @@ use crate::run::node::hosts::event_of;
 /// How long the application may execute without finishing a slot.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A command that runs at two looks this far apart counts as endless, if no replica has ended its slot.
-const LOOK: Duration = Duration::from_millis(ENDLESS_MS);
-
 pub(super) struct Run {
     replica: Replica,
     host: Box<dyn AnyHost>,
     events: Receiver<HostEvent>,
     offline: Offline,
+    /// A command that runs at two looks this far apart is endless.
+    look: Duration,
 }
 
 pub(super) enum Ending {
@@ -41,15 +40,19 @@ impl Run {
     pub(super) fn start(
         replica: Replica,
         offline: Offline,
-        (genesis, scheduling): (&Genesis, &Scheduling),
+        (genesis, configuration): (&Genesis, &Configuration),
         applications: &Applications,
     ) -> Result<Run, Failure> {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| drop(sender.send(event)));
-        let config = HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config_for(scheduling) };
+        let config = HostConfig {
+            queue_slots_max: QUEUE_SLOTS_MAX,
+            ..genesis.host_config_for(&configuration.scheduling)
+        };
         let host = applications.start(&genesis.application, config, sink);
         let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))??;
-        Ok(Run { replica: replica.offline(offline), host, events, offline })
+        let look = Duration::from_millis(configuration.config(genesis).command_ms.max(ENDLESS_MS));
+        Ok(Run { look, replica: replica.offline(offline), host, events, offline })
     }
 
     /// Executes all slots. Only one above `answered` can be endless.
@@ -59,7 +62,8 @@ impl Run {
         let ending = self.execute(answered);
         // The thread of an endless command cannot be joined.
         if !matches!(ending, Ok(Ending::State(..))) {
-            std::mem::forget(workers);
+            self.host.kill_process();
+            std::mem::forget((workers, self));
         }
         ending
     }
@@ -75,20 +79,25 @@ impl Run {
                 }
             }
             let (slot, began, mut before) = (self.next_slot()?, Instant::now(), Vec::new());
-            let may_void = answered.is_some_and(|answered| answered < slot && slot < self.offline.void_from);
+            // An endless command can also hold up those of earlier slots, which share its process.
+            let unanswered = answered.map_or(self.offline.void_from, Slot::next)..self.offline.void_from;
+            let timeout = TIMEOUT.max(3 * self.look);
             event = loop {
-                if let Ok(event) = self.events.recv_timeout(LOOK) {
+                if let Ok(event) = self.events.recv_timeout(self.look) {
                     break event_of(event).with_end(&*self.host);
                 }
                 let computing = self.host.computing();
-                if let Some(command) = computing.iter().find(|it| may_void && before.contains(&it.place)) {
-                    return Ok(Ending::Endless(Endless { slot, verb: command.word.clone() }));
+                let endless = computing
+                    .iter()
+                    .filter(|it| unanswered.contains(&it.block) && before.contains(&it.place));
+                if let Some(command) = endless.min() {
+                    return Ok(Ending::Endless(Endless { slot: command.block, verb: command.word.clone() }));
                 }
-                if began.elapsed() >= TIMEOUT {
+                if began.elapsed() >= timeout {
                     let help = answered
                         .map_or(". `--accept-replay` leaves it out if no replica has ended it", |_| "");
                     return Err(format!(
-                        "the application does not finish slot {slot} within {TIMEOUT:?}{help}"
+                        "the application does not finish slot {slot} within {timeout:?}{help}"
                     )
                     .into());
                 }

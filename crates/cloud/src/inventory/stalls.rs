@@ -1,0 +1,34 @@
+//! The commands that continue a service which its program has stopped.
+
+use smr_plan::Blueprint;
+use smr_replica::Version;
+
+use crate::inventory::replica_health::{ReplicaHealth, can_be_source};
+use crate::state::blueprint::is_on_disk;
+
+/// The advice if replicas may have different states.
+pub(super) fn common_state(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> String {
+    let is_fit = |health: &&ReplicaHealth| {
+        health.status().is_some_and(|status| status.version >= Version::V0_4_0 && can_be_source(status.phase))
+    };
+    let Some(ReplicaHealth { replica, .. }) = replicas.iter().find(is_fit) else {
+        return last_resort(blueprint);
+    };
+    format!(
+        "`smrcloud rescue {} --adopt {replica}` gives all replicas the state of replica {replica}; name one that you \
+         trust.",
+        blueprint.name
+    )
+}
+
+/// The advice if the log may take no order.
+pub(super) fn last_resort(blueprint: &Blueprint) -> String {
+    if is_on_disk(blueprint) {
+        format!(
+            "`smrcloud rescue {} --stalled` executes the log once, and restarts all replicas with that state.",
+            blueprint.name
+        )
+    } else {
+        "A service in memory has to begin again; read out its data if it still answers.".to_owned()
+    }
+}
