@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use smr_node::operator::Client;
 use smr_replica::Reversal;
+use smr_wire::Slot;
 
 use super::finish::finish_with;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
@@ -25,11 +26,16 @@ pub(crate) async fn reverse(
 ) -> bool {
     let Ok((key, id)) = service.signer(record) else { return false };
     let Some(mut last) = finish_with(service, record, provider, None, time_limit).await else { return false };
+    let first = last;
     for _ in 0..ATTEMPTS {
         let reversal = Reversal::sign(&key, id, last, migration.to_owned());
         match finish_with(service, record, provider, Some(reversal), time_limit).await {
             Some(slot) if is_reversed(service, record).await == Some(false) => last = slot,
             finished => return finished.is_some(),
+        }
+        // It would differ again, and clients wait meanwhile.
+        if last_fault(service, record).await > Some(first) {
+            break;
         }
     }
     false
@@ -38,6 +44,15 @@ pub(crate) async fn reverse(
 /// Whether checkpoints have a reversed state now. Replicas before release 0.4.0 do not report it.
 pub(crate) async fn is_reversed(service: &ServiceDir, record: &Record) -> Option<bool> {
     let question = |mut client: Client| async move { client.report().await.map(|(_, it)| it.is_reversed) };
+    let answers = ask_all(service, record, ASK_TIMEOUT, |_| true, question).await.ok()?;
+    reached(answers.into_iter().filter_map(|(_, answer)| answer.ok()?), record.blueprint.faults.into())
+}
+
+/// The slot of the program's last mistake.
+async fn last_fault(service: &ServiceDir, record: &Record) -> Option<Slot> {
+    let question = |mut client: Client| async move {
+        client.status().await.map(|status| status.program_faults.iter().map(|fault| fault.slot).max())
+    };
     let answers = ask_all(service, record, ASK_TIMEOUT, |_| true, question).await.ok()?;
     reached(answers.into_iter().filter_map(|(_, answer)| answer.ok()?), record.blueprint.faults.into())
 }

@@ -11,6 +11,10 @@ use crate::orders::Order;
 /// Number of periods for which an order for other members waits for the keys of members beyond the first n-f.
 const PERIODS_FOR_KEYS: u32 = 3;
 
+/// Number of periods for which an interruption is kept. The administrator repeats it while it waits. Afterwards
+/// it would abort commands without need.
+const INTERRUPTION_PERIODS: u32 = 2;
+
 /// A replica keeps at most one of each kind.
 #[derive(Clone, Debug)]
 pub(super) struct PendingOrder {
@@ -61,6 +65,8 @@ impl Replica {
 
     pub(super) fn tick_orders(&mut self) {
         self.orders.iter_mut().for_each(|pending| pending.periods = pending.periods.saturating_add(1));
+        self.orders
+            .retain(|it| !matches!(it.order, Order::Interruption(_)) || it.periods < INTERRUPTION_PERIODS);
         self.offer_orders();
     }
 
@@ -92,6 +98,8 @@ impl Replica {
         match order {
             // It only permits a checkpoint. `open_slots` offers it when one is needed.
             Order::Checkpoint(_) => false,
+            // Its copies would fill the log while the migrations are reversed.
+            Order::Reversal(_) if !self.system.confirmation.is_idle() => false,
             Order::Interruption(order) => self.needs_interruption(order),
             Order::Reconfigure(order) => {
                 (self.have_all_announced(order) || *periods >= PERIODS_FOR_KEYS)
@@ -113,13 +121,14 @@ mod tests {
 
     use smr_consensus::{EngineEvent, EntryBody, ProtocolName};
     use smr_crypto::Verifier;
-    use smr_wire::{ConfigurationNumber, ReplicaId};
+    use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
     use crate::parameters::version::Version;
+    use crate::state::confirmation::{Interrupted, Work};
     use crate::state::rights::Rights;
-    use crate::{NewAdministrator, NewRights, Upgrade};
+    use crate::{Interruption, NewAdministrator, NewRights, Reversal, Upgrade};
 
     fn replica(version: Version) -> Replica {
         let genesis = Arc::new(genesis_at(version, ProtocolName::Pbft, 1));
@@ -156,6 +165,18 @@ mod tests {
             assert!(order.apply(&mut replica.system, &replica.genesis).is_some());
         }
         assert!(offered(&mut replica).is_empty() && replica.orders.is_empty());
+    }
+
+    #[test]
+    fn an_interruption_that_is_not_repeated_is_dropped_and_a_running_reversal_is_not_offered_again() {
+        let (mut replica, signer) = (replica(Version::LATEST), key(ADMINISTRATOR));
+        let reversal = Order::from(Reversal::sign(&signer, replica.service, Slot(8), "m".into()));
+        replica
+            .on_order(Interruption::sign(&signer, replica.service, Slot(8), Interrupted::AreRefused).into());
+        replica.on_order(reversal.clone());
+        assert_eq!((offered(&mut replica), replica.orders.len()), (vec![reversal], 2));
+        replica.system.confirmation.push(Work::Reversal("m".into()));
+        assert_eq!((offered(&mut replica), replica.orders.len()), (Vec::new(), 1));
     }
 
     #[test]

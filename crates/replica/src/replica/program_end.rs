@@ -171,7 +171,7 @@ impl Replica {
     /// or an interruption.
     pub(super) fn hurries_to_checkpoint(&self) -> bool {
         let mut orders = self.orders.iter().map(|pending| &pending.order);
-        self.finishing.is_asked()
+        (self.finishing.is_asked() && self.system.confirmation.may_interrupt())
             || !self.on_demand.is_marked()
             || orders.any(|order| matches!(order, Order::Interruption(it) if self.needs_interruption(it)))
     }

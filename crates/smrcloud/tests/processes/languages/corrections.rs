@@ -2,8 +2,6 @@
 
 use std::os::unix::fs::symlink;
 
-use smr_wire::client::TRY_LATER;
-
 use super::sdk::PYTHON;
 use super::service::{Service, text};
 use crate::processes::deployed::PAXOS;
@@ -47,7 +45,7 @@ async fn a_release_passes_a_hanging_command_and_one_whose_migration_differs_is_c
     write("pass", "");
     service.up_again();
     let refusal = hanging.await.unwrap().unwrap_err().to_string();
-    assert!(refusal.contains(TRY_LATER), "{refusal}");
+    assert!(refusal.contains("may be repeated later"), "{refusal}");
     assert_eq!([service.call("work").await, service.call("get").await], ["ok", "1"]);
 
     write("pass", MIGRATION);
