@@ -20,8 +20,9 @@ pub const NO_KEYS: &str = "it keeps no idempotency keys before release 0.3.0; th
 
 /// Reason of [`Failure::Forbidden`] for each fault that begins with
 /// [`TRY_LATER`](smr_wire::client::TRY_LATER). The same call may succeed later.
-pub const UNAVAILABLE: &str = "the verb is paused or in quarantine, or too few replicas confirmed the result; \
-                               the command was not executed, and may be repeated later";
+pub const UNAVAILABLE: &str = "the verb is paused or in quarantine, the program had to stop, or too few \
+                               replicas confirmed the result; the command was not executed, and may be \
+                               repeated later";
 
 /// An answer of the application, verified by the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
