@@ -252,6 +252,11 @@ impl Dispatcher {
         all.map(|pending| (pending.place.clone(), pending.sending)).collect()
     }
 
+    /// Whether the process has yet to arrive where the last one was.
+    pub(crate) fn is_repeating(&self) -> bool {
+        matches!(self.alone, Some(Alone::Restore | Alone::Repeated(..)))
+    }
+
     /// See [`smr_app::host::tentative::ProcessReport::fatal`].
     pub(crate) fn fatal(&self) -> Vec<Place> {
         let hit = || self.sent.values().chain(self.ready.values()).filter(|pending| pending.crashes > 0);

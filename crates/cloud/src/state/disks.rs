@@ -27,6 +27,7 @@ const OWN_NAMES: &[&str] = &[
     "deposit",
     "disk-damages.json",
     "executes-all",
+    "executing.bin",
     "finished.json",
     GENESIS_FILE,
     "identity.seed",

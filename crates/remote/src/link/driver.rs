@@ -146,7 +146,7 @@ impl Driver {
                 message = process.receive() => self.on_message(message.ok_or(Stop::StreamEnded)?)?,
                 _ = periods.tick() => {
                     self.dispatcher.on_time(PERIOD)?;
-                    self.show(Some(process.id()));
+                    self.show((!self.dispatcher.is_repeating()).then(|| process.id()));
                 }
             }
         }

@@ -299,7 +299,7 @@ impl EventLoop {
             }
             other => other.with_end(self.execution.host()),
         };
-        self.execution.note(&event);
+        let event = self.execution.note(event);
         if let Event::Attested(_) | Event::Dealt(_) = &event {
             counters.attested.one();
             self.trusted.answered();

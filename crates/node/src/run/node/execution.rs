@@ -168,20 +168,22 @@ impl Execution {
         self.give_held(AHEAD_MAX);
     }
 
-    /// Counts an event that reports an operation. Those from before a restore may still arrive.
-    pub(super) fn note(&mut self, event: &Event) {
+    /// Counts an event that reports an operation, and returns it for the replica. Reports from before a
+    /// restore may still arrive.
+    pub(super) fn note(&mut self, event: Event) -> Event {
         let is_restored = match event {
             Event::Restored { .. } => true,
             Event::Executed { .. } | Event::Checkpointed { .. } => false,
-            _ => return,
+            _ => return event,
         };
         self.reports += 1;
         if self.reports <= self.stale_reports || (self.is_restoring && !is_restored) {
-            return;
+            return event;
         }
         self.is_restoring = false;
         self.in_host = self.in_host.saturating_sub(1);
         self.give_held(AHEAD_MAX);
+        self.watchdog.translate(event)
     }
 
     /// Replaces the state of the application, and with it the results of all earlier operations.

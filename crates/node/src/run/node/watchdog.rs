@@ -3,6 +3,7 @@
 //! ```text
 //!   samples of the commands, less the time without a core --> Hang
 //!   the application's process has exited twice            --> Exit
+//!   the host cannot read the state after the slot         --> Exit
 //!   this replica has exited twice                         --> Exit, and the host does not get the slot
 //! ```
 
@@ -127,6 +128,19 @@ impl Watchdog {
             .then(|| self.report(slot, Mistake::Exit, timer.into_iter().collect()))
     }
 
+    /// Turns the host's failure at the end of a tentative slot into an observation.
+    pub(super) fn translate(&mut self, event: Event) -> Event {
+        match event {
+            Event::Checkpointed { slot, state: Err(why) }
+                if self.progress.current().is_some_and(|it| it.slot == slot) =>
+            {
+                warn!(slot = slot.0, %why, "the state is unreadable; a command may have leaked a guard");
+                self.report(slot, Mistake::Exit, BTreeSet::new())
+            }
+            other => other,
+        }
+    }
+
     /// Takes a sample of the slot that `host` executes.
     pub(super) fn look(
         &mut self,
@@ -137,14 +151,20 @@ impl Watchdog {
     ) -> Option<Event> {
         let Given { slot, is_migration, .. } =
             self.progress.current().filter(|it| self.reported != Some(it.slot))?;
-        let (now, process) = (Instant::now(), host.process().unwrap_or_default());
+        let (now, process) = (Instant::now(), host.process());
+        let is_starting = process.as_ref().is_some_and(|process| process.id.is_none());
+        let process = process.unwrap_or_default();
         let fatal: BTreeSet<Root> = process.fatal.iter().filter_map(|place| host.root_of(place)).collect();
         if !fatal.is_empty() {
             return Some(self.report(slot, Mistake::Exit, fatal));
         }
+        if is_migration || is_starting || computing.iter().any(|command| command.block < slot) {
+            self.watched = None;
+            return None;
+        }
         let is_watched = |it: &&mut Watched| (it.slot, it.process) == (slot, process.id);
         let Some(watched) = self.watched.as_mut().filter(is_watched) else {
-            self.watched = (!is_migration).then(|| Watched::new(slot, process.id, now));
+            self.watched = Some(Watched::new(slot, process.id, now));
             return None;
         };
         let own = computing.iter().filter(|command| command.block == slot);

@@ -8,6 +8,7 @@
 //! | the same commands compute without an operation | the limit | their roots |
 //! | one root computes while no other does | the limit, in sum | that root |
 //! | several roots compute, and no command ends | twice the limit | those of the second half |
+//! | no command computes or ends | the limit, and [`IDLE_MIN`] | none |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,12 +18,16 @@ use smr_app::host::tentative::Root;
 use smr_replica::Version;
 use smr_replica::config::ENDLESS_MS;
 
+/// The host itself may need seconds for a slot that changes much.
+const IDLE_MIN: Duration = Duration::from_secs(20);
+
 /// The times of one slot in one process.
 #[derive(Debug, Default)]
 pub(super) struct Hangs {
     last: Sample,
     without_operation: Duration,
     alone: BTreeMap<Root, Duration>,
+    idle: Duration,
     without_end: Duration,
     /// The roots since `without_end` has reached the limit.
     lasting: BTreeSet<Root>,
@@ -38,7 +43,7 @@ pub(super) struct Sample {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Limit {
     Summed(Duration),
-    /// Only the first rule applies. Programs of earlier releases may rely on that.
+    /// No time is summed. Programs of earlier releases may rely on that.
     BetweenOperations(Duration),
 }
 
@@ -58,10 +63,15 @@ impl Hangs {
     pub(super) fn step(&mut self, sample: Sample, passed: Duration, limit: Limit) -> Option<BTreeSet<Root>> {
         let before = std::mem::replace(&mut self.last, sample);
         if before.ended != self.last.ended {
-            (self.without_end, self.lasting) = Default::default();
+            (self.idle, self.without_end, self.lasting) = Default::default();
         }
         let roots: BTreeSet<Root> = self.last.computing.values().cloned().collect();
-        let first = roots.first()?;
+        let Some(first) = roots.first() else {
+            let (Limit::Summed(limit) | Limit::BetweenOperations(limit)) = limit;
+            self.idle += passed;
+            return (self.idle >= limit.max(IDLE_MIN)).then_some(roots);
+        };
+        self.idle = Duration::ZERO;
         let is_same = before.computing == self.last.computing;
         self.without_operation = if is_same { self.without_operation + passed } else { Duration::ZERO };
         let limit = match limit {
@@ -131,6 +141,12 @@ mod tests {
     fn loops_that_take_turns_do_not_hide_behind_each_other() {
         assert_eq!(found(0, Version::LATEST, |second| sample(0..64, second, 0)), Some((9, 64)));
         assert_eq!(found(0, Version::LATEST, |second| sample(second..second + 1, 0, 0)), Some((9, 6)));
+    }
+
+    #[test]
+    fn a_slot_in_which_nothing_happens_hangs_without_a_suspect() {
+        assert_eq!(found(0, Version::LATEST, |_| sample(0..0, 0, 0)), Some((19, 0)));
+        assert_eq!(found(0, Version::LATEST, |second| sample(0..0, 0, second)), None);
     }
 
     #[test]
