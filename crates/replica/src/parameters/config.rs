@@ -100,11 +100,11 @@ pub struct Config {
     /// 1 if clients need the signature of the service for each reply, even if the protocol assumes that
     /// machines only crash. 0 if they then believe each replica.
     pub certified_replies: u32,
-    /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round of
-    /// ordering, and a mistake of the program then has no effect. 0 if they answer at once.
+    /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round
+    /// of ordering, and a mistake of the program then has no effect. 0 if they answer at once.
     pub confirm: u32,
-    /// Time for which a command may compute or sleep under `confirm`, in ms. Waits for a core or a lock do not
-    /// count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which begin
+    /// Time for which a command may compute or sleep under `confirm`, in ms. Waits for a core or a lock do
+    /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which begin
     /// again at each operation if the service began before release 0.4.0.
     pub command_ms: u64,
 }

@@ -31,7 +31,7 @@ impl CoreTime {
                 (now.ran.saturating_sub(before.ran), now.waited.saturating_sub(before.waited));
             all_ran += ran;
             is_halted |= now.state == ThreadState::Halted;
-            // Linux adds a wait only at its end. Nor need it include throttling, or time that a hypervisor took.
+            // Linux adds a wait only at its end. It may omit throttling, and time that a hypervisor took.
             let wants_core = [before.state, now.state] == [ThreadState::Runnable; 2];
             waits.push(if wants_core { passed.saturating_sub(ran) } else { waited });
         }

@@ -41,7 +41,7 @@ impl Attempt {
         Attempt { slot: work.slot, configuration, has_timers: work.timers, first_command }
     }
 
-    /// Trusted cores exit with their replicas. The restart certificate then aborts the slot without a verdict,
+    /// Trusted cores exit with their replicas. The restart certificate aborts the slot without a verdict,
     /// and its tasks return at the head of the next configuration.
     fn repeats(&self, earlier: &Attempt) -> bool {
         self.configuration > earlier.configuration
