@@ -228,7 +228,7 @@ struct Executing {
     settled: Vec<Settled>,
     /// The waiting commands that it stops.
     stops: Vec<Stop>,
-    /// The agreed time of the slot.
+    /// The steady time of the slot, for idempotency keys.
     time: Timestamp,
     lookups: Vec<idempotency::Lookup>,
     /// The version under which the slot runs.
