@@ -268,6 +268,7 @@ impl SystemState {
                 return self.adopt_offered(author, last, rules.group.model, genesis);
             }
             SystemCommand::Repair { last } => {
+                self.adoption.withdraw(author);
                 return (last == self.size.slot() && self.confirmation.repair(author, self.time))
                     .then_some(Applied::Checkpoint);
             }
