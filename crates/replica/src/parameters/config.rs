@@ -104,8 +104,8 @@ pub struct Config {
     /// of ordering, and a mistake of the program then has no effect. 0 if they answer at once.
     pub confirm: u32,
     /// Time for which a command may compute or sleep under `confirm`, in ms. Waits for a core or a lock do
-    /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which begin
-    /// again at each operation if the service began before release 0.4.0.
+    /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which
+    /// begin again at each operation if the service began before release 0.4.0.
     pub command_ms: u64,
 }
 
