@@ -74,6 +74,10 @@ impl Version {
 
     /// Release 0.4.0.
     ///
+    /// - The log [confirms](crate::confirmation) the slots of migrations, and under the setting `confirm` all
+    ///   slots with tasks. A genesis can have that setting. The setting `command_ms` limits a command's time.
+    /// - The administrator can [order](crate::orders) the pause of a verb, an earlier agreed time, an
+    ///   interruption, and the [adoption](crate::adoption) of one replica's state.
     /// - Due timers have a [budget](crate::timers). One that cannot run waits or is parked, and the
     ///   administrator can [order](crate::TimerOrder) changes of timers.
     /// - Streams count the attempts of consumers, and can deliver an event again.

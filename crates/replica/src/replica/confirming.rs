@@ -41,6 +41,8 @@ pub(super) struct Confirming {
     outvoted: Option<Outvoted>,
     /// The last admitted slot after which this replica has asked for one more.
     driven: Slot,
+    /// The first open slot at the end of the last period, until it closes.
+    lingering: Option<Slot>,
 }
 
 #[derive(Clone, Debug)]
@@ -176,7 +178,7 @@ impl Replica {
         for (slot, result) in results {
             self.confirming.pending.get_mut(&slot).expect("an open slot has not ended").fate =
                 Fate::Confirmed(result);
-            self.confirming.exchange.close(slot);
+            self.close_up_to(slot);
         }
     }
 
@@ -194,11 +196,18 @@ impl Replica {
                 pending.fate = Fate::Idle;
             }
         }
-        self.confirming.exchange.close(self.system.slot);
+        self.close_up_to(self.system.slot);
         if self.system.confirmation.ends_release() {
             self.system.programs.cancel(self.system.slot);
         }
         self.report(Observation::Aborted(self.system.slot));
+    }
+
+    fn close_up_to(&mut self, slot: Slot) {
+        self.confirming.exchange.close(slot);
+        if self.confirming.lingering.take().is_some() {
+            self.inbox.push_back(EngineEvent::Hurry(false));
+        }
     }
 
     /// Does all that the step has made possible.
@@ -226,7 +235,12 @@ impl Replica {
         self.tick_slot_results();
         self.tick_outvoted();
         let is_urged = self.system.confirmation.deadline().is_some_and(|deadline| deadline <= self.clock);
-        if is_urged || self.may_start() {
+        let first = self.system.confirmation.first_open();
+        // Otherwise a system command would wait behind the open slots, and cost the primary its view.
+        if first.is_some() && std::mem::replace(&mut self.confirming.lingering, first) == first {
+            self.inbox.push_back(EngineEvent::Hurry(true));
+        }
+        if is_urged || (first.is_none() && self.may_start()) {
             self.ask_for_slot();
         }
         if is_urged || self.needs_room() {
