@@ -28,8 +28,8 @@ impl TimerChange {
             }
     }
 
-    /// As [`TimerChange::affects`], in a batch at `now`. Only a timer from the wrong time was set after `now`,
-    /// so none moves twice.
+    /// As [`TimerChange::affects`], in a batch at `now`. Only a timer from the wrong time was set after
+    /// `now`, so none moves twice.
     pub(super) fn affects_at(&self, timer: &Timer, now: Timestamp) -> bool {
         self.affects(timer) && (self.set_back_ms().is_none() || timer.set > Some(now))
     }

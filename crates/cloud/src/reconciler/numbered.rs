@@ -1,5 +1,5 @@
-//! Sends an order for timers, a verb or the time. It needs only the reports of replicas, so it also works while
-//! the service executes nothing.
+//! Sends an order for timers, a verb or the time. It needs only the reports of replicas, so it also works
+//! while the service executes nothing.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ pub struct ProgramFault {
     /// The first word of the command; empty if the command is no text.
     pub command: String,
     pub kind: ProgramFaultKind,
-    /// The entries that the command wrote differently on the replicas, as `TABLE/KEY`, or `TABLE` without a key.
+    /// The entries that the command wrote differently on the replicas, as `TABLE/KEY` or only `TABLE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<String>,
 }
