@@ -78,7 +78,7 @@ pub enum Log {
     Executed,
     /// They are executed, and may get other results than the replicas have stored.
     Accepted,
-    /// The same under this release of SMRCloud, which the service then keeps. A Rust program contains its own.
+    /// The same under this release of SMRCloud, which the service then keeps. A Rust program has its own.
     Stalled,
     /// The program cannot execute them.
     GivenUp,

@@ -145,8 +145,8 @@ pub struct Endless {
     pub verb: String,
 }
 
-/// Lets any program execute the draft in `dir`, with any results. If a slot above `answered` does not end, the
-/// program leaves out the commands from there on.
+/// Lets any program execute the draft in `dir`, with any results. If a slot above `answered` does not end,
+/// the program leaves out the commands from there on.
 ///
 /// # Errors
 /// An IO error.

@@ -90,7 +90,7 @@ impl Checkpoints {
         self.sign(Checkpoint { slot, digest: self.own_digest(slot)? }, local)
     }
 
-    /// The last checkpoint among `slots` for which a correct or `trusted` peer has voted, and this replica has not.
+    /// The last checkpoint among `slots` with the vote of a correct or `trusted` peer, and no own one.
     pub fn believed(
         &self,
         slots: RangeInclusive<Slot>,

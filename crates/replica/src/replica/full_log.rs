@@ -1,5 +1,5 @@
-//! Room on a full log. `log_slots_max` limits resources, and no rule of safety rests on it. So a replica votes
-//! in a few further slots each period while an urgent entry waits. A decision takes a quorum of such replicas.
+//! Room on a full log. `log_slots_max` limits resources, and no rule of safety rests on it. So a replica
+//! votes in a few further slots each period while an urgent entry waits. A decision takes a quorum of them.
 
 use smr_consensus::EngineEvent;
 

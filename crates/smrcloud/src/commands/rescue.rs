@@ -45,8 +45,8 @@ pub(crate) struct Rescue {
     /// Give all replicas of the running service the state of this one, because their states differ.
     #[arg(long, value_name = "REPLICA", conflicts_with_all = ["without", "from_checkpoint", "accept_replay", "new_key", "to", "check"])]
     pub(super) adopt: Option<u16>,
-    /// Stop a service that its program has stalled, and continue as with --accept-replay, under this release of
-    /// SMRCloud.
+    /// Stop a service that its program has stalled, and continue as with --accept-replay, under this
+    /// release of SMRCloud.
     #[arg(long, conflicts_with_all = ["adopt", "from_checkpoint", "check"])]
     pub(super) stalled: bool,
     /// Make a new service key, though enough shares of the old one are left.
