@@ -379,12 +379,15 @@ impl Replica {
             let stop =
                 stops.iter().find(|it| (it.place.slot, it.place.position) == (late.slot, late.position));
             let outcome = match (stop, late.outcome) {
-                (Some(stop), _) => Outcome::Fault(stop.why.clone()),
+                // A faulty replica may have named a place that the host does not know.
+                (Some(stop), CommandOutcome::Fault(CommandFault::Endless)) => {
+                    Outcome::Fault(stop.why.clone())
+                }
                 // It was allowed when it began to wait.
-                (None, CommandOutcome::Fault(CommandFault::ReadsOnly)) if version >= Version::V0_4_0 => {
+                (_, CommandOutcome::Fault(CommandFault::ReadsOnly)) if version >= Version::V0_4_0 => {
                     Outcome::Fault(format!("{TRY_LATER}its verb was paused while it waited"))
                 }
-                (None, outcome) => outcome_of(outcome, version),
+                (_, outcome) => outcome_of(outcome, version),
             };
             self.system.sessions.ended(about.session, about.number, &outcome, &self.config);
             let ran = Some((late.slot, late.position));

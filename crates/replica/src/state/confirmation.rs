@@ -54,6 +54,8 @@ pub struct Confirmation {
     stops: Vec<Stop>,
     /// Recent aborts without an observed mistake. Each confirmation takes one back.
     failures: u8,
+    /// Time for which slots were open before the log ran out of room, since the last confirmation or verdict.
+    unjudged_ms: u64,
     pub quarantines: Quarantines,
     repairs: Repairs,
     faults: VecDeque<(ProgramFault, Mistake)>,
@@ -161,7 +163,8 @@ impl Confirmation {
     /// with the text of its fault.
     pub(crate) fn start(&mut self, now: Timestamp, tasks_max: usize) -> (Started, Vec<(Key, String)>) {
         let (changes, stops) = (std::mem::take(&mut self.changes), std::mem::take(&mut self.stops));
-        let (mut started, mut refused) = (Started { tasks: Vec::new(), changes, stops }, Vec::new());
+        let (mut started, mut refused) =
+            (Started { time: now, tasks: Vec::new(), changes, stops }, Vec::new());
         while let Some(task) = self.queue.pop_front() {
             if let Some(refusal) = self.refusal(&task.work, now) {
                 refused.push(refusal);
@@ -201,7 +204,7 @@ impl Confirmation {
             return None;
         }
         (self.confirmed, self.doubts) = (confirm.digest, Doubts::default());
-        self.failures = self.failures.saturating_sub(1);
+        (self.failures, self.unjudged_ms) = (self.failures.saturating_sub(1), 0);
         Some(self.open.drain(..count).map(|open| open.slot).zip(results.iter().copied()).collect())
     }
 
@@ -229,7 +232,7 @@ impl Confirmation {
     /// Returns the tasks of all open slots to the queue. Returns false if none is open.
     pub(crate) fn abort(&mut self) -> bool {
         let aborts = !self.open.is_empty();
-        while let Some(Open { started: Started { tasks, changes, stops }, .. }) = self.open.pop_back() {
+        while let Some(Open { started: Started { tasks, changes, stops, .. }, .. }) = self.open.pop_back() {
             tasks.into_iter().rev().for_each(|task| self.queue.push_front(task));
             self.changes.splice(..0, changes);
             self.stops.extend(stops);
@@ -313,6 +316,11 @@ impl Confirmation {
     /// The number of replicas that doubt the first open slot.
     pub(crate) fn doubters(&self) -> usize {
         self.doubts.len()
+    }
+
+    /// Whether one of them has observed a mistake.
+    pub(crate) fn has_observation(&self) -> bool {
+        self.doubts.observations().next().is_some()
     }
 
     /// A timeout, doubled for each recent abort that found no mistake.

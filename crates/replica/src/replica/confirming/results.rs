@@ -17,8 +17,8 @@ use crate::state::system::SystemCommand;
 /// Most slots beyond the admitted ones whose results are kept. Peers repeat the others.
 const AHEAD_MAX: u64 = 64;
 
-/// How long a result waits for further ones after a peer has had another, and how long n-f doubts wait for
-/// further observations, in ms.
+/// How long a result waits for further ones after a peer has had another or is stuck, and how long n-f
+/// doubts wait for further observations, in ms.
 const DISPUTED_MS: u64 = 900;
 
 /// How long a result waits otherwise, in ms. The command may hang on the other replicas.
@@ -233,7 +233,8 @@ impl Replica {
             }
             Some(own) => {
                 let results = exchange.results(slot, self.system.confirmation.confirmed());
-                let is_disputed = results.voters(own.0).count() < results.0.len();
+                let is_disputed = results.voters(own.0).count() < results.0.len()
+                    || self.system.confirmation.has_observation();
                 let timeout_ms = scaled(if is_disputed { DISPUTED_MS } else { UNDISPUTED_MS });
                 if !results.are_split(group) && waits.result_ms < timeout_ms {
                     return None;

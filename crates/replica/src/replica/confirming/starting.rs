@@ -35,7 +35,8 @@ impl Replica {
     pub(in crate::replica) fn supervise(&mut self, slot: &mut Admitted, is_last: bool) {
         let now = self.system.time;
         let is_urged = self.system.confirmation.deadline().is_some_and(|deadline| deadline <= now);
-        if (is_last || is_urged) && self.system.confirmation.abort() {
+        let confirmation = &mut self.system.confirmation;
+        if (is_last && confirmation.abort_at_end(now)) || (is_urged && confirmation.abort()) {
             self.on_aborted();
         }
         let own = self.enqueue(slot);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::Place;
 use smr_app::host::tentative::Root;
 use smr_consensus::Group;
 use smr_wire::client::FaultModel;
@@ -54,6 +55,8 @@ pub enum Mistake {
 pub(super) enum Finding {
     /// Too few have observed a mistake. Replicas may be slow, or lie.
     Nothing,
+    /// As `Nothing`, but longer timeouts would not help.
+    Unproven,
     Mistake {
         /// With the suspects of n-f replicas, by place.
         common: Observed,
@@ -96,13 +99,24 @@ impl Doubts {
         self.0.len()
     }
 
+    pub(super) fn observations(&self) -> impl Iterator<Item = &Observed> {
+        self.0.values().filter_map(|doubt| doubt.observed.as_ref())
+    }
+
+    /// The commands of clients that have waited since before `slot`, and that any replica suspects.
+    pub(super) fn woken(&self, slot: Slot) -> BTreeSet<Place> {
+        let places = self.observations().flat_map(|it| &it.suspects).map(|suspect| &suspect.root.place);
+        places.filter(|place| place.slot < slot && place.path.is_empty()).cloned().collect()
+    }
+
     /// `None` while the doubts do not abort the slot.
     pub(super) fn finding(&self, group: &Group) -> Option<Finding> {
         let needed = group.available();
         let have_waited = self.0.values().filter(|doubt| doubt.has_waited).count() >= needed;
-        let all: Vec<&Observed> = self.0.values().filter_map(|doubt| doubt.observed.as_ref()).collect();
+        let all: Vec<&Observed> = self.observations().collect();
         if all.len() < needed {
-            return have_waited.then_some(Finding::Nothing);
+            let finding = if all.len() < group.believed() { Finding::Nothing } else { Finding::Unproven };
+            return have_waited.then_some(finding);
         }
         let roots = shared(all.iter().map(|it| it.suspects.iter().map(|suspect| &suspect.root)), needed);
         let is_unanimous = all.len() == group.size();

@@ -59,6 +59,8 @@ pub(super) struct Task {
 /// All that a slot starts.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Started {
+    /// The agreed time of the slot.
+    pub(super) time: Timestamp,
     pub(super) tasks: Vec<Task>,
     pub changes: Vec<TimerChange>,
     pub stops: Vec<Stop>,

@@ -254,3 +254,35 @@ fn no_deadline_and_no_quarantine_keeps_a_wrong_time() {
     assert_eq!(log.faults.last().unwrap(), EXPIRED);
     assert!(log.state.quarantines.paused(log.now).map(|(_, until)| until.since(log.now)).eq([60_000]));
 }
+
+#[test]
+fn a_task_that_outlasts_the_log_again_and_again_is_refused_as_repeatable() {
+    let mut log = Log::new(ProtocolName::Pbft);
+    log.admit(&["spin a"]);
+    for second in 1..=15 {
+        log.now = log.now.plus_ms(1000);
+        assert!(log.state.abort_at_end(log.now));
+        assert_eq!(log.admit(&[]).is_empty(), second == 15);
+    }
+    assert!(log.faults[0].starts_with(TRY_LATER) && log.state.faults().next().is_none());
+}
+
+#[test]
+fn waiting_commands_that_fail_on_some_replicas_are_refused_and_their_waker_is_no_culprit() {
+    for observers in [1, 2] {
+        let mut log = Log::new(ProtocolName::Paxos);
+        log.admit(&["wait a", "wait b"]);
+        let mut observed = [0, 1].map(|position| log.suspecting(&[position]).observed);
+        observed[observers..].fill(None);
+        assert!(log.confirms(1, &[7], &[]));
+        log.admit(&["wake c"]);
+        for _ in 0..3 {
+            let [one, other] = observed.clone().map(|observed| Doubt { observed, ..log.timed_out() });
+            assert!(!log.aborts(&[0], &one) && log.aborts(&[1], &other));
+            log.admit(&[]);
+        }
+        assert_eq!(log.state.open[0].started.stops.len(), observers);
+        assert!(log.faults[0].starts_with(TRY_LATER) && log.state.faults().next().is_none());
+        assert_eq!(log.state.scaled(1), 1, "no replica was slow");
+    }
+}

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use smr_app::Place;
 use smr_app::host::tentative::{Call, ParkedTimer, Root};
 use smr_wire::Timestamp;
 use smr_wire::client::TRY_LATER;
@@ -15,6 +16,9 @@ use crate::state::settling::{Entry, FaultKind, ProgramFault};
 /// Aborts without an observed mistake after which a task is refused.
 const ATTEMPTS_MAX: u8 = 3;
 
+/// Aborts for lack of room use up an attempt once their slots were open for so long, in ms of agreed time.
+const UNJUDGED_MS_MAX: u64 = 5000;
+
 /// Most doublings of the timeouts.
 const FAILURES_MAX: u8 = 3;
 
@@ -24,14 +28,31 @@ const FAULTS_MAX: usize = 16;
 const UNCONFIRMED: &str = "too few replicas confirmed its result in time";
 
 impl Confirmation {
+    /// Aborts in the last slot with room. A log that always fills before the doubts are complete would otherwise
+    /// start the same task for ever.
+    pub(crate) fn abort_at_end(&mut self, now: Timestamp) -> bool {
+        let Some(open) = self.open.front() else { return false };
+        self.unjudged_ms += now.since(open.started.time);
+        if self.unjudged_ms >= UNJUDGED_MS_MAX {
+            self.judge(Finding::Unproven, now);
+        }
+        self.abort()
+    }
+
     pub(super) fn judge(&mut self, finding: Finding, now: Timestamp) {
         self.aborts.push_front(now);
         self.aborts.truncate(FAULTS_MAX);
         let open = self.open.front_mut().expect("doubts count only for an open slot");
+        let woken = self.doubts.woken(open.slot);
+        self.unjudged_ms = 0;
         let Finding::Mistake { common, is_sole, is_certain } = finding else {
-            self.failures = FAILURES_MAX.min(self.failures + 1);
-            return open.count_attempt();
+            self.failures = FAILURES_MAX.min(self.failures + u8::from(finding == Finding::Nothing));
+            return open.count_attempt(woken);
         };
+        // The task may only have woken commands that fail on different replicas.
+        if common.suspects.is_empty() && !woken.is_empty() {
+            return open.count_attempt(woken);
+        }
         let (mistake, slot) = (common.mistake, open.slot);
         let task = if open.started.works().any(Work::is_migration) { "migration" } else { "" };
         let calls: Vec<Call> = common.suspects.iter().map(|suspect| suspect.root.call.clone()).collect();
@@ -58,7 +79,8 @@ impl Confirmation {
 }
 
 impl Open {
-    fn count_attempt(&mut self) {
+    /// After the last attempt, the `woken` suspects are refused too. They would fail each task that wakes them.
+    fn count_attempt(&mut self, woken: BTreeSet<Place>) {
         if self.started.has_several() {
             return self.isolate(|_| true);
         }
@@ -67,7 +89,9 @@ impl Open {
         };
         (task.is_alone, task.attempts) = (true, task.attempts.saturating_add(1));
         if task.attempts == ATTEMPTS_MAX {
-            self.refuse(0, None, None, format!("{TRY_LATER}{UNCONFIRMED}"));
+            let why = format!("{TRY_LATER}{UNCONFIRMED}");
+            self.started.stops.extend(woken.into_iter().map(|place| Stop { place, why: why.clone() }));
+            self.refuse(0, None, None, why);
         }
     }
 
