@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! runs pbft [--misdeed NAME] [--disk] [--atomic | --bank | --pairings]   as `smrcloud simulate`
+//! runs pbft [--disk] --confirm | --mistakes                              under the setting `confirm`
 //! runs twins                                                             one replica is two machines
 //! runs store                                                             the store on simulated disks
 //! ```
@@ -19,6 +20,7 @@ mod store;
 use std::process::{Command, ExitCode};
 
 use smr_consensus::ProtocolName;
+use smr_sim::mistakes::Mistakes;
 use smr_sim::threshold::Scheme;
 use smr_sim::trace::Trace;
 use smr_sim::twins::Twins;
@@ -38,6 +40,7 @@ const TWINS_STEPS_MAX: u64 = 300_000;
 enum Ground {
     /// Whole services, for the seeds that the function accepts.
     Services(Campaign, fn(&Setting) -> bool),
+    Mistakes(Mistakes),
     Twins(Twins),
     Store,
 }
@@ -79,6 +82,7 @@ fn read(words: &[String]) -> Ground {
     let protocol: ProtocolName = what.parse().unwrap_or_else(|error| panic!("{what}: {error}"));
     let (mut misdeed, mut is_on_disk, mut is_atomic) = (None, false, false);
     let mut is_wanted: fn(&Setting) -> bool = |_| true;
+    let (mut confirms, mut has_mistakes) = (false, false);
     let mut options = options.iter();
     while let Some(option) = options.next() {
         let mut value = || options.next().expect("an option with a value");
@@ -89,6 +93,8 @@ fn read(words: &[String]) -> Ground {
             }
             "--disk" => is_on_disk = true,
             "--atomic" => is_atomic = true,
+            "--confirm" => confirms = true,
+            "--mistakes" => has_mistakes = true,
             "--bank" => is_wanted = |setting| setting.application == "bank",
             "--pairings" => is_wanted = |setting| setting.scheme == Scheme::Real,
             other => panic!("there is no option {other}"),
@@ -96,6 +102,10 @@ fn read(words: &[String]) -> Ground {
     }
     let campaign = Campaign::new(protocol, 1, misdeed);
     let campaign = if is_on_disk { campaign.on_disk() } else { campaign };
+    if has_mistakes {
+        return Ground::Mistakes(Mistakes::new(campaign));
+    }
+    let campaign = if confirms { campaign.confirming() } else { campaign };
     Ground::Services(if is_atomic { campaign.atomic() } else { campaign }, is_wanted)
 }
 
@@ -106,7 +116,7 @@ impl Ground {
                 Box::new((1..).filter(|seed| is_wanted(&campaign.setting(*seed))))
             }
             Ground::Twins(twins) => Box::new(twins.space().from(0)),
-            Ground::Store => Box::new(1..),
+            Ground::Mistakes(_) | Ground::Store => Box::new(1..),
         }
     }
 
@@ -120,6 +130,9 @@ impl Ground {
             Ground::Twins(twins) => {
                 let (result, _) = twins.run_until(seed, TWINS_STEPS_MAX, Trace::off());
                 result.err().map(|failure| failure.violation.to_string())
+            }
+            Ground::Mistakes(mistakes) => {
+                mistakes.run(seed, Trace::off()).0.err().map(|failure| failure.violation.to_string())
             }
             Ground::Store => store::run(seed).err().map(|failure| failure.what),
         }

@@ -292,7 +292,9 @@ impl Campaign {
         if let Some(after_us) = upgrade_after_us(seed) {
             world.upgrade(world.now_us() + after_us);
         }
-        if let Some(after_us) = renewal_after_us(seed).filter(|_| !self.cloned) {
+        // A resharing costs more than the rest of a run with few commands.
+        let may_renew = !self.cloned && (self.confirmed != Some(Program::Erratic) || seed.is_multiple_of(2));
+        if let Some(after_us) = renewal_after_us(seed).filter(|_| may_renew) {
             world.schedule_renewal(seed, world.now_us() + after_us);
         }
         if self.confirmed == Some(Program::Correct) {

@@ -7,7 +7,9 @@ mod subscriber;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
-use smr_client::{Certified, ContactId, Effect, Event, Failure, Invocation, ProofCheck, Report, Ticket};
+use smr_client::{
+    Certified, ContactId, Effect, Event, Failure, Invocation, ProofCheck, Report, Ticket, UNAVAILABLE,
+};
 use smr_crypto::threshold::{ServiceKey, ServiceSignature};
 use smr_crypto::{Digest, IdentityKey, Verifier};
 use smr_replica::Genesis;
@@ -494,6 +496,7 @@ impl Client {
                     let answer = match result {
                         Ok(certified) => String::from_utf8_lossy(&certified.outcome).into_owned(),
                         Err(Failure::Fault(fault)) => format!("fault: {fault}"),
+                        Err(Failure::Forbidden { why: UNAVAILABLE }) => format!("fault: {UNAVAILABLE}"),
                         Err(failure) if failure.may_have_executed() => {
                             self.unknown += 1;
                             continue;

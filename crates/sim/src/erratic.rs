@@ -13,20 +13,20 @@
 //!
 //! The mistake occurs `always`, on the `first` replica, on the `others`, or by `luck` in each execution.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_app::host::tentative::{Call, Root};
 use smr_app::state::{State, Table};
 use smr_app::{AnyHost, Application, Context, EventSink, Host, HostConfig, RestoreError};
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
 
-use crate::host::lock;
 use crate::rng::Rng;
 
 /// The name of this application in a setting.
 pub const ERRATIC: &str = "erratic";
 
-/// The same with a snapshot of its own. It needs the sequential scheduler, and its commands do not wait.
+/// The same with a snapshot of its own. It needs the sequential scheduler, and its commands do not wait. No
+/// result covers the value that a timer writes, so only a checkpoint shows such a difference.
 pub const ERRATIC_SNAPSHOT: &str = "erratic-snapshot";
 
 /// The number of a timer is that of the command that has set it, plus this.
@@ -142,7 +142,7 @@ impl Application for Erratic {
             _ => {}
         }
         let only_in = |part| if verb == part { deviation } else { 0 };
-        let entry = format!("{number}={} ", only_in("value"));
+        let entry = format!("{number}={:03} ", only_in("value"));
         let position = self.append(&entry).await.len() - entry.len();
         format!("{position} {entry}{}", only_in("reply")).into_bytes()
     }
@@ -179,4 +179,8 @@ pub(crate) fn draw(rng: &mut Rng, number: u64, odds: &[&str]) -> String {
         1 => format!("wait {number} {verb} {number} {odds}"),
         _ => format!("{verb} {number} {odds}"),
     }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

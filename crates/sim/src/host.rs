@@ -1,7 +1,7 @@
 //! A simulated machine: the replica of production, its application under a seeded scheduler, and its timers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use smr_app::builtin::kv::{Kv, Limits};
 use smr_app::state::{Chunk, Section};
@@ -19,7 +19,7 @@ use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
 use crate::adversary::Adversary;
 use crate::careless::{CARELESS, Careless};
 use crate::durable::Durable;
-use crate::erratic::{Erratic, Process, Stall, is_erratic};
+use crate::erratic::{Erratic, Process, Stall, is_erratic, lock};
 use crate::events::{EVENTS, Events};
 use crate::rng::Rng;
 use crate::transfers::{TRANSFERS, Transfers};
@@ -253,8 +253,4 @@ impl Machine {
         self.executor.run(self.host.scheduler());
         std::mem::take(&mut lock(&self.reported).events)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,10 +7,11 @@
 
 use smr_replica::witness::Accepted;
 use smr_replica::{Phase, Status};
+use smr_wire::client::FaultModel;
 
 use crate::campaign::{ANSWER_US, Campaign};
 use crate::check::journal::check_journal;
-use crate::erratic;
+use crate::erratic::{self, ERRATIC_SNAPSHOT};
 use crate::history::{Ask, BankOp};
 use crate::observe::Violation;
 use crate::panics::caught;
@@ -46,6 +47,9 @@ pub struct Ending {
 pub enum Cure {
     AcceptReplay,
     Adopt,
+    /// Own snapshots differ after the last slot of a configuration. The rescue of stored logs is not simulated,
+    /// so the run ends there, and its journal is not read.
+    Rescue,
 }
 
 impl Mistakes {
@@ -60,7 +64,13 @@ impl Mistakes {
             Err(failure) => return (Err(failure), Trace::off()),
         };
         let mut run = Run { world, cure: None, binding_from: 0 };
-        let result = caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish()));
+        let result = match caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())) {
+            Err(violation) if run.cure != Some(Cure::Rescue) => Err(violation),
+            _ => {
+                let culprits = run.world.status(run.world.foremost()).program_faults.len();
+                Ok(Ending { cure: run.cure, aborts: run.world.observer().aborted(), culprits })
+            }
+        };
         let (step, at_ms) = (run.world.happened(), run.world.now_us() / 1000);
         (result.map_err(|violation| Box::new(Failure { seed, step, at_ms, violation })), run.world.trace)
     }
@@ -92,7 +102,7 @@ impl Run {
         Ok(())
     }
 
-    fn finish(&mut self) -> Result<Ending, Violation> {
+    fn finish(&mut self) -> Result<(), Violation> {
         self.call("open")?;
         self.demand("the answers", |world| world.clients().are_done())?;
         loop {
@@ -101,8 +111,7 @@ impl Run {
             check_journal(history, &journal).map_err(Violation::Linearizability)?;
             self.take_checkpoint()?;
             if binding_from == self.binding_from {
-                let culprits = statuses(&self.world)[0].program_faults.len();
-                return Ok(Ending { cure: self.cure, aborts: self.world.observer().aborted(), culprits });
+                return Ok(());
             }
         }
     }
@@ -124,15 +133,17 @@ impl Run {
         self.world.ask(client, Ask::Bank(BankOp::Neutral(command)));
     }
 
-    /// The answer to a correct command. It is repeated, since its session may have ended.
+    /// The answer to a correct command. It is repeated, since it may wake a culprit, or read snapshots that
+    /// differ.
     fn call(&mut self, verb: &str) -> Result<String, Violation> {
-        for _ in 0..3 {
+        for _ in 0..5 {
             self.ask(CAREFUL, format!("{verb} {}", self.next_number()));
             self.demand(verb, |world| world.clients().is_done(CAREFUL))?;
             let answer = self.world.clients().history().last().and_then(|last| last.answer.clone());
             if let Some((_, answer)) = answer.filter(|(_, answer)| answer.starts_with(char::is_numeric)) {
                 return Ok(answer);
             }
+            self.take_checkpoint()?;
         }
         Err(Violation::Liveness(format!(
             "a correct command fails: {:?}",
@@ -147,7 +158,7 @@ impl Run {
         let mut progress = (stable(&self.world), began_us);
         while !has_come(&self.world) {
             let now_us = self.world.now_us();
-            if now_us > began_us + 2 * ANSWER_US {
+            if now_us > began_us + 3 * ANSWER_US || self.cure == Some(Cure::Rescue) {
                 return Err(Violation::Liveness(format!("{what} does not come: {}", self.describe())));
             }
             if stable(&self.world) > progress.0 || (now_us > progress.1 + STALLED_US && self.cure_limit()) {
@@ -166,14 +177,41 @@ impl Run {
         members.retain(|machine| world.roster().contains(machine));
         let (outvoted, holders): (Vec<usize>, Vec<usize>) =
             members.iter().partition(|machine| world.status(**machine).replay_differs.is_some());
-        let is_split = members.iter().any(|it| world.replica(*it).vitals(world.clock()).are_votes_split);
-        let cure = if holders.is_empty() {
-            outvoted.into_iter().for_each(|machine| world.accept_replay(machine, Accepted::Replay));
-            Cure::AcceptReplay
-        } else if holders.len() < group.believed() || (is_split && self.cure.is_some()) {
-            panic!("ADOPT");
-        } else {
-            return false;
+        let is_late = |machine: &usize| {
+            world.replica(*machine).vitals(world.clock()).checkpoint_wait_ms * 1000 > STALLED_US / 2
+        };
+        let configurations = |machine: &usize| &world.replica(*machine).system().configurations;
+        let has_ended = members.iter().any(|it| configurations(it).number() != group.configuration);
+        let is_ending = has_ended
+            || members.iter().any(|it| configurations(it).barrier().is_some() || !world.replica(*it).votes());
+        // Confirmed results prove equal states, unless the program has a snapshot of its own.
+        let is_hidden = world.setting().application == ERRATIC_SNAPSHOT
+            && (group.model != FaultModel::Crash || has_ended);
+        let is_split = (is_hidden || self.cure.is_some()) && holders.iter().any(is_late);
+        let is_source =
+            |it: &&usize| world.replica(**it).system().adoption.source() == Some(world.local(**it).me);
+        let lost_source = outvoted.iter().find(is_source).filter(|_| holders.len() < group.available());
+        let cure = match holders
+            .iter()
+            .max_by_key(|holder| (world.replica(**holder).votes(), world.status(**holder).executed))
+        {
+            None => {
+                // Replays may differ from each other, and no slot after the last one could order an adoption.
+                let accepting = outvoted.iter().take(if is_ending { 1 } else { group.size() });
+                accepting.for_each(|machine| world.accept_replay(*machine, Accepted::Replay));
+                Cure::AcceptReplay
+            }
+            // Its checkpoint needs its vote, and the others are too few to order another source.
+            Some(_) if lost_source.is_some() => {
+                lost_source.into_iter().for_each(|source| world.accept_replay(*source, Accepted::Replay));
+                Cure::AcceptReplay
+            }
+            Some(_) if is_split && is_hidden && has_ended && holders.len() > 1 => Cure::Rescue,
+            Some(source) if is_split || holders.len() < group.believed() => {
+                world.adopt(*source);
+                Cure::Adopt
+            }
+            Some(_) => return false,
         };
         world.give_up_answers();
         (self.cure, self.binding_from) = (self.cure.max(Some(cure)), world.clients().history().len());

@@ -1,6 +1,7 @@
 //! The integration tests of this crate. They are one program, so generic code is compiled and linked once.
 
 mod campaign;
+mod confirmation;
 mod cost;
 mod finishing;
 mod frozen;

@@ -22,7 +22,10 @@ const CLIENTS: usize = 5;
 
 /// With `rounds`, the commits of different slots take turns.
 fn world(protocol: ProtocolName, misdeed: Option<Misdeed>, seed: u64) -> World {
-    let calm = Setting::calm(protocol);
+    world_of(Setting::calm(protocol), misdeed, seed)
+}
+
+fn world_of(calm: Setting, misdeed: Option<Misdeed>, seed: u64) -> World {
     let setting = Setting {
         application: EVENTS.into(),
         scheduling: if seed.is_multiple_of(2) { Scheduling::auto() } else { calm.scheduling.clone() },
@@ -166,6 +169,24 @@ fn after_a_restore_a_replayed_push_of_the_lost_history_continues_no_cursor() {
         let (mut follower, now) = (Follower::new(EVENTS, Start::Oldest), lost.record.time);
         follower.on_page(now, read_in, Page { after: kept.cursor, records: Vec::new(), last: 1 });
         assert_eq!(follower.on_push(now, &push).len(), expected);
+    }
+}
+
+#[test]
+fn under_confirmation_an_event_that_differs_reaches_no_subscriber() {
+    for (protocol, misdeed, seed) in
+        [(Pbft, Some(Misdeed::ForgeResults), 1), (Paxos, None, 2), (Ebawa, None, 3)]
+    {
+        let mut calm = Setting::calm(protocol);
+        (calm.config.confirm, calm.config.consensus.log_slots_max) = (1, 256);
+        let mut world = world_of(calm, misdeed, seed);
+        finish(&mut world, |_| true, |_| ());
+        world.make_mistake(0, Ask::Bank(BankOp::Neutral("differ".into())));
+        world.load(5);
+        finish(&mut world, |_| true, |_| ());
+        check_all(&world);
+        assert_eq!(world.status(0).program_faults.len(), 1, "{protocol}");
+        assert!(!words(&world, 0).contains(&"(gap)".to_owned()), "{protocol}");
     }
 }
 

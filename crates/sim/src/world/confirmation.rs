@@ -1,17 +1,20 @@
 //! The runtime's and the administrator's part in [confirmation](smr_replica::confirmation), and its checks.
 
 use smr_replica::settings::CONFIRM;
-use smr_replica::{AgreedSettings, Event, NewSettings, Observation, Status};
+use smr_replica::{Adopt, AgreedSettings, Event, NewSettings, Observation, Status};
 use smr_wire::Slot;
 
 use super::World;
-use crate::erratic::{Stall, is_erratic};
+use crate::erratic::{ERRATIC_SNAPSHOT, Stall, is_erratic};
 use crate::event::SimEvent;
 use crate::observe::Violation;
 use crate::rng::Rng;
 
 /// Time after which the fastest machine reports a command that does not end, in microseconds.
 const STUCK_US: u64 = 400_000;
+
+/// Time for which an order to adopt a state holds, in ms.
+const ADOPTION_MS: u64 = 10_000;
 
 impl World {
     /// In one of four runs, the administrator switches `confirm` off and on again before `until_us`.
@@ -33,6 +36,25 @@ impl World {
     /// The administrator asks a replica for a checkpoint, as for a backup.
     pub(crate) fn ask_for_checkpoint(&mut self, machine: usize) {
         self.plan(self.now_us, SimEvent::Event { machine, event: Event::TakeCheckpoint });
+    }
+
+    /// The administrator orders all replicas to take the state of `source`.
+    pub(crate) fn adopt(&mut self, source: usize) {
+        let (number, until) =
+            (self.replica(source).system().adoption.order + 1, self.clock().plus_ms(ADOPTION_MS));
+        let order = Adopt::sign(&self.administrator, self.service(), number, self.local(source).me, until);
+        for machine in 0..self.machines.len() {
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Order(order.into()) });
+        }
+    }
+
+    /// The limits of the ordering. Replicas whose own snapshots differ extend the log to adopt one of them.
+    pub(super) fn limits(&self) -> smr_consensus::Config {
+        let mut limits = self.genesis.config.consensus.clone();
+        if self.setting.application == ERRATIC_SNAPSHOT {
+            limits.log_slots_max += limits.log_slots_max / 2;
+        }
+        limits
     }
 
     /// The administrator accepts that answers may change.

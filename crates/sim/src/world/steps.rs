@@ -171,7 +171,7 @@ impl World {
                     self.fail(stands);
                 }
                 let known = self.machines[machine].replica.engine().status().stable;
-                let keeps = self.observer.keeps(machine, &status, known, &self.genesis.config.consensus);
+                let keeps = self.observer.keeps(machine, &status, known, &self.limits());
                 self.fail(keeps);
             }
         }

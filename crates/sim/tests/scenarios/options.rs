@@ -7,6 +7,7 @@ use smr_consensus::{Config as OrderingConfig, ProtocolName};
 use smr_replica::{Config, Scheduling, Version};
 
 use smr_sim::adversary::{MISDEEDS, Misdeed};
+use smr_sim::erratic::is_erratic;
 use smr_sim::setting::{Setting, hasty_config};
 use smr_sim::threshold::Scheme;
 
@@ -76,6 +77,7 @@ impl Options {
             "log_slots_max" => ordering.log_slots_max = number(name, value)?,
             "checkpoint_slots" => self.config.checkpoint_slots = number(name, value)?,
             "answer_bytes" => self.config.answer_bytes = number(name, value)?,
+            "confirm" => self.config.confirm = number(name, value)?,
             "blocks_kept" => self.config.blocks_kept = number(name, value)?,
             replica => {
                 let who = replica.strip_prefix('r').ok_or(format!("there is no option {replica}"))?;
@@ -117,6 +119,7 @@ fn release(name: &str) -> Result<Version, String> {
 fn application(name: &str) -> Result<String, String> {
     match smr_app::builtin::find(name) {
         Some(_) => Ok(name.into()),
+        None if is_erratic(name) => Ok(name.into()),
         None => Err(format!("there is no application {name:?}")),
     }
 }

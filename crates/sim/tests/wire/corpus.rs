@@ -59,6 +59,7 @@ pub(crate) const FIRST_RELEASE: Run = Run {
         "History",
         "Probe",
         "Echo",
+        "SlotResult",
     ],
 };
 

@@ -250,6 +250,7 @@ impl Recorded {
                     slot,
                     outcomes,
                     late: Vec::new(),
+                    end: None,
                     results: vec![1; commands],
                 });
             }

@@ -38,7 +38,7 @@ macro_rules! kinds {
 kinds! { PeerMessage:
     Share ShareOn Agrees ShareQuery CheckpointVote Stable Moved Reconfigured StateQuery StateOffer LeavesQuery
     Leaves ListsQuery Lists ChunksQuery Chunks Results CommandResults ReadQuery ReadIndex HistoryQuery History
-    Probe Echo;
+    Probe Echo SlotResult;
 }
 kinds! { SyncMessage<C> where C: Forward ViewChangeVotes Status Fetch Decided Pruned FetchBody Body Resigns; }
 kinds! { pbft::Message: Proposal Vote ViewChange NewView;
@@ -57,7 +57,8 @@ kinds! { FromContact: Welcome Addresses;
     "Reply " Self::Reply(reply) => reply: Reply
 }
 kinds! { SystemCommand:
-    Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit;
+    Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit
+    Confirm Doubt Repair Adopt;
 }
 
 /// No match on it is exhaustive outside its crate. So its kinds are the tags beyond which its decoder reads.

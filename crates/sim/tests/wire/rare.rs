@@ -1,28 +1,30 @@
 //! Valid values of the kinds that a short run lacks. Where possible they take slots and certificates from a
 //! recorded message, so that they mean something to its receiver.
 
+use smr_app::host::tentative::{self, Root, RootHash};
 use smr_app::host::timers::{TimerAction, TimerChange};
 use smr_app::{Place, Write};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Batch, Message as Ordering, lanes, pbft};
-use smr_crypto::IdentityKey;
+use smr_crypto::{Digest, IdentityKey};
+use smr_replica::confirmation::{Confirm, Doubt, Interrupted, Mistake, Observed, Suspect};
 use smr_replica::erasure::NextKey;
-use smr_replica::message::PeerMessage;
+use smr_replica::message::{PeerMessage, SlotResult};
 use smr_replica::orders::pause::{PauseAction, PauseOrder};
 use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Release};
 use smr_replica::settling::waits::{Overdue, Reason};
-use smr_replica::settling::{Account, CommandRun, Finding, Report};
+use smr_replica::settling::{Account, CommandRun, Entry, Finding, Report};
 use smr_replica::system::SystemCommand;
 use smr_replica::{
-    AgreedSettings, CheckpointOrder, Configuration, Genesis, Message, NewAdministrator, NewRights,
-    NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration, Reversal, Right, Rights,
-    Scheduling, Statement, TimerOrder, Upgrade, Version, ZoneGrant, ZoneReadmission,
+    Adopt, AgreedSettings, CheckpointOrder, Configuration, Genesis, Interruption, Message, NewAdministrator,
+    NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration, Reversal, Right,
+    Rights, Scheduling, Statement, TimerOrder, Upgrade, Version, ZoneGrant, ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::{
-    Call, Epoch, FromContact, Hint, Outcome, Refusal, ReplicaId, Reply, Request, SessionId, Slot, Timestamp,
-    ToContact, View,
+    Call, ClientId, Epoch, FromContact, Hint, Outcome, Refusal, ReplicaId, Reply, Request, SessionId, Slot,
+    Timestamp, ToContact, View,
 };
 
 /// `message`, and rare ones about the same slot.
@@ -68,6 +70,13 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
                 digests: (first.0..).map(Slot).zip(hashes.clone()).collect(),
             },
             PeerMessage::History { first: *first, confirmed: first.next() },
+            PeerMessage::SlotResult(SlotResult {
+                slot: first.next(),
+                previous: Digest::default(),
+                result: genesis.service().0,
+                hashes: vec![RootHash { reply: 1, changes: 2 }],
+                signature: None,
+            }),
         ],
         _ => Vec::new(),
     }
@@ -117,10 +126,18 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         CommandRun { block: slot, place: Place { slot, position: 2, path: vec![1], history: service.0 } };
     let write = Write { table: "t".into(), key: vec![7], value: Some(vec![1]) };
     let finding = Finding::Ended(Account::new(None, &Outcome::Answer(vec![1]), vec![write]));
+    let root = Root { place: run.place.clone(), call: tentative::Call::of(ClientId(key.public()), b"book") };
+    let suspects = vec![Suspect { root, entries: vec![Entry { table: "t".into(), key: vec![7] }] }];
+    let observed = Some(Observed { mistake: Mistake::Changes, suspects });
+    let votes = vec![(ReplicaId(1), key.sign(&service.0))];
     vec![
         SystemCommand::Fill { end: slot },
         SystemCommand::Timers { end: slot },
         SystemCommand::TimerCredit { end: slot, total: 8 },
+        SystemCommand::Confirm(Confirm { slot, results: vec![service.0], digest: service.0, votes }),
+        SystemCommand::Doubt(Doubt { slot, observed, has_waited: true }),
+        SystemCommand::Repair { last: slot },
+        SystemCommand::Adopt { last: slot },
         SystemCommand::Resized { last: slot },
         SystemCommand::Renew { issued: at },
         SystemCommand::Rejoin(readmission),
@@ -156,6 +173,8 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
         .into(),
         PauseOrder::sign(key, service, 2, PauseAction::Resume, "put".into()).into(),
         SetTime::sign(key, service, 3, smr_wire::Timestamp(7)).into(),
+        Adopt::sign(key, service, 1, ReplicaId(1), Timestamp(7)).into(),
+        Interruption::sign(key, service, Slot(8), Interrupted::RunAgain).into(),
         reconfiguration(genesis).into(),
     ]
 }
