@@ -50,6 +50,7 @@ pub const KINDS: [&str; 50] = [
     "ShareOn",
     "Agrees",
     "ShareQuery",
+    "Result",
     "Results",
     "CommandResults",
     "ReadQuery",

@@ -72,9 +72,10 @@ impl Adversary {
         for suspect in suspects.iter_mut().filter(|_| self.rng.chance(500)) {
             (suspect.root.place.slot, suspect.root.place.position) = (slot, 0);
         }
+        let disputed = suspects.iter().map(|suspect| suspect.root.place.clone()).collect();
         let mistake = *self.rng.pick(&[Mistake::Hang, Mistake::Exit, Mistake::Changes, Mistake::Reply]);
         let observed = self.rng.chance(800).then_some(Observed { mistake, suspects });
-        Doubt { slot, observed, has_waited: true }
+        Doubt { slot, observed, disputed, has_waited: true }
     }
 
     /// Confirms a true or an invented result of any slot, with the votes that it has or with copies of its own.

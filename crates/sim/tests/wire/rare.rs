@@ -135,7 +135,7 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         SystemCommand::Timers { end: slot },
         SystemCommand::TimerCredit { end: slot, total: 8 },
         SystemCommand::Confirm(Confirm { slot, results: vec![service.0], digest: service.0, votes }),
-        SystemCommand::Doubt(Doubt { slot, observed, has_waited: true }),
+        SystemCommand::Doubt(Doubt { slot, observed, disputed: vec![run.place.clone()], has_waited: true }),
         SystemCommand::Repair { last: slot },
         SystemCommand::Adopt { last: slot },
         SystemCommand::Resized { last: slot },

@@ -110,11 +110,11 @@ impl Results<'_> {
         self.leading().is_some_and(|(count, _)| self.0.len() - count > group.faults.into())
     }
 
-    /// The difference between this replica's result and that of a correct peer.
-    fn difference(&self, (own, end): &(Digest, SlotEnd), group: &Group) -> Option<Observed> {
+    /// The difference between this replica's result and those of so many `peers`.
+    fn difference(&self, (own, end): &(Digest, SlotEnd), peers: usize) -> Option<Observed> {
         let others: Vec<&SlotResult> =
             self.0.iter().map(|(_, it)| *it).filter(|it| it.result != *own).collect();
-        if others.len() < group.believed() {
+        if others.len() < peers {
             return None;
         }
         let differing = |part: fn(&RootHash) -> u32| -> BTreeSet<usize> {
@@ -122,7 +122,7 @@ impl Results<'_> {
                 others.iter().map(|it| it.hashes.iter().map(part).collect()).collect();
             let lacking = |hash| theirs.iter().filter(|hashes| !hashes.contains(&part(hash))).count();
             let own = end.hashes.iter().take(HASHES_MAX).enumerate();
-            own.filter(|(_, hash)| lacking(hash) >= group.believed()).map(|(index, _)| index).collect()
+            own.filter(|(_, hash)| lacking(hash) >= peers).map(|(index, _)| index).collect()
         };
         let (changes, replies) = (differing(|hash| hash.changes), differing(|hash| hash.reply));
         // Other replies may follow from the changes. If not, the next attempt finds them.
@@ -221,9 +221,10 @@ impl Replica {
             (&self.confirming.exchange, &self.local.group);
         let pending = self.confirming.pending.get(&slot).filter(|_| confirm.is_none())?;
         if self.is_silent() || self.confirming.outvoted.is_some() {
-            return Some(Doubt { slot, observed: None, has_waited: true });
+            return Some(Doubt { slot, observed: None, disputed: Vec::new(), has_waited: true });
         }
         let scaled = |timeout_ms| self.system.confirmation.scaled(timeout_ms);
+        let mut disputed = Vec::new();
         let observed = match &pending.result {
             None => {
                 let mut stuck = pending.stuck.clone()?;
@@ -239,10 +240,17 @@ impl Replica {
                 if !results.are_split(group) && waits.result_ms < timeout_ms {
                     return None;
                 }
-                results.difference(own, group)
+                let observed = results.difference(own, group.believed());
+                if observed.is_none()
+                    && let Some(unproven) = results.difference(own, 1)
+                {
+                    let places = unproven.suspects.into_iter().map(|suspect| suspect.root.place);
+                    disputed.extend(places.filter(|place| place.slot < slot));
+                }
+                observed
             }
         };
-        Some(Doubt { slot, observed, has_waited: waits.doubts_ms >= scaled(DISPUTED_MS) })
+        Some(Doubt { slot, observed, disputed, has_waited: waits.doubts_ms >= scaled(DISPUTED_MS) })
     }
 
     pub(super) fn tick_slot_results(&mut self) {

@@ -20,6 +20,8 @@ pub const SUSPECTS_MAX: usize = 64;
 pub struct Doubt {
     pub slot: Slot,
     pub observed: Option<Observed>,
+    /// Without an observation: the waiting commands whose results a single peer disputes.
+    pub disputed: Vec<Place>,
     /// Whether the author no longer waits for further observations.
     pub has_waited: bool,
 }
@@ -79,13 +81,16 @@ impl Doubt {
 
 impl Doubts {
     pub(super) fn add(&mut self, author: ReplicaId, doubt: Doubt) {
-        if doubt.knowledge() > Some(SUSPECTS_MAX) {
+        if doubt.knowledge() > Some(SUSPECTS_MAX) || doubt.disputed.len() > SUSPECTS_MAX {
             return;
         }
         let known = self.0.entry(author).or_insert_with(|| doubt.clone());
         known.has_waited |= doubt.has_waited;
         if doubt.knowledge() > known.knowledge() {
             known.observed = doubt.observed;
+        }
+        if known.disputed.is_empty() {
+            known.disputed = doubt.disputed;
         }
     }
 
@@ -106,6 +111,7 @@ impl Doubts {
     /// The commands of clients that have waited since before `slot`, and that any replica suspects.
     pub(super) fn woken(&self, slot: Slot) -> BTreeSet<Place> {
         let places = self.observations().flat_map(|it| &it.suspects).map(|suspect| &suspect.root.place);
+        let places = places.chain(self.0.values().flat_map(|doubt| &doubt.disputed));
         places.filter(|place| place.slot < slot && place.path.is_empty()).cloned().collect()
     }
 

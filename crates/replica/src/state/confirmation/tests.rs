@@ -66,7 +66,7 @@ impl Log {
             }
         };
         let observed = Observed { mistake: Mistake::Hang, suspects: positions.iter().map(suspect).collect() };
-        Doubt { slot: *slot, observed: Some(observed), has_waited: false }
+        Doubt { slot: *slot, observed: Some(observed), disputed: Vec::new(), has_waited: false }
     }
 
     fn timed_out(&self) -> Doubt {
@@ -284,5 +284,19 @@ fn waiting_commands_that_fail_on_some_replicas_are_refused_and_their_waker_is_no
         assert_eq!(log.state.open[0].started.stops.len(), observers);
         assert!(log.faults[0].starts_with(TRY_LATER) && log.state.faults().next().is_none());
         assert_eq!(log.state.scaled(1), 1, "no replica was slow");
+    }
+}
+
+#[test]
+fn with_trusted_cores_a_waiting_command_on_which_two_replicas_differ_is_refused() {
+    let mut log = Log::new(ProtocolName::Minbft);
+    log.admit(&["wait a"]);
+    let place = log.suspecting(&[0]).observed.unwrap().suspects.remove(0).root.place;
+    assert!(log.confirms(1, &[7], &[0, 1]));
+    log.admit(&["wake b"]);
+    for stops in [0, 0, 1] {
+        assert!(log.aborts(&[0, 1], &Doubt { disputed: vec![place.clone()], ..log.timed_out() }));
+        log.admit(&[]);
+        assert_eq!(log.state.open[0].started.stops.len(), stops);
     }
 }
