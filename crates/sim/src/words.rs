@@ -27,7 +27,7 @@ use crate::event::{DiskWork, Letter, SimEvent};
 use crate::setting::START;
 
 /// The kinds of messages. The description of a message begins with its kind.
-pub const KINDS: [&str; 50] = [
+pub const KINDS: [&str; 51] = [
     "Forward",
     "Proposal",
     "Prepare",
