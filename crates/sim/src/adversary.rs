@@ -99,7 +99,8 @@ pub enum Misdeed {
     MeddleWithPushes,
     /// Forges, echoes and withholds the results of open slots. Orders false doubts and confirmations.
     ForgeResults,
-    /// While a slot is open, fills further ones with markers, and omits the doubts and confirmations of others.
+    /// While a slot is open, fills further ones with markers, and omits the doubts and confirmations of
+    /// others.
     WasteSlots,
 }
 

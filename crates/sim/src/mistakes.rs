@@ -47,8 +47,8 @@ pub struct Ending {
 pub enum Cure {
     AcceptReplay,
     Adopt,
-    /// Own snapshots differ after the last slot of a configuration. The rescue of stored logs is not simulated,
-    /// so the run ends there, and its journal is not read.
+    /// Own snapshots differ after the last slot of a configuration. The rescue of stored logs is not
+    /// simulated, so the run ends there, and its journal is not read.
     Rescue,
 }
 

@@ -132,7 +132,7 @@ impl TimerPages {
         match timer.state {
             TimerState::Scheduled if kind == NAMED => self.change(&timer.name, Some(&timer)),
             TimerState::Scheduled if timer.command.len() <= TIMER_COMMAND_BYTES_MAX => {
-                self.insert(&key, &timer)
+                self.insert(&key, &timer);
             }
             _ => self.put_back(&KeyedTimer { key, timer }),
         }

@@ -54,9 +54,9 @@ enum Finishing {
     Unable,
 }
 
-/// Orders all running replicas to finish, and waits for `time_limit`, and longer if an abort can help. Returns
-/// whether enough have finished. Their directories show that once they have ended. The other replicas have to
-/// fetch the state.
+/// Orders all running replicas to finish, and waits for `time_limit`, and longer if an abort can help.
+/// Returns whether enough have finished. Their directories show that once they have ended. The other replicas
+/// have to fetch the state.
 pub(crate) async fn finish(
     service: &ServiceDir,
     record: &Record,

@@ -284,8 +284,8 @@ impl Replica {
         }
     }
 
-    /// Returns to the state after the last ended slot. The old host may never finish, and the culprit may have
-    /// changed the globals of its process.
+    /// Returns to the state after the last ended slot. The old host may never finish, and the culprit may
+    /// have changed the globals of its process.
     fn go_back(&mut self) {
         let chunks = match &self.confirming.base {
             Base::Unknown => None,

@@ -11,8 +11,8 @@ use crate::orders::Order;
 /// Number of periods for which an order for other members waits for the keys of members beyond the first n-f.
 const PERIODS_FOR_KEYS: u32 = 3;
 
-/// Number of periods for which an interruption is kept. The administrator repeats it while it waits. Afterwards
-/// it would abort commands without need.
+/// Number of periods for which an interruption is kept. The administrator repeats it while it waits.
+/// Afterwards it would abort commands without need.
 const INTERRUPTION_PERIODS: u32 = 2;
 
 /// A replica keeps at most one of each kind.

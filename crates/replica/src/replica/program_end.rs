@@ -167,8 +167,8 @@ impl Replica {
         is_wanted && self.system.confirmation.may_interrupt()
     }
 
-    /// Whether the administrator waits for entries that may lie beyond the backlog: the last commands, a marker
-    /// or an interruption.
+    /// Whether the administrator waits for entries that may lie beyond the backlog: the last commands, a
+    /// marker or an interruption.
     pub(super) fn hurries_to_checkpoint(&self) -> bool {
         let mut orders = self.orders.iter().map(|pending| &pending.order);
         (self.finishing.is_asked() && self.system.confirmation.may_interrupt())

@@ -196,7 +196,8 @@ impl Confirmation {
         self.open.push_back(Open { slot, started, deadline: None });
     }
 
-    /// Closes the slots up to that of `confirm`, and returns their results. `None` if the entry has no effect.
+    /// Closes the slots up to that of `confirm`, and returns their results. `None` if the entry has no
+    /// effect.
     pub(crate) fn confirm(&mut self, confirm: &Confirm, rules: &Rules<'_>) -> Option<Vec<(Slot, Digest)>> {
         let count = self.open_slots().position(|open| open == confirm.slot)? + 1;
         let results = &confirm.results[confirm.results.len().checked_sub(count)?..];

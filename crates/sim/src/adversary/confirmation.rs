@@ -78,7 +78,8 @@ impl Adversary {
         Doubt { slot, observed, disputed, has_waited: true }
     }
 
-    /// Confirms a true or an invented result of any slot, with the votes that it has or with copies of its own.
+    /// Confirms a true or an invented result of any slot, with the votes that it has or with copies of its
+    /// own.
     fn false_confirm(&mut self, latest: Slot) -> Confirm {
         let slots: Vec<Slot> = self.heard.results.keys().copied().collect();
         let slot = if self.rng.chance(500) { latest } else { *self.rng.pick(&slots) };

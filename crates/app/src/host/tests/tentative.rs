@@ -34,7 +34,7 @@ impl Application for Stock {
             }
             ["after", ms, ..] => ctx.after(ms.parse().unwrap(), rest(2)).await.unwrap(),
             ["listed", ms] => {
-                ctx.after(ms.parse().unwrap(), vec![b'x'; TIMER_COMMAND_BYTES_MAX + 1]).await.unwrap()
+                ctx.after(ms.parse().unwrap(), vec![b'x'; TIMER_COMMAND_BYTES_MAX + 1]).await.unwrap();
             }
             ["set", name, ..] => ctx.set_timer(name, 2, rest(2)).await.unwrap(),
             ["spawn", ..] => ctx.spawn(rest(1)).await.unwrap(),

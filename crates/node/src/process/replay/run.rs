@@ -126,7 +126,7 @@ impl Run {
             Effect::Execute(work, rules) => self.host.execute_under(work, rules)?,
             Effect::Checkpoint { slot, strategy } => self.host.checkpoint(slot, strategy)?,
             Effect::Restore { slot, chunks, host: WhichHost::Same | WhichHost::Scheduled(_) } => {
-                self.host.restore(slot, chunks)
+                self.host.restore(slot, chunks);
             }
             Effect::Restore { slot, host: WhichHost::New, .. } => {
                 return Err(format!("a command after slot {slot} computes without end").into());

@@ -28,8 +28,8 @@ const FAULTS_MAX: usize = 16;
 const UNCONFIRMED: &str = "too few replicas confirmed its result in time";
 
 impl Confirmation {
-    /// Aborts in the last slot with room. A log that always fills before the doubts are complete would otherwise
-    /// start the same task for ever.
+    /// Aborts in the last slot with room. A log that always fills before the doubts are complete would
+    /// otherwise start the same task for ever.
     pub(crate) fn abort_at_end(&mut self, now: Timestamp) -> bool {
         let Some(open) = self.open.front() else { return false };
         self.unjudged_ms += now.since(open.started.time);
@@ -79,7 +79,8 @@ impl Confirmation {
 }
 
 impl Open {
-    /// After the last attempt, the `woken` suspects are refused too. They would fail each task that wakes them.
+    /// After the last attempt, the `woken` suspects are refused too. They would fail each task that wakes
+    /// them.
     fn count_attempt(&mut self, woken: BTreeSet<Place>) {
         if self.started.has_several() {
             return self.isolate(|_| true);
@@ -146,7 +147,8 @@ impl Open {
         self.started.tasks = tasks.flat_map(split).collect();
     }
 
-    /// Keeps a task from running again. A client gets `why`. A timer is parked for its `mistake`, or postponed.
+    /// Keeps a task from running again. A client gets `why`. A timer is parked for its `mistake`, or
+    /// postponed.
     fn refuse(&mut self, index: usize, root: Option<&Root>, mistake: Option<Mistake>, why: String) {
         let tasks = &mut self.started.tasks;
         match &mut tasks[index].work {
