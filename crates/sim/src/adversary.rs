@@ -99,7 +99,7 @@ pub enum Misdeed {
     MeddleWithPushes,
     /// Forges, echoes and withholds the results of open slots. Orders false doubts and confirmations.
     ForgeResults,
-    /// While a slot is open, fills further ones with markers, and omits the doubts and confirmations of
+    /// While a slot is open, wastes further ones, and omits the doubts and confirmations of
     /// others.
     WasteSlots,
 }

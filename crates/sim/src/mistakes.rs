@@ -47,7 +47,7 @@ pub struct Ending {
 pub enum Cure {
     AcceptReplay,
     Adopt,
-    /// Own snapshots differ after the last slot of a configuration. The rescue of stored logs is not
+    /// Own snapshots differ after the last slot of a configuration. The rescue is not
     /// simulated, so the run ends there, and its journal is not read.
     Rescue,
 }

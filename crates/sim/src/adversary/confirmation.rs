@@ -78,7 +78,7 @@ impl Adversary {
         Doubt { slot, observed, disputed, has_waited: true }
     }
 
-    /// Confirms a true or an invented result of any slot, with the votes that it has or with copies of its
+    /// Confirms a true or an invented result of any slot, with true votes or copies of its
     /// own.
     fn false_confirm(&mut self, latest: Slot) -> Confirm {
         let slots: Vec<Slot> = self.heard.results.keys().copied().collect();
