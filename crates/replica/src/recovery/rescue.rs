@@ -20,7 +20,7 @@ use smr_wire::Timestamp;
 
 use crate::genesis::Genesis;
 use crate::membership::reconfiguration::Reconfiguration;
-use crate::recovery::restore::{far_above, skip_timer_orders};
+use crate::recovery::restore::{far_above, skip_lost_orders};
 use crate::state::sessions::LogPosition;
 use crate::state::system::{SystemState, history_after};
 
@@ -33,7 +33,7 @@ pub fn with_members(
     genesis: &Genesis,
     clock: Timestamp,
 ) -> SystemState {
-    skip_timer_orders(&mut system, clock);
+    skip_lost_orders(&mut system, clock);
     let place = LogPosition { slot: far_above(&system, clock), ..system.place() };
     let skipped = Digest::of_value("SMRCLOUD-RESCUE-V1", &order);
     system.accept(Box::new(order), place, genesis);

@@ -40,11 +40,13 @@ pub(crate) fn far_above(system: &SystemState, clock: Timestamp) -> Slot {
     least.plus(clock.0.wrapping_mul(SLOTS_PER_MS).wrapping_sub(least.0) % CYCLE_SLOTS)
 }
 
-/// Makes the orders for timers, verbs and the time of all lost histories obsolete, so that no faulty replica
-/// can repeat one. An administrator signs less than one per second, on average.
-pub(crate) fn skip_timer_orders(system: &mut SystemState, clock: Timestamp) {
+/// Makes the brake's orders of all lost histories obsolete, so that no faulty replica can repeat one. An
+/// administrator signs less than one per second, on average.
+pub(crate) fn skip_lost_orders(system: &mut SystemState, clock: Timestamp) {
     if system.version >= Version::V0_4_0 {
-        system.timers.order = system.timers.order.max(u32::try_from(clock.0 / 1000).unwrap_or(0));
+        let last = u32::try_from(clock.0 / 1000).unwrap_or(0);
+        system.timers.order = system.timers.order.max(last);
+        system.adoption.revoke_up_to(last);
     }
 }
 
@@ -59,7 +61,7 @@ pub fn after_unused_slots(mut system: SystemState, genesis: &Genesis, clock: Tim
     let skipped = Digest::of("SMRCLOUD-RESTORE-V1", &[]);
     (system.slot, system.history) = (slot, history_after(&system.history, slot, &skipped));
     system.programs.note_checkpoint(slot);
-    skip_timer_orders(&mut system, clock);
+    skip_lost_orders(&mut system, clock);
     system
 }
 

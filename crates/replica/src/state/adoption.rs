@@ -36,6 +36,11 @@ impl Adoption {
         self.term.map(|term| term.source)
     }
 
+    /// Ends the term, and makes the orders up to this number obsolete.
+    pub(crate) fn revoke_up_to(&mut self, order: u32) {
+        (self.order, self.term) = (self.order.max(order), None);
+    }
+
     /// Ends the term of an outvoted replica, which reaches no further checkpoint.
     pub(crate) fn withdraw(&mut self, outvoted: ReplicaId) {
         self.term.take_if(|term| term.source == outvoted);

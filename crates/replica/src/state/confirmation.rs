@@ -212,6 +212,7 @@ impl Confirmation {
     /// Closes the open slots without evidence, at the end of an [offline](crate::Offline) log.
     pub(crate) fn close_all(&mut self) {
         (self.open, self.doubts) = Default::default();
+        self.ends_release();
     }
 
     /// The digest that the result of the first open slot continues.

@@ -116,6 +116,12 @@ impl Rescue {
             let flags = if self.stalled { "--stalled --yes" } else { "--yes" };
             let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, flags, output)));
             if is_possible.is_err() || !is_wanted().ok_or_else(interrupted)? {
+                if self.stalled {
+                    let name = &report.name;
+                    return Err(Trouble::new(format!(
+                        "{name} is stopped, and was not rescued; `smrcloud up {name}` starts it as it was"
+                    )));
+                }
                 return Ok(ExitCode::SUCCESS);
             }
         }

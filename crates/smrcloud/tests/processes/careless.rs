@@ -50,6 +50,11 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
             for command in ["pid", "poison x", "scatter", "spin"] {
                 let reply = call(command.into()).await;
                 assert!(reply.contains("has had no effect"), "{command}: {reply}");
+                if time > 0 {
+                    assert!(call(command.into()).await.contains("in quarantine"), "{command}");
+                    let verb = command.split(' ').next().expect("a verb");
+                    assert!(deployed.run(&["resume", "kv", verb]).status.success());
+                }
             }
             assert_eq!(call("who x".into()).await, "free");
             continue;
@@ -95,7 +100,13 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn mistakes_of_a_program_cost_only_the_commands_that_make_them() {
-    make_mistakes(PBFT.on_disk(), CONFIRMED, 1).await;
+    make_mistakes(PBFT.on_disk(), CONFIRMED, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_group_that_only_crashes_undoes_mistakes_as_well() {
+    make_mistakes(PAXOS.on_disk(), CONFIRMED, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -84,7 +84,7 @@ impl Step<'_> {
         }
         let is_first = !self.has_leases().await;
         let terms = self.begin_lease(terms).await;
-        if is_first {
+        if is_first || self.is_time_set_back() {
             self.tick().await;
         }
         Ok(terms)
@@ -102,6 +102,9 @@ impl Step<'_> {
         let terms = Terms { margin_ms, ..self.find(id).await?.terms };
         let lease = Lease::new(terms, self.clock());
         self.etcd.leases.insert(&id, &lease).await;
+        if self.is_time_set_back() {
+            self.tick().await;
+        }
         Ok(terms)
     }
 
@@ -127,11 +130,13 @@ impl Step<'_> {
     }
 
     pub(super) async fn tick(&mut self) {
-        // The administrator has set the agreed time back.
-        if self.ctx.behaviour() >= Behaviour::V0_4_0
-            && self.head.clock.seen.since(self.ctx.now()) > GAP_MS_MAX
-        {
+        if self.is_time_set_back() {
             self.head.clock.seen = self.ctx.now();
+            // Timers of earlier releases have not moved with the time.
+            let leases = Vec::from_iter(self.etcd.leases.view().await.iter());
+            for (_, lease) in leases {
+                self.keep(lease).await;
+            }
         }
         self.clock();
         if self.has_leases().await {
@@ -169,6 +174,10 @@ impl Step<'_> {
         let id = lease.terms.id;
         self.etcd.leases.insert(&id, &lease).await;
         self.after(&timer_of(id), lease.left_ms(self.head.clock), &Command::Expire(id)).await;
+    }
+
+    fn is_time_set_back(&self) -> bool {
+        self.ctx.behaviour() >= Behaviour::V0_4_0 && self.head.clock.seen.since(self.ctx.now()) > GAP_MS_MAX
     }
 
     fn clock(&mut self) -> Clock {

@@ -147,6 +147,15 @@ fn a_lease_ends_after_the_time_is_set_back() {
 }
 
 #[test]
+fn a_new_lease_restarts_timers_that_have_not_moved_back_with_the_time() {
+    let mut store = Store::leased(0);
+    store.pass(6000);
+    store.time.0 -= 900_000;
+    store.call::<Terms>(Command::Grant(Terms { id: 8, ttl_s: 10, margin_ms: 0 })).unwrap();
+    store.lasts(4000);
+}
+
+#[test]
 fn a_primary_that_hurries_the_time_by_twice_the_skew_ends_no_lease_early() {
     for step_ms in [250, 1000, 4000] {
         let mut store = Store::leased(4000);

@@ -71,7 +71,9 @@ pub(super) async fn state(
                 // Replicas store the results of a slot before they answer from it, since release 0.3.0.
                 let stored =
                     stores.results().iter().map(|(_, results)| results.slot).max().unwrap_or_default();
-                let answered = if system.version >= Version::V0_3_0 { stored } else { last };
+                // A lost replica may have answered from any slot.
+                let is_known = system.version >= Version::V0_3_0 && judgement.lost.is_empty();
+                let answered = if is_known { stored } else { last };
                 accept_changes(dir, answered).map_err(|error| error.to_string())?;
             }
             run(&program(me.index())?, dir, me.index(), keys, dispute).await?;

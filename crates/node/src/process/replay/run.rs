@@ -94,8 +94,10 @@ impl Run {
                     return Ok(Ending::Endless(Endless { slot: command.block, verb: command.word.clone() }));
                 }
                 if began.elapsed() >= timeout {
-                    let help = answered
-                        .map_or(". `--accept-replay` leaves it out if no replica has ended it", |_| "");
+                    let help = answered.map_or(
+                        ". `--accept-replay` leaves it out if no replica is lost or has ended it",
+                        |_| "",
+                    );
                     return Err(format!(
                         "the application does not finish slot {slot} within {timeout:?}{help}"
                     )

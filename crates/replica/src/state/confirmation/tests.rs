@@ -208,6 +208,16 @@ fn with_trusted_cores_a_quarantine_needs_all_replicas() {
 }
 
 #[test]
+fn a_release_that_is_open_at_the_end_of_a_rescued_log_holds() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.state.push(Work::Release);
+    log.state.is_release_tentative = true;
+    log.admit(&[]);
+    log.state.close_all();
+    assert!(!log.state.is_release_tentative);
+}
+
+#[test]
 fn a_snapshot_restores_the_state_at_its_checkpoint() {
     let mut log = Log::new(ProtocolName::Paxos);
     log.admit(&["put a"]);
