@@ -13,6 +13,7 @@ pub use end::{RootHash, SlotEnd};
 
 /// How a host executes a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
 pub enum SlotMode {
     /// Its outcomes are final, and its commands may overlap with those of other slots.
     #[default]

@@ -137,7 +137,7 @@ impl Replica {
             }
             SlotMode::Final => Fate::Final,
             SlotMode::Idle => Fate::Idle,
-            SlotMode::Tentative => Fate::Open,
+            _ => Fate::Open,
         };
         let slot = work.slot;
         if self.offline.map_or_else(|| self.replaces_program(), |offline| offline.accepts_changes) {

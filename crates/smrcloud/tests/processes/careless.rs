@@ -45,9 +45,12 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
         Ok(certified) => String::from_utf8(certified.outcome).expect("text"),
         Err(failure) => failure.to_string(),
     };
+    // Under `confirm`, time without a core does not count. So only a sleeping command has a bound by the
+    // clock.
+    let endless = if lines == CONFIRMED { "sleep" } else { "spin" };
     for time in 0..times {
         if lines == CONFIRMED {
-            for command in ["pid", "poison x", "scatter", "spin"] {
+            for command in ["pid", "poison x", "scatter", endless] {
                 let reply = call(command.into()).await;
                 assert!(reply.contains("has had no effect"), "{command}: {reply}");
                 if time > 0 {
@@ -65,7 +68,7 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
         assert!(kind.protocol == PAXOS.protocol || reply.contains("different replies"), "{reply}");
         assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
         assert_eq!(call(format!("poison x{time}")).await, "ok");
-        let reply = call("spin".into()).await;
+        let reply = call(endless.into()).await;
         assert!(reply.contains("computed without end"), "{reply}");
         let reply = call(format!("who x{time}")).await;
         assert!(reply.contains("on which the replicas differ"), "{reply}");
@@ -78,7 +81,7 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
     let said = String::from_utf8(deployed.run(&["status", "kv"]).stdout).expect("text");
     assert!(said.contains("\nscheduler auto; the program is atomic\n"), "{said}");
     let advice = deployed.status()["group"]["advice"].to_string();
-    for part in ["`spin` in slot", "`poison` in slot", "slots/x"] {
+    for part in [&format!("`{endless}` in slot"), "`poison` in slot", "slots/x"] {
         assert!(advice.contains(part), "{part}: {advice}");
     }
     careless.close().await;

@@ -69,7 +69,7 @@ impl Replica {
         match slot.rules.supervision.mode {
             SlotMode::Tentative => self.system.confirmation.open(slot.work.slot, started),
             SlotMode::Idle => make_idle(&mut slot.work, &mut slot.rules),
-            SlotMode::Final => {}
+            _ => {}
         }
     }
 
