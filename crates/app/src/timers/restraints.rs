@@ -12,7 +12,7 @@ use crate::state::{Timer, TimerState};
 pub struct ParkedTimer {
     /// Its index among the timers that the slot starts.
     pub index: u32,
-    /// The timer at that index is parked only if it has this [`Call::command`].
+    /// The timer at that index is parked only if it has this [`Call::command`](crate::call::Call::command).
     pub command: Option<Digest>,
     /// For the operator. `None` if no mistake is proven: then the timer is only postponed.
     pub reason: Option<String>,

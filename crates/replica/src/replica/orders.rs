@@ -84,8 +84,7 @@ impl Replica {
 
     /// Whether an order waits that must pass a slot which does not finish.
     pub(super) fn has_urgent_order(&self) -> bool {
-        self.hurries_to_checkpoint()
-            || self.is_changing_timers()
+        self.is_changing_timers()
             || self.orders.iter().any(|pending| {
                 matches!(
                     pending.order,

@@ -282,7 +282,11 @@ impl Replica {
     /// Whether the entry that ends the open slots may lie beyond the backlog.
     pub(super) fn needs_room(&self) -> bool {
         let (Exchange { confirm, doubt, .. }, ordering) = (&self.confirming.exchange, self.engine.status());
-        confirm.is_some() || doubt.is_some() || ordering.highest > ordering.decided || self.has_urgent_order()
+        confirm.is_some()
+            || doubt.is_some()
+            || ordering.highest > ordering.decided
+            || self.has_urgent_order()
+            || self.hurries_to_checkpoint()
     }
 
     fn offer_confirm(&mut self) {
