@@ -19,7 +19,7 @@ fn campaigns([one, other]: [ProtocolName; 2]) -> [Campaign; 3] {
 }
 
 fn turn(seed: u64) -> usize {
-    [0, 1, 0, 1, 2][usize::try_from(seed % 5).unwrap()]
+    [0, 1, 0, 1, 2][usize::try_from(seed % 5).expect("below 5")]
 }
 
 /// `SEED` selects one run, and prints its steps. `SEEDS` sets the number of runs.
