@@ -82,8 +82,6 @@ counters! {
     slots_filled: "smrcloud_slots_filled_total",
     /// Slots that the application has executed.
     slots_executed: "smrcloud_slots_executed_total",
-    /// Times that the log has aborted unconfirmed slots.
-    aborts: "smrcloud_aborts_total",
     /// Commands that the application has executed.
     commands_executed: "smrcloud_commands_executed_total",
     /// Commands that the application has answered without a slot.
@@ -192,6 +190,8 @@ impl PeerMetrics {
 #[derive(Debug)]
 pub struct Metrics {
     pub counters: Counters,
+    /// No field of [`Counters`], since programs may name all of those.
+    pub(crate) aborts: Counter,
     pub(crate) commands: Arc<CommandMeter>,
     me: ReplicaId,
     /// With room for the largest group.
@@ -206,6 +206,7 @@ impl Metrics {
         let peers = (0..MEMBERS_MAX).map(|_| PeerMetrics::default()).collect();
         Metrics {
             counters: Counters::default(),
+            aborts: Counter::default(),
             commands: Arc::new(CommandMeter::new()),
             me,
             peers,

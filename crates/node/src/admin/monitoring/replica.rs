@@ -256,6 +256,8 @@ fn of_metrics(page: &mut Exposition, metrics: &Metrics) {
     for counter in metrics.counters.for_prometheus() {
         page.counter(counter.name, counter.help).is(counter.count);
     }
+    page.counter("smrcloud_aborts_total", "Times that the log has aborted unconfirmed slots.")
+        .is(metrics.aborts.get());
     let peers = metrics.peers();
     let mut connected =
         page.gauge("smrcloud_peer_connected", "Whether the links to and from the peer are up.");

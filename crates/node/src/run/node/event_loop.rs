@@ -474,7 +474,7 @@ impl EventLoop {
             }
             Effect::Report(observation) => {
                 if let Observation::Aborted(_) = observation {
-                    self.runtime.metrics.counters.aborts.one();
+                    self.runtime.metrics.aborts.one();
                 }
                 report(&observation);
             }
