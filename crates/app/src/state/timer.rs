@@ -1,11 +1,12 @@
 //! A timer, and the states in which it can be.
 
+use std::borrow::Cow;
+
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 use smr_wire::{ClientId, Timestamp};
 
-/// A longer first word is no verb.
-const VERB_BYTES_MAX: usize = 256;
+use crate::call::verb_of;
 
 /// A command that starts at an agreed time.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -30,9 +31,9 @@ impl Timer {
         Timer { name: name.to_owned(), due, caller, command, state: TimerState::Scheduled, set: None }
     }
 
-    /// The first word of the command. Empty if that is not text.
+    /// The first word of the command, without quotes. Empty if that is not text.
     #[must_use]
-    pub fn verb(&self) -> &str {
+    pub fn verb(&self) -> Cow<'_, str> {
         verb_of(&self.command)
     }
 }
@@ -86,11 +87,4 @@ impl TimerState {
             TimerState::Parked { reason } => reason.clone(),
         })
     }
-}
-
-pub(super) fn verb_of(command: &[u8]) -> &str {
-    let command = command.trim_ascii_start();
-    let word = command[..command.len().min(VERB_BYTES_MAX + 1)].split(u8::is_ascii_whitespace).next();
-    let word = word.and_then(|word| str::from_utf8(word).ok());
-    word.filter(|word| word.len() <= VERB_BYTES_MAX && !word.contains(char::is_control)).unwrap_or_default()
 }

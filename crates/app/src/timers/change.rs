@@ -89,7 +89,7 @@ impl TimerSelection {
     #[must_use]
     pub fn includes(&self, timer: &Timer) -> bool {
         self.includes_name(&timer.name)
-            && (self.verbs.is_empty() || self.verbs.iter().any(|verb| verb == timer.verb()))
+            && (self.verbs.is_empty() || self.verbs.iter().any(|verb| *verb == timer.verb()))
             && (self.states.is_empty() || self.states.contains(&TimerStateKind::of(&timer.state)))
     }
 
@@ -142,5 +142,21 @@ impl TimerStateKind {
             TimerStateKind::Waiting => "waiting",
             TimerStateKind::Scheduled => "scheduled",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_wire::{ClientId, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_verb_selects_a_timer_that_has_it_in_quotes() {
+        let selection = TimerSelection { verbs: vec!["buy".to_owned()], ..TimerSelection::default() };
+        let caller = ClientId(smr_crypto::PublicKey([7; 32]));
+        let timer = |command: &str| Timer::scheduled("", Timestamp(0), caller, command.into());
+        let selected = ["buy 1", r#""buy" 1"#, "buyer 1"].map(|it| selection.includes(&timer(it)));
+        assert_eq!(selected, [true, true, false]);
     }
 }

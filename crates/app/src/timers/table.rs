@@ -72,8 +72,9 @@ impl Table {
                 self.pages.put_back(&next);
                 continue;
             }
-            let allowance = allowances.get(next.timer.verb()).copied().unwrap_or(ALLOWANCE_MIN);
-            let used = verbs.entry(next.timer.verb().to_owned()).or_default();
+            let verb = next.timer.verb().into_owned();
+            let allowance = allowances.get(&verb).copied().unwrap_or(ALLOWANCE_MIN);
+            let used = verbs.entry(verb).or_default();
             let is_spent = budget.is_some_and(|budget| taken.len() >= budget.into() || *used >= allowance);
             if is_spent || taken.len() == DUE_MAX {
                 break;

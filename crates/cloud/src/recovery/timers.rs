@@ -182,7 +182,7 @@ impl TimerReport {
         for timer in by_time {
             let state = TimerStateKind::of(&timer.state);
             total += 1;
-            *groups.entry((state, timer.verb().to_owned(), timer.state.reason())).or_default() += 1;
+            *groups.entry((state, timer.verb().into_owned(), timer.state.reason())).or_default() += 1;
             first.insert((state, total), timer);
             if first.len() > limit {
                 first.pop_last();

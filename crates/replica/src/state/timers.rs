@@ -20,7 +20,6 @@ use smr_app::host::timers::DUE_MAX;
 use smr_consensus::Group;
 use smr_crypto::Digest;
 use smr_wire::ReplicaId;
-use smr_wire::client::FaultModel;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct TimerControl {
@@ -40,7 +39,7 @@ impl TimerControl {
     /// The total with which `replica` grants `budget`. `None` if that credit only waits for those of others.
     pub(crate) fn total_for(&self, replica: ReplicaId, budget: u16, group: &Group) -> Option<u64> {
         // Credits that were too few for an earlier group count only with the next one.
-        let are_enough = self.credits.len() > liars(group);
+        let are_enough = self.credits.len() >= group.believed();
         Some(self.granted + u64::from(budget))
             .filter(|total| are_enough || self.credits.get(&replica) < Some(total))
     }
@@ -57,14 +56,10 @@ impl TimerControl {
         self.credits.retain(|replica, _| group.contains(*replica));
         let mut totals: Vec<u64> = self.credits.values().copied().collect();
         totals.sort_unstable();
-        self.granted = totals.into_iter().nth_back(liars(group)).unwrap_or(0).max(before);
+        self.granted = totals.into_iter().nth_back(group.believed() - 1).unwrap_or(0).max(before);
         self.credits.retain(|_, total| *total > self.granted);
         u16::try_from(self.granted - before).ok().filter(|budget| *budget > 0)
     }
-}
-
-fn liars(group: &Group) -> usize {
-    if group.model == FaultModel::Crash { 0 } else { group.faults.into() }
 }
 
 #[cfg(test)]

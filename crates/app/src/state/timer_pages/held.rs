@@ -19,7 +19,8 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::{ClientId, Timestamp, encode};
 
 use super::{CHECKED, KeyedTimer, TIMER_COMMAND_BYTES_MAX, TimerCursor, decode, time};
-use crate::state::timer::{Timer, TimerState, verb_of};
+use crate::call::verb_of;
+use crate::state::timer::{Timer, TimerState};
 use crate::state::tree::Tree;
 
 const RETRIED: u8 = 0;
@@ -116,7 +117,7 @@ impl Held {
         self.queues.iter().filter_map(|(queue, &count)| {
             let (key, value) = self.tree.from(Bound::Included(queue)).next()?;
             let (state, key, value) = split(key, value)?;
-            let verb = verb_of(value.get(size_of::<ClientId>()..)?).to_owned();
+            let verb = verb_of(value.get(size_of::<ClientId>()..)?).into_owned();
             Some(QueueHead { queue: queue.clone(), count, due: time(key)?, verb, state })
         })
     }
