@@ -76,9 +76,6 @@ impl Rescue {
         if let Some(replica) = self.adopt {
             return self.adopt_state(ReplicaId(replica), output);
         }
-        if self.stalled {
-            self.stop_stalled(output)?;
-        }
         let (service, record) = services::service(&self.service)?;
         let (home, provider, runtime) =
             (services::home()?, transfer_words::places(output)?, services::runtime()?);
@@ -100,6 +97,9 @@ impl Rescue {
             key: if self.new_key { Key::New } else { Key::Kept },
             to: self.to.as_deref().map(at_places).transpose()?,
         };
+        if self.stalled {
+            self.stop_stalled(&record.blueprint, output)?;
+        }
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
         let since = if self.stalled { " since the service was stopped" } else { "" };
         let interrupted = || Trouble::new(format!("it was interrupted, and nothing was changed{since}"));
@@ -113,8 +113,7 @@ impl Rescue {
             is_possible.map_err(trouble)?;
         } else {
             output.result(&report, rescue_words::report)?;
-            let flags = if self.stalled { "--stalled --yes" } else { "--yes" };
-            let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, flags, output)));
+            let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, self.stalled, output)));
             if is_possible.is_err() || !is_wanted().ok_or_else(interrupted)? {
                 if self.stalled {
                     let name = &report.name;
@@ -152,12 +151,12 @@ fn trouble(error: RescueError) -> Trouble {
 }
 
 /// Whether the user confirms the rescue on a terminal.
-async fn is_wanted(report: &Report, flags: &str, output: Output) -> bool {
+async fn is_wanted(report: &Report, is_stalled: bool, output: Output) -> bool {
     if !output.is_interactive() {
-        output.note(&format!(
-            "\nNothing was changed. `smrcloud rescue {} {flags}` continues the service.",
-            report.name
-        ));
+        let (unchanged, flags) =
+            if is_stalled { ("", "--stalled --yes") } else { ("Nothing was changed. ", "--yes") };
+        output
+            .note(&format!("\n{unchanged}`smrcloud rescue {} {flags}` continues the service.", report.name));
         return false;
     }
     let question =

@@ -14,6 +14,7 @@ use crate::inventory::collection::{ASK_TIMEOUT, ask_all, check_current};
 use crate::inventory::replica_health::can_be_source;
 use crate::inventory::reports::reached;
 use crate::provider::Provider;
+use crate::state::blueprint::needed;
 use crate::state::record::Record;
 use crate::state::service::{ServiceDir, ServiceError};
 
@@ -49,7 +50,7 @@ pub async fn adopt(
     check_current(service, record, provider).await?;
     let (order, timeout) = signed(service, record, source).await?;
     let (name, began) = (service.name().clone(), Instant::now());
-    let needed = record.replicas.len() - usize::from(record.blueprint.faults);
+    let needed = needed(&record.blueprint);
     while began.elapsed() < timeout {
         let question = move |mut client: Client| async move {
             client.submit(order).await?;

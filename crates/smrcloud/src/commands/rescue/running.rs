@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use smr_cloud::rescue::RescueError;
 use smr_cloud::rescue::adoption::{TERM_MINUTES, adopt};
 use smr_cloud::{Losses, remove};
-use smr_plan::Durability;
+use smr_plan::{Blueprint, Durability};
 use smr_wire::ReplicaId;
 
 use super::{Rescue, down, trouble};
@@ -35,13 +35,12 @@ impl Rescue {
     }
 
     /// Stops a stalled service, unless that would delete its state.
-    pub(super) fn stop_stalled(&self, output: Output) -> Result<(), Trouble> {
-        let (_, record) = services::service(&self.service)?;
-        let name = &record.blueprint.name;
-        if record.blueprint.durability == Durability::Memory {
+    pub(super) fn stop_stalled(&self, blueprint: &Blueprint, output: Output) -> Result<(), Trouble> {
+        let name = &blueprint.name;
+        if blueprint.durability == Durability::Memory {
             return Err(trouble(RescueError::Memory { name: name.clone() }));
         }
-        let upgrade = match record.blueprint.application.is_separate() {
+        let upgrade = match blueprint.application.is_separate() {
             true => " It then runs this release of SMRCloud, and no earlier one can open it.",
             false => "",
         };
