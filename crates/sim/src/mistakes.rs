@@ -65,7 +65,12 @@ impl Mistakes {
         };
         let mut run = Run { world, cure: None, binding_from: 0 };
         let result = match caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())) {
-            Err(violation) if run.cure != Some(Cure::Rescue) => Err(violation),
+            // A service that needs a rescue has stopped, but must still have been safe.
+            Err(violation)
+                if !matches!((&violation, run.cure), (Violation::Liveness(_), Some(Cure::Rescue))) =>
+            {
+                Err(violation)
+            }
             _ => {
                 let culprits = run.world.status(run.world.foremost()).program_faults.len();
                 Ok(Ending { cure: run.cure, aborts: run.world.observer().aborted(), culprits })
