@@ -22,7 +22,7 @@ pub(crate) struct BackOff {
     attempts: u32,
     last: Duration,
     /// The earliest time for the next one.
-    pub(crate) next: Duration,
+    next: Duration,
 }
 
 impl BackOff {

@@ -52,7 +52,7 @@ impl Restarts {
         if self.started.is_some_and(|started| exited >= started + WELL_AFTER) {
             self.back_off = BackOff::default();
         }
-        exit.is_curable() && now >= exited.max(self.back_off.next) + SUPERVISOR_FIRST
+        exit.is_curable() && now >= exited.max(self.back_off.next_after(exit.cause)) + SUPERVISOR_FIRST
     }
 }
 
@@ -86,6 +86,12 @@ mod tests {
         let recovers = starts(KILLED, |second| (86..146).contains(&second));
         assert_eq!(recovers[6..10], [85, 149, 153, 158]);
         assert_eq!(starts(Exit { cause: None, ..KILLED }, |_| false)[0], 4);
+    }
+
+    #[test]
+    fn the_first_pauses_stay_short_if_the_program_ends_the_replica() {
+        let aborted = Exit { cause: Some(Cause::Killed { signal: 6 }), ..KILLED };
+        assert_eq!(starts(aborted, |_| false)[..6], [4, 8, 12, 16, 20, 24]);
     }
 
     #[test]
