@@ -145,8 +145,6 @@ impl Player {
             HostEvent::Executed { slot, outcomes, late, .. } => {
                 // It would keep the pages that later slots replace.
                 drop(self.host.take_end(*slot));
-                // It would keep the pages that later slots replace.
-                drop(self.host.take_end(*slot));
                 let own =
                     (0..).zip(outcomes).filter_map(|(position, it)| Some(((*slot, position), it.as_ref()?)));
                 for (place, outcome) in own.chain(
