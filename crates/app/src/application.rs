@@ -395,8 +395,9 @@ impl Context {
         &self.place
     }
 
-    /// The agreed time of the slot, in milliseconds since 1970. It never decreases from slot to slot, is
-    /// constant within a slot, and is as accurate as the clocks of the replicas.
+    /// The agreed time of the slot, in milliseconds since 1970. It is constant within a slot, and as
+    /// accurate as the clocks of the replicas. It decreases only if the administrator corrects it with
+    /// `smrcloud set-time`.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.now

@@ -102,6 +102,7 @@ pub struct Config {
     pub certified_replies: u32,
     /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round
     /// of ordering, and a mistake of the program then has no effect. 0 if they answer at once.
+    /// `[application] confirm` sets it, to 1 by default for programs.
     pub confirm: u32,
     /// Time for which a command may compute or sleep under `confirm`, in ms. Waits for a core or a lock do
     /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which
