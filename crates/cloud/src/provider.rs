@@ -14,6 +14,7 @@ pub(crate) mod places;
 pub mod process;
 pub(crate) mod rehearsal;
 mod site;
+pub(crate) mod spawn;
 pub(crate) mod ssh;
 mod visit;
 

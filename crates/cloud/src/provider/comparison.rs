@@ -19,6 +19,7 @@ use tokio::process::{ChildStderr, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use super::spawn;
 use crate::confinement::Limits;
 use crate::pack::{PACKAGES_DIR, PACKAGES_FLAG, Scratch};
 
@@ -116,7 +117,8 @@ fn prepare(dir: &Path) -> io::Result<(Scratch, File)> {
 
 async fn run(side: Side, command: &mut Command) -> Result<(), NotCompared> {
     let fails = |why| NotCompared::Fails { side, why };
-    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn();
+    command.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+    let child = spawn::once_closed(|| command.spawn());
     let mut child = child.map_err(|error| fails(format!("it does not start: {error}")))?;
     // For lack of memory, Linux must kill this process and not the replica.
     let _ = child.id().map(|id| fs::write(format!("/proc/{id}/oom_score_adj"), "1000"));

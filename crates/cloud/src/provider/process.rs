@@ -22,7 +22,7 @@ use smr_node::log::LOG_FILE;
 use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
 
-use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
+use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work, spawn};
 use crate::provider::machine::out_of_memory::Kills;
 use crate::provider::machine::{Reply, Request, perform};
 
@@ -122,7 +122,7 @@ impl Processes {
         command.stdout(log.try_clone().map_err(started)?).stderr(log);
         // A process group of its own keeps signals from the terminal away from the replica.
         command.process_group(0);
-        let child = command.spawn().map_err(started)?;
+        let child = spawn::once_closed(|| command.spawn()).map_err(started)?;
         let pid = child.id();
         self.started().push(Started {
             child,
@@ -300,17 +300,6 @@ pub(crate) mod tests {
         }
     }
 
-    /// Retries while another test forks: the child may briefly keep the new program open for writing.
-    fn start(processes: &Processes, launch: &Launch) -> Handle {
-        loop {
-            match processes.start_now(launch) {
-                Err(ProviderError::Start { error, .. })
-                    if error.kind() == io::ErrorKind::ExecutableFileBusy => {}
-                result => return result.unwrap(),
-            }
-        }
-    }
-
     fn wait(what: &str, mut done: impl FnMut() -> bool) {
         let began = Instant::now();
         while !done() {
@@ -328,7 +317,7 @@ pub(crate) mod tests {
             "echo started \"$@\" threads $SMRCLOUD_COMMAND_THREADS; exec sleep 600",
             Lifetime::Detached,
         );
-        let handle = start(&processes, &launch);
+        let handle = processes.start_now(&launch).unwrap();
         let log = launch.dir.join(LOG_FILE);
         wait("the log", || fs::read_to_string(&log).unwrap().contains('\n'));
         let said = fs::read_to_string(&log).unwrap();
@@ -349,7 +338,7 @@ pub(crate) mod tests {
         let processes = Processes::default();
         let launch =
             launch(dir.path(), "trap '' TERM; echo up; while :; do sleep 0.05; done", Lifetime::Detached);
-        let handles = [start(&processes, &launch)];
+        let handles = [processes.start_now(&launch).unwrap()];
         wait("the log", || fs::read_to_string(launch.dir.join(LOG_FILE)).unwrap().contains("up"));
         let endings = stop_all(&processes, &handles, Duration::from_millis(50)).await.unwrap();
         assert_eq!(endings, [Ending::Forced]);
@@ -361,7 +350,7 @@ pub(crate) mod tests {
         let processes = Processes::default();
         let ends = |script: &str| {
             let launch = launch(dir.path(), script, Lifetime::Detached);
-            let handle = start(&processes, &launch);
+            let handle = processes.start_now(&launch).unwrap();
             wait("its end", || !processes.is_alive(&handle));
             let pid = handle.pid();
             ExitReport::read(&launch.dir, pid).unwrap()
@@ -417,7 +406,7 @@ pub(crate) mod tests {
             (Lifetime::WithParent, true, false),
         ] {
             let processes = Processes::default();
-            let handle = start(&processes, &launch(dir.path(), &script, lifetime));
+            let handle = processes.start_now(&launch(dir.path(), &script, lifetime)).unwrap();
             if let_go {
                 processes.let_go(&handle);
             }

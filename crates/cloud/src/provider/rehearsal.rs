@@ -159,7 +159,8 @@ async fn run(
     time_limit: Duration,
     progress: watch::Sender<Advance>,
 ) -> Result<Rehearsal, String> {
-    let mut child = command.kill_on_drop(true).spawn().map_err(|error| error.to_string())?;
+    command.kill_on_drop(true);
+    let mut child = super::spawn::once_closed(|| command.spawn()).map_err(|error| error.to_string())?;
     let (printed, began) = (child.stdout.take().expect("it is piped"), Instant::now());
     let overdue = async {
         loop {

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::pack::{PACKAGES_FLAG, Pack, Scratch, WARNING, is_confined};
 use crate::provider::kubernetes::{self, PodVerb};
-use crate::provider::{ProviderError, docker, ssh};
+use crate::provider::{ProviderError, docker, spawn, ssh};
 use crate::state::error::DeployError;
 use crate::state::programs::Programs;
 use crate::state::service::ServiceDir;
@@ -47,7 +47,7 @@ impl Started {
 pub(super) async fn ask_pack(pack: &Path, dir: &Scratch, cache: &Path) -> Result<Started, String> {
     let mut command = asking(pack);
     command.arg(dir.path()).arg(atomicity::FLAG).arg(PACKAGES_FLAG).arg(cache);
-    match timeout(PACK_TIMEOUT, command.output()).await {
+    match timeout(PACK_TIMEOUT, spawn::output(&mut command)).await {
         Ok(Ok(output)) => answer_of(&output),
         Ok(Err(error)) => Err(format!("cannot execute {}: {error}", pack.display())),
         Err(_) => Err(format!("it takes more than {PACK_TIMEOUT:?}")),

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use super::asking::{Started, ask_at, ask_pack, asking, check_confinement, printed_name, warning_of};
 use super::source::{Images, Source, Syncing, images};
 use crate::pack::{PACKAGES_DIR, Pack, PackError, Scratch};
+use crate::provider::spawn;
 use crate::state::builds::Builds;
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
@@ -259,7 +260,7 @@ async fn application_name(application: &Application, program: &Path) -> Result<S
         return Ok(name.clone());
     }
     let called = format!("called as `{} name`, it", program.display());
-    let why = match timeout(NAME_TIMEOUT, asking(program).output()).await {
+    let why = match timeout(NAME_TIMEOUT, spawn::output(&mut asking(program))).await {
         Ok(Ok(output)) if output.status.success() => match printed_name(&output.stdout) {
             Some(name) => return Ok(name),
             None => "what it prints when called with `name` is no name".to_owned(),
@@ -275,7 +276,8 @@ async fn application_name(application: &Application, program: &Path) -> Result<S
 /// Whether a program is atomic, and whether it has its own `snapshot`. It creates its application for the
 /// answer, which may work only on the machines of its replicas. So a failure is no error here.
 async fn declared(name: String, program: &Path) -> Started {
-    let Ok(Ok(output)) = timeout(NAME_TIMEOUT, asking(program).arg(atomicity::FLAG).output()).await else {
+    let Ok(Ok(output)) = timeout(NAME_TIMEOUT, spawn::output(asking(program).arg(atomicity::FLAG))).await
+    else {
         return Started::new(name, Declared::NotAtomic, &[]);
     };
     Started::new(name, Declared::split(&String::from_utf8_lossy(&output.stdout)).1, &output.stderr)

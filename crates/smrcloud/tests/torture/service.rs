@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::future::pending;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::Mutex;
@@ -176,15 +175,7 @@ impl Launcher {
         let mut started = self.started.lock().expect("nobody panics with it");
         let replica = started.len();
         let launch = Launch { program: self.script(replica), ..launch.clone() };
-        let handle = loop {
-            match self.processes.start_now(&launch) {
-                // Another thread that forks may have the script open for writing for a moment.
-                Err(ProviderError::Start { error, .. }) if error.kind() == ErrorKind::ExecutableFileBusy => {
-                    std::thread::sleep(Duration::from_millis(1));
-                }
-                result => break result?,
-            }
-        };
+        let handle = self.processes.start_now(&launch)?;
         self.proxies.runs_as(replica, handle.pid());
         started.push(handle.clone());
         Ok(handle)

@@ -18,6 +18,7 @@ use super::Log;
 use super::judgement::{Certified, Judgement, Proven};
 use super::reading::Stores;
 use super::results::Expected;
+use crate::provider::spawn;
 use crate::state::builds::{Builds, Runs};
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -153,8 +154,9 @@ async fn run(
 ) -> Result<(), String> {
     let mut command = Command::new(program);
     command.arg(VERB).arg(draft).arg(me.to_string()).arg(keys);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
-    let output = command.output().await.map_err(|error| format!("{}: {error}", program.display()))?;
+    command.stdin(Stdio::null()).kill_on_drop(true);
+    let output =
+        spawn::output(&mut command).await.map_err(|error| format!("{}: {error}", program.display()))?;
     let said = String::from_utf8_lossy(&output.stderr);
     // A panic ends with a note.
     let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));
