@@ -1,4 +1,4 @@
-//! Undoes commands where no later state is at hand than the last stable checkpoint.
+//! Undoes commands where no later state is at hand than that of a checkpoint.
 
 use smr_wire::Slot;
 
@@ -14,8 +14,8 @@ impl Replica {
         matches!(self.restoring, Some(Restoring::Again { .. }))
     }
 
-    /// Executes the slots above the last stable checkpoint again, in a new host. The old one has a command
-    /// that must not count.
+    /// Executes the slots above a checkpoint again, in a new host. The old one has a command that must not
+    /// count.
     pub(super) fn execute_again(&mut self) {
         if self.restoring.is_some() || self.lacks_state() {
             return;
@@ -23,11 +23,17 @@ impl Replica {
         self.turn += 1;
         self.draining = None;
         self.cases.unvoted.clear();
-        self.checkpoints.forget_images();
-        let (slot, system, chunks) = match self.checkpoints.newest(Slot(0)) {
+        // A snapshot of confirmed slots stays. Its vote may still count, and a replay may give other bytes.
+        if !self.confirms() {
+            self.checkpoints.forget_images();
+        }
+        let slot =
+            self.checkpoints.unstable().filter(|slot| self.confirms() && *slot <= self.executed).last();
+        let slot = slot.unwrap_or(self.checkpoints.stable());
+        let (slot, system, chunks) = match self.checkpoints.image(slot) {
             None => (Slot(0), SystemState::new(&self.genesis), self.initial.clone()),
-            Some((certificate, image)) => match image.read(&self.genesis) {
-                Ok((system, chunks)) => (certificate.checkpoint.slot, system, chunks),
+            Some(image) => match image.read(&self.genesis) {
+                Ok((system, chunks)) => (slot, system, chunks),
                 Err(why) => return self.cannot_restore(why.to_string()),
             },
         };
@@ -57,8 +63,8 @@ impl Replica {
         self.blocks.reset(slot);
         self.comparing.begin_again(slot);
         self.forget_slow();
-        let again = std::mem::take(&mut self.admitted).into_iter().filter(|(admitted, _)| *admitted > slot);
-        again.rev().for_each(|admitted| self.decided.push_front(admitted));
+        let again = self.admitted.split_off(self.admitted.partition_point(|(admitted, _)| *admitted <= slot));
+        again.into_iter().rev().for_each(|admitted| self.decided.push_front(admitted));
         self.report(Observation::ExecutesAgain(slot));
         self.admit_decided();
     }
