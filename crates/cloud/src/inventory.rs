@@ -23,7 +23,7 @@ pub(crate) mod replica_health;
 pub(crate) mod reports;
 pub mod risks;
 mod shares;
-mod stalls;
+pub(crate) mod stalls;
 pub mod status;
 pub(crate) mod targets;
 pub(crate) mod trend;

@@ -17,6 +17,7 @@ mod configuration;
 pub(crate) mod delivery;
 pub(crate) mod deposit;
 pub(crate) mod described;
+mod differing;
 pub(crate) mod finish;
 pub(crate) mod fuzzing;
 pub(crate) mod numbered;

@@ -433,7 +433,7 @@ fn problems(
     }
     problems.extend(shares::problems(record, replicas));
     problems.extend(memory::shortages(blueprint, replicas).map(Problem::Memory));
-    let faults = VitalReports::of(replicas, blueprint.faults).mistakes();
+    let faults = VitalReports::of(replicas, blueprint.faults).current_mistakes();
     problems.extend((!faults.is_empty()).then_some(Problem::ProgramFaults(faults)));
     let endless = statuses(replicas).filter(|status| status.endless > 0);
     problems.extend(endless.map(|status| Problem::Endless { replica: status.replica }));

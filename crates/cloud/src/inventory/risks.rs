@@ -43,7 +43,7 @@ pub struct Risk {
 
 impl Risk {
     /// A cause comes before its effects.
-    pub(super) fn all(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Vec<Risk> {
+    pub(crate) fn all(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Vec<Risk> {
         let reports = VitalReports::of(replicas, blueprint.faults);
         let risk = |&kind: &RiskKind| {
             let (cause, cure) = match kind {
@@ -158,6 +158,14 @@ impl<'a> VitalReports<'a> {
             .into_iter()
             .map(mistake)
             .collect()
+    }
+
+    /// Those of the running program, and those that have left unreadable entries.
+    pub(super) fn current_mistakes(&self) -> Vec<Mistake> {
+        let began = self.reports.reached(|status| status.programs.current_since()).unwrap_or_default();
+        let mut mistakes = self.mistakes();
+        mistakes.retain(|it| it.fault.slot >= began || !(it.undone || it.fault.entries.is_empty()));
+        mistakes
     }
 
     pub(super) fn paused(&self) -> Vec<PausedVerb> {

@@ -7,7 +7,7 @@ use crate::inventory::replica_health::{ReplicaHealth, can_be_source};
 use crate::state::blueprint::is_on_disk;
 
 /// The advice if replicas may have different states.
-pub(super) fn common_state(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> String {
+pub(crate) fn common_state(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> String {
     let is_fit = |health: &&ReplicaHealth| {
         health.status().is_some_and(|status| status.version >= Version::V0_4_0 && can_be_source(status.phase))
     };

@@ -162,8 +162,8 @@ impl Executor for Administrator<'_> {
             }
             Step::Finish => {
                 self.advance_time(record).await;
-                finish(service, record, provider, FINISH_TIMEOUT)
-                    .await
+                self.unless_states_differ(record, finish(service, record, provider, FINISH_TIMEOUT))
+                    .await?
                     .then_some(())
                     .ok_or(DeployError::Unfinished)?;
             }

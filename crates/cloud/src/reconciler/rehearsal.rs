@@ -59,7 +59,11 @@ impl Administrator<'_> {
         current: &Builds,
         files: &[String],
     ) -> Result<Rehearsal, DeployError> {
-        let mut sources = self.take_checkpoint(record).await.unwrap_or_default();
+        let mut sources = match self.unless_states_differ(record, self.take_checkpoint(record)).await {
+            // A forced release begins with the last stable checkpoint.
+            Err(_) if self.options.replaces_program => Vec::new(),
+            taken => taken?.unwrap_or_default(),
+        };
         sources.extend(record.replica_ids().map(|replica| (replica, Slot(0))));
         let (mut rehearsal, known) = (Rehearsal::Passed, current.digests());
         let keeps_a_build = builds.all().any(|build| known.contains(&build.digest));

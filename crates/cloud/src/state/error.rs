@@ -222,6 +222,10 @@ pub enum DeployError {
     #[error("too few replicas have finished what they were asked under it. {REPLACE}")]
     Unfinished,
     #[error(
+        "its replicas have different states, and the new one needs a common state. {cure} Then release again"
+    )]
+    StatesDiffer { cure: String },
+    #[error(
         "the replicas did not get equal states from the migrations of the new one, so they have cancelled its \
          release, and the state is unchanged. A migration must not depend on the machine's clock, files or \
          random numbers: correct it, and release again"

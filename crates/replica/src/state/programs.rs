@@ -205,6 +205,12 @@ impl Programs {
         true
     }
 
+    /// The first listed slot of the current builds. A service may have returned to them since.
+    pub fn current_since(&self) -> Slot {
+        let current = self.released.last().map(|last| &last.builds);
+        self.released.iter().find(|it| Some(&it.builds) == current).map(|it| it.from).unwrap_or_default()
+    }
+
     /// Cancels the last release in `slot`.
     pub(crate) fn cancel(&mut self, slot: Slot) {
         if let [.., previous, last] = &self.released[..] {

@@ -1,5 +1,7 @@
 //! A program with mistakes, on real processes: each mistake costs its command the reply, and nothing else.
 
+use std::fs::{self, File};
+use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -165,4 +167,25 @@ async fn different_states_fail_the_check_and_the_advised_rescue_brings_checkpoin
         succeeds(&["inspect", "kv"]);
         assert_eq!(succeeds(&["call", "kv", "who", "mon"]), b"Ann\n");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_release_onto_different_states_names_the_adoption_that_lets_it_pass() {
+    let deployed = Deployed::up_example_with(PAXOS.on_disk(), "careless", "confirm = false\nfuzz = \"off\"");
+    assert!(deployed.run(&["call", "kv", "scatter"]).status.success());
+    let (first, next) = (super::example("careless"), deployed.description() + ".next");
+    fs::copy(&first, &next).expect("a copy");
+    File::options().append(true).open(&next).and_then(|mut it| it.write_all(b"2")).expect("another build");
+    let text = fs::read_to_string(deployed.description()).expect("a description");
+    fs::write(deployed.description(), text.replace(&first.display().to_string(), &next))
+        .expect("a description");
+    let refused = deployed.try_up();
+    let said = String::from_utf8_lossy(&refused.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        !refused.status.success() && said.contains("common state. `smrcloud rescue kv --adopt"),
+        "{said}"
+    );
+    assert!(deployed.run(&["rescue", "kv", "--adopt", "0", "--yes"]).status.success());
+    deployed.up_again();
 }

@@ -124,3 +124,21 @@ fn a_liar_chooses_neither_the_number_of_parked_timers_nor_their_reason() {
     assert!(diagnosis.risks[0].cause.ends_with("The first is `dose`: it raised."), "{:?}", diagnosis.risks);
     assert_eq!((diagnosis.timers.unwrap().parked, diagnosis.replication), (1, Verdict::Healthy));
 }
+
+#[test]
+fn a_mistake_needs_no_advice_once_another_program_runs() {
+    let current = |builds: &[u8]| {
+        let replicas = four_with(|status| {
+            let (command, kind) = ("put".to_owned(), smr_node::ProgramFaultKind::Reply);
+            status.program_faults = vec![ProgramFault { slot: Slot(3), command, kind, entries: Vec::new() }];
+            let released = |(number, build): (u32, &u8)| smr_replica::programs::Released {
+                from: Slot(4 * u64::from(number)),
+                number,
+                builds: vec![smr_crypto::Digest([*build; 32])],
+            };
+            status.programs.released = (0..).zip(builds).map(released).collect();
+        });
+        VitalReports::of(&replicas, 1).current_mistakes().len()
+    };
+    assert_eq!([&[1][..], &[1, 2], &[1, 2, 1]].map(current), [1, 0, 1]);
+}
