@@ -7,6 +7,7 @@
 //!                  \------abort-------/     n-f doubts, or the last slot that the log has room for
 //! ```
 
+mod deferral;
 mod doubt;
 mod quarantine;
 mod release;
@@ -26,6 +27,7 @@ use smr_crypto::{Digest, Signature};
 use smr_wire::client::{EXPIRED, FaultModel};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
+use self::deferral::Deferral;
 use self::doubt::Doubts;
 pub use self::doubt::{Doubt, Mistake, Observed, SUSPECTS_MAX, Suspect};
 pub use self::quarantine::Quarantines;
@@ -56,6 +58,7 @@ pub struct Confirmation {
     failures: u8,
     /// Time for which slots were open before the log ran out of room, since the last confirmation or verdict.
     unjudged_ms: u64,
+    deferral: Option<Deferral>,
     pub quarantines: Quarantines,
     repairs: Repairs,
     faults: VecDeque<(ProgramFault, Mistake)>,
@@ -143,6 +146,7 @@ impl Confirmation {
         self.open.iter_mut().for_each(|open| open.deadline = None);
         self.quarantines.set_time_back(by_ms);
         self.aborts.clear();
+        self.deferral = None;
         self.is_checkpoint_due = true;
         let (action, selection) = (TimerAction::SetBack { by_ms }, TimerSelection::default());
         self.change_timers(TimerChange { action, selection }, now);
@@ -159,22 +163,32 @@ impl Confirmation {
         self.has_carried() && !self.is_checkpoint_due && self.open.len() < open_max
     }
 
-    /// Takes the tasks of the next slot, at most `tasks_max`. Also returns the commands that do not run, each
-    /// with the text of its fault.
-    pub(crate) fn start(&mut self, now: Timestamp, tasks_max: usize) -> (Started, Vec<(Key, String)>) {
+    /// Takes the tasks of the next slot: at most `carried_max` more than have `arrived` in it. Also returns
+    /// the commands that do not run, each with the text of its fault.
+    pub(crate) fn start(
+        &mut self,
+        now: Timestamp,
+        arrived: usize,
+        carried_max: usize,
+    ) -> (Started, Vec<(Key, String)>) {
+        self.expire_deferral(now, arrived > 0);
         let (changes, stops) = (std::mem::take(&mut self.changes), std::mem::take(&mut self.stops));
         let (mut started, mut refused) =
             (Started { time: now, tasks: Vec::new(), changes, stops }, Vec::new());
+        let mut deferred = Vec::new();
         while let Some(task) = self.queue.pop_front() {
             if let Some(refusal) = self.refusal(&task.work, now) {
                 refused.push(refusal);
-            } else if started.tasks.len() < tasks_max && started.takes(&task) {
+            } else if self.deferral.as_ref().is_some_and(|deferral| deferral.covers(&task)) {
+                deferred.push(task);
+            } else if started.tasks.len() < arrived + carried_max && started.takes(&task) {
                 started.tasks.push(task);
             } else {
                 self.queue.push_front(task);
                 break;
             }
         }
+        deferred.into_iter().rev().for_each(|task| self.queue.push_front(task));
         (started, refused)
     }
 

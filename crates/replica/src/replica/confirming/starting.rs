@@ -44,15 +44,24 @@ impl Replica {
             && !self.is_void(slot.work.slot)
             && !self.system.configurations.reserves(slot.work.slot)
             && self.system.confirmation.may_start(self.confirms());
-        let tasks_max = own + 1 + self.config.consensus.batch_entries_max as usize;
-        let (started, refused) =
-            if may_start { self.system.confirmation.start(now, tasks_max) } else { Default::default() };
+        let carried_max = 1 + self.config.consensus.batch_entries_max as usize;
+        let (started, refused) = if may_start {
+            self.system.confirmation.start(now, own.len(), carried_max)
+        } else {
+            Default::default()
+        };
 
         // Repeats follow the commands that they repeat.
         let others = std::mem::take(&mut slot.members);
         slot.members.extend(refused.into_iter().map(|(key, why)| member(key, MemberState::Stopped(why))));
         started.works().for_each(|work| self.start(work, slot));
-        let carried = self.system.confirmation.carried().rev().filter_map(Work::key).take(own);
+        let carried = self
+            .system
+            .confirmation
+            .carried()
+            .rev()
+            .filter_map(Work::key)
+            .take_while(|key| own.contains(key));
         slot.members.extend(carried.map(|key| member(key, MemberState::Carried)).chain(others));
 
         slot.work.timers |= !started.changes.is_empty();
@@ -79,8 +88,8 @@ impl Replica {
         self.finishing.note_command(slot);
     }
 
-    /// Moves the slot's work into the queue. Returns the number of its commands.
-    fn enqueue(&mut self, Admitted { work, rules, members, .. }: &mut Admitted) -> usize {
+    /// Moves the slot's work into the queue. Returns the keys of its commands.
+    fn enqueue(&mut self, Admitted { work, rules, members, .. }: &mut Admitted) -> BTreeSet<Key> {
         let confirmation = &mut self.system.confirmation;
         // The order stays in force until its checkpoint, so the log may contain it twice.
         let is_first = confirmation.is_idle() && !confirmation.is_checkpoint_due();
@@ -95,18 +104,20 @@ impl Replica {
         let deadlines = work.rulings.deadlines.replace(Deadlines::new()).unwrap_or_default();
         let readers = std::mem::take(&mut work.rulings.readers);
         (rules.over_limit, rules.begins_release) = (BTreeSet::new(), false);
-        let count = work.commands.len();
+        let mut keys = BTreeSet::new();
         let running = members.extract_if(.., |member| member.state.position().is_some());
         for ((member, HostCommand { command, .. }), position) in running.zip(work.commands.drain(..)).zip(0..)
         {
+            let key = (member.client, member.about);
+            keys.insert(key);
             confirmation.push(Work::Command(Command {
-                key: (member.client, member.about),
+                key,
                 bytes: command,
                 deadline: deadlines.get(&position).copied(),
                 is_reader: readers.contains(&position),
             }));
         }
-        count
+        keys
     }
 
     fn start(&self, task: &Work, Admitted { work, rules, members, .. }: &mut Admitted) {

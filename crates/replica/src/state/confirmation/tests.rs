@@ -40,7 +40,7 @@ impl Log {
                 is_reader: false,
             }));
         }
-        let (started, refused) = self.state.start(self.now, 9);
+        let (started, refused) = self.state.start(self.now, commands.len(), 9);
         self.faults.extend(refused.into_iter().map(|(_, why)| why));
         let text = |work: &Work| match work {
             Work::Command(command) => String::from_utf8(command.bytes.clone()).unwrap(),
@@ -80,7 +80,7 @@ impl Log {
     }
 
     fn fails(&mut self, command: &str) {
-        assert_eq!(self.admit(&[command]), [command]);
+        assert_eq!([self.admit(&[command]), self.admit(&[])].concat(), [command]);
         assert!(self.aborts(&[0, 1], &Doubt { has_waited: true, ..self.suspecting(&[0]) }));
     }
 
@@ -145,8 +145,34 @@ fn several_suspects_run_alone_before_one_is_blamed() {
     let mut log = Log::new(ProtocolName::Paxos);
     log.admit(&["get a", "spin b", "put c", "put d"]);
     assert!(log.aborts(&[0, 1], &log.suspecting(&[0, 1])));
-    assert_eq!([(); 3].map(|()| log.admit(&[]).join(", ")), ["get a", "spin b", "put c, put d"]);
+    assert_eq!(log.admit(&[]), ["put c", "put d"]);
+    assert!(log.confirms(2, &[7], &[]));
+    assert_eq!([(); 2].map(|()| log.admit(&[]).join(", ")), ["get a", "spin b"]);
     assert!(log.faults.is_empty());
+}
+
+#[test]
+fn other_verbs_pass_one_that_has_hung_for_a_second() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.admit(&["spin a", "spin b"]);
+    assert!(log.aborts(&[0, 1], &log.suspecting(&[0])));
+    log.now = log.now.plus_ms(9000);
+    assert!(log.admit(&["spin c"]).is_empty(), "others may wait behind it for their order");
+    log.now = log.now.plus_ms(999);
+    assert_eq!(log.admit(&["spin d", "put e"]), ["put e"]);
+    log.now = log.now.plus_ms(1);
+    assert_eq!(log.admit(&["put f"]), ["spin b", "spin c", "spin d", "put f"]);
+}
+
+#[test]
+fn a_command_waits_for_only_one_attempt_of_another() {
+    let mut log = Log::new(ProtocolName::Minbft);
+    log.admit(&["put a"]);
+    log.admit(&["put b"]);
+    assert!(log.aborts(&[0, 1], &log.timed_out()));
+    assert_eq!(log.admit(&[]), ["put b"]);
+    assert!(log.confirms(3, &[7], &[0, 1]));
+    assert_eq!(log.admit(&[]), ["put a"]);
 }
 
 #[test]
@@ -159,6 +185,12 @@ fn a_liar_and_slow_replicas_cause_no_fault_but_a_repeatable_refusal() {
         assert_eq!(log.admit(&[]).is_empty(), is_last);
     }
     assert!(log.faults[0].starts_with(TRY_LATER) && log.state.faults().next().is_none());
+    log.admit(&["put b"]);
+    assert!(log.aborts(&[0, 1, 2], &log.timed_out()));
+    assert!(
+        log.admit(&[]).is_empty() && log.faults[1].starts_with(TRY_LATER),
+        "timeouts cannot grow further"
+    );
 }
 
 #[test]
@@ -201,7 +233,7 @@ fn with_trusted_cores_a_quarantine_needs_all_replicas() {
     let mut log = Log::new(ProtocolName::Minbft);
     (0..3).for_each(|_| log.fails("spin a"));
     for _ in 0..2 {
-        assert_eq!(log.admit(&["spin a"]).len(), 1);
+        assert_eq!(log.admit(&["spin a"]).len() + log.admit(&[]).len(), 1);
         assert!(log.aborts(&[0, 1, 2], &log.suspecting(&[0])));
     }
     assert!(log.is_paused("spin a"));
@@ -235,6 +267,7 @@ fn a_pause_outlasts_a_release_and_resuming_also_ends_a_quarantine() {
     (0..2).for_each(|_| log.fails("spin a"));
     assert!(log.admit(&["put a", "spin a"]).is_empty());
     ["put", "spin"].into_iter().for_each(|verb| log.state.quarantines.resume(verb));
+    log.now = log.now.plus_ms(1000);
     assert_eq!(log.admit(&["put a", "spin a"]).len(), 2);
 }
 

@@ -8,6 +8,7 @@ use smr_app::host::tentative::{Call, ParkedTimer, Root};
 use smr_wire::Timestamp;
 use smr_wire::client::TRY_LATER;
 
+use super::deferral::Deferral;
 use super::doubt::{Finding, Mistake, Observed, Suspect};
 use super::task::{Stop, Task, Work};
 use super::{Confirmation, Open};
@@ -46,16 +47,22 @@ impl Confirmation {
         let woken = self.doubts.woken(open.slot);
         self.unjudged_ms = 0;
         let Finding::Mistake { common, is_sole, is_certain } = finding else {
+            // A further attempt would get no more time than this one.
+            let is_last = finding == Finding::Nothing && self.failures == FAILURES_MAX;
             self.failures = FAILURES_MAX.min(self.failures + u8::from(finding == Finding::Nothing));
-            return open.count_attempt(woken);
+            self.deferral = Some(Deferral::of(&[]));
+            return open.count_attempt(woken, is_last);
         };
         // The task may only have woken commands that fail on different replicas.
         if common.suspects.is_empty() && !woken.is_empty() {
-            return open.count_attempt(woken);
+            return open.count_attempt(woken, false);
         }
         let (mistake, slot) = (common.mistake, open.slot);
         let task = if open.started.works().any(Work::is_migration) { "migration" } else { "" };
         let calls: Vec<Call> = common.suspects.iter().map(|suspect| suspect.root.call.clone()).collect();
+        if matches!(mistake, Mistake::Hang | Mistake::Exit) {
+            self.deferral = Some(Deferral::of(&calls));
+        }
         let Some((call, entries)) = open.blame(common, is_sole) else {
             if is_certain {
                 self.quarantines.relapse(&calls, now);
@@ -81,14 +88,15 @@ impl Confirmation {
 impl Open {
     /// After the last attempt, the `woken` suspects are refused too. They would fail each task that wakes
     /// them.
-    fn count_attempt(&mut self, woken: BTreeSet<Place>) {
+    fn count_attempt(&mut self, woken: BTreeSet<Place>, is_last: bool) {
         if self.started.has_several() {
             return self.isolate(|_| true);
         }
         let Some(task) = self.started.tasks.first_mut() else {
             return;
         };
-        (task.is_alone, task.attempts) = (true, task.attempts.saturating_add(1));
+        let before = if is_last { task.attempts.max(ATTEMPTS_MAX - 1) } else { task.attempts };
+        (task.is_alone, task.attempts) = (true, before.saturating_add(1));
         if task.attempts == ATTEMPTS_MAX {
             let why = format!("{TRY_LATER}{UNCONFIRMED}");
             self.started.stops.extend(woken.into_iter().map(|place| Stop { place, why: why.clone() }));
