@@ -10,7 +10,7 @@ use smr_consensus::LocalReplica;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_crypto::PublicKey;
 use smr_replica::{
-    Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica, Scheduling, Secrets, Timer,
+    Event, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica, Scheduling, Secrets, Timer,
 };
 use smr_uds::Seeded;
 use smr_wire::client::FaultModel;
@@ -245,6 +245,22 @@ impl Machine {
                 Section::flat(&state.sections().expect("memory is sound"))
             }
             other => panic!("expected a checkpoint, not {other:?}"),
+        }
+    }
+
+    /// A report of the host, as the replica takes it.
+    pub(crate) fn event_of(&self, report: HostEvent) -> Event {
+        match report {
+            HostEvent::Executed { slot, outcomes, late, results } => {
+                Event::Executed { slot, outcomes, late, results, end: self.host.take_end(slot) }
+            }
+            HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
+            HostEvent::CheckpointFailed { slot, why } => {
+                Event::Checkpointed { slot, state: Err(why.to_string()) }
+            }
+            HostEvent::Restored { slot, result } => {
+                Event::Restored { slot, result: result.map_err(|error| error.to_string()) }
+            }
         }
     }
 

@@ -47,9 +47,10 @@ pub struct Ending {
 pub enum Cure {
     AcceptReplay,
     Adopt,
-    /// Own snapshots differ after the last slot of a configuration. The rescue is not
-    /// simulated, so the run ends there, and its journal is not read.
+    /// An adoption lacks a slot or a source.
     Rescue,
+    /// The same in memory, where no log is stored. The run ends there, and its journal is not read.
+    NewService,
 }
 
 impl Mistakes {
@@ -65,9 +66,9 @@ impl Mistakes {
         };
         let mut run = Run { world, cure: None, binding_from: 0 };
         let result = match caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())) {
-            // A service that needs a rescue has stopped, but must still have been safe.
+            // A service that has no cure must still have been safe.
             Err(violation)
-                if !matches!((&violation, run.cure), (Violation::Liveness(_), Some(Cure::Rescue))) =>
+                if !matches!((&violation, run.cure), (Violation::Liveness(_), Some(Cure::NewService))) =>
             {
                 Err(violation)
             }
@@ -163,10 +164,10 @@ impl Run {
         let mut progress = (stable(&self.world), began_us);
         while !has_come(&self.world) {
             let now_us = self.world.now_us();
-            if now_us > began_us + 3 * ANSWER_US || self.cure == Some(Cure::Rescue) {
+            if now_us > began_us + 3 * ANSWER_US || self.cure == Some(Cure::NewService) {
                 return Err(Violation::Liveness(format!("{what} does not come: {}", self.describe())));
             }
-            if stable(&self.world) > progress.0 || (now_us > progress.1 + STALLED_US && self.cure_limit()) {
+            if stable(&self.world) > progress.0 || (now_us > progress.1 + STALLED_US && self.cure_limit()?) {
                 progress = (stable(&self.world), now_us);
             }
             self.world.run(now_us + LOOK_US, u64::MAX)?;
@@ -175,7 +176,7 @@ impl Run {
     }
 
     /// Cures the limit that the correct replicas show. Returns false if they show none.
-    fn cure_limit(&mut self) -> bool {
+    fn cure_limit(&mut self) -> Result<bool, Violation> {
         let world = &mut self.world;
         let group = world.replica(world.foremost()).group().clone();
         let mut members = world.survivors();
@@ -193,14 +194,22 @@ impl Run {
         let is_hidden = world.setting().application == ERRATIC_SNAPSHOT
             && (group.model != FaultModel::Crash || has_ended);
         let is_split = (is_hidden || self.cure.is_some()) && holders.iter().any(is_late);
+        let is_used_up = |machine: &usize| {
+            let Status { decided, stable, .. } = world.status(*machine);
+            decided.since(stable) >= world.limits().log_slots_max
+        };
+        let has_no_slot =
+            is_split && is_hidden && ((has_ended && holders.len() > 1) || holders.iter().any(is_used_up));
         let is_source =
             |it: &&usize| world.replica(**it).system().adoption.source() == Some(world.local(**it).me);
         let lost_source = outvoted.iter().find(is_source).filter(|_| holders.len() < group.available());
-        let cure = match holders
-            .iter()
-            .max_by_key(|holder| (world.replica(**holder).votes(), world.status(**holder).executed))
-        {
-            None => {
+        // The command line accepts no other source.
+        let is_fit = |it: &&usize| !matches!(world.status(**it).phase, Phase::Healing | Phase::Rejoining);
+        let source = holders.iter().filter(is_fit).max_by_key(|holder| world.status(**holder).executed);
+        let has_no_source =
+            source.is_none() && (is_split || (!outvoted.is_empty() && holders.iter().any(is_late)));
+        let cure = match source {
+            None if holders.is_empty() || outvoted.len() > group.faults.into() => {
                 // Replays may differ from each other, and no slot after the last one could order an adoption.
                 let accepting = outvoted.iter().take(if is_ending { 1 } else { group.size() });
                 accepting.for_each(|machine| world.accept_replay(*machine, Accepted::Replay));
@@ -211,16 +220,20 @@ impl Run {
                 lost_source.into_iter().for_each(|source| world.accept_replay(*source, Accepted::Replay));
                 Cure::AcceptReplay
             }
-            Some(_) if is_split && is_hidden && has_ended && holders.len() > 1 => Cure::Rescue,
+            _ if (has_no_slot || has_no_source) && !world.setting().durable => Cure::NewService,
+            _ if has_no_slot || has_no_source => {
+                world.rescue()?;
+                Cure::Rescue
+            }
             Some(source) if is_split || holders.len() < group.believed() => {
                 world.adopt(*source);
                 Cure::Adopt
             }
-            Some(_) => return false,
+            _ => return Ok(false),
         };
         world.give_up_answers();
         (self.cure, self.binding_from) = (self.cure.max(Some(cure)), world.clients().history().len());
-        true
+        Ok(true)
     }
 
     fn describe(&self) -> String {

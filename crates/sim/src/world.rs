@@ -15,6 +15,7 @@ pub mod members;
 pub mod prepared;
 mod programs;
 mod reboot;
+mod rescue;
 mod restart;
 pub mod restore;
 pub mod set_back;

@@ -31,10 +31,17 @@ fn seeds(usual: u64) -> (RangeInclusive<u64>, Trace) {
     }
 }
 
+/// `MODEL` selects a fault model, such as `Hybrid`.
+fn models() -> Vec<[ProtocolName; 2]> {
+    let Ok(wanted) = std::env::var("MODEL") else { return MODELS.into() };
+    let is_wanted = |[one, _]: &[ProtocolName; 2]| format!("{:?}", one.profile().model) == wanted;
+    vec![MODELS.into_iter().find(is_wanted).expect("MODEL is Crash, Byzantine or Hybrid")]
+}
+
 /// Prints how the runs of each fault model have ended, and returns the number of culprits.
-fn run_mistakes(seeds: &RangeInclusive<u64>, trace: &Trace) -> usize {
+fn run_mistakes(models: &[[ProtocolName; 2]], seeds: &RangeInclusive<u64>, trace: &Trace) -> usize {
     let (mut failures, mut all_culprits) = (0, 0);
-    for protocols in MODELS {
+    for &protocols in models {
         let (campaigns, model) = (campaigns(protocols).map(Mistakes::new), protocols[0].profile().model);
         let (mut cures, mut aborts, mut culprits) = (BTreeMap::<_, u64>::new(), 0, 0);
         for seed in seeds.clone() {
@@ -46,7 +53,7 @@ fn run_mistakes(seeds: &RangeInclusive<u64>, trace: &Trace) -> usize {
                     (aborts, culprits) = (aborts + ending.aborts, culprits + ending.culprits);
                 }
                 Err(failure) => {
-                    println!("{model:?}, SEED={seed}: {failure}");
+                    println!("MODEL={model:?} SEED={seed}: {failure}");
                     failures += 1;
                 }
             }
@@ -54,7 +61,7 @@ fn run_mistakes(seeds: &RangeInclusive<u64>, trace: &Trace) -> usize {
         println!("{model:?}: {aborts} aborts, {culprits} culprits, runs by their cure: {cures:?}");
         all_culprits += culprits;
     }
-    assert_eq!(failures, 0, "repeat a run with SEED=N and the test extended_mistakes");
+    assert_eq!(failures, 0, "repeat a run with its variables and the test extended_mistakes");
     all_culprits
 }
 
@@ -74,7 +81,7 @@ fn run_correct(seeds: &RangeInclusive<u64>, trace: &Trace) {
 #[test]
 #[ignore = "takes seconds; .ci/run runs it"]
 fn mistakes_have_no_effect_and_a_checkpoint_follows() {
-    assert!(run_mistakes(&(1..=20), &Trace::off()) > 60);
+    assert!(run_mistakes(&MODELS, &(1..=20), &Trace::off()) > 60);
 }
 
 #[test]
@@ -87,7 +94,7 @@ fn a_correct_program_gets_no_fault_whatever_faulty_replicas_do() {
 #[ignore = "takes minutes; .ci/full runs it"]
 fn extended_mistakes() {
     let (seeds, trace) = seeds(5000);
-    run_mistakes(&seeds, &trace);
+    run_mistakes(&models(), &seeds, &trace);
 }
 
 #[test]

@@ -50,7 +50,7 @@ impl World {
 
     /// The limits of the ordering. Replicas extend the log to adopt a state: by themselves if their own
     /// snapshots differ, and otherwise on the order of the administrator.
-    pub(super) fn limits(&self) -> smr_consensus::Config {
+    pub(crate) fn limits(&self) -> smr_consensus::Config {
         let mut limits = self.genesis.config.consensus.clone();
         if self.setting.application == ERRATIC_SNAPSHOT || (self.is_erratic() && self.has_mistakes) {
             limits.log_slots_max += limits.log_slots_max / 2;

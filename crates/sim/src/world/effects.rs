@@ -436,23 +436,14 @@ impl World {
             if self.machines[machine].is_stuck {
                 return;
             }
-            let event = match event {
-                HostEvent::Executed { slot, outcomes, late, results } => {
-                    let reported = self.outcomes(machine, outcomes.clone());
-                    // A replica that lies about replies does so in reports too.
-                    let lie = u64::from(reported != outcomes);
-                    let results = results.into_iter().map(|result| result ^ lie).collect();
-                    let end = self.machines[machine].host.take_end(slot);
-                    Event::Executed { slot, outcomes: reported, late, results, end }
-                }
-                HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
-                HostEvent::CheckpointFailed { slot, why } => {
-                    Event::Checkpointed { slot, state: Err(why.to_string()) }
-                }
-                HostEvent::Restored { slot, result } => {
-                    Event::Restored { slot, result: result.map_err(|error| error.to_string()) }
-                }
-            };
+            let mut event = self.machines[machine].event_of(event);
+            if let Event::Executed { outcomes, results, .. } = &mut event {
+                let reported = self.outcomes(machine, outcomes.clone());
+                // A replica that lies about replies does so in reports too.
+                let lie = u64::from(reported != *outcomes);
+                results.iter_mut().for_each(|result| *result ^= lie);
+                *outcomes = reported;
+            }
             let begin_us = self.machines[machine].busy_until_us.max(self.now_us);
             let due_us = begin_us + self.own_work_us(10, self.setting.execution_us_max);
             self.machines[machine].busy_until_us = due_us;

@@ -21,9 +21,9 @@ const CHECKPOINT_US: u64 = 60_000_000;
 
 /// A certified state, with the administrator's record. The machines keep their keys.
 pub struct Backup {
-    system: SystemState,
-    application: Vec<Chunk>,
-    restart_certificates: BTreeMap<ConfigurationNumber, RestartCertificate>,
+    pub(super) system: SystemState,
+    pub(super) application: Vec<Chunk>,
+    pub(super) restart_certificates: BTreeMap<ConfigurationNumber, RestartCertificate>,
 }
 
 impl World {
@@ -65,8 +65,11 @@ impl World {
         self.continue_with(backup, &backup.system);
     }
 
-    fn continue_with(&mut self, backup: &Backup, system: &SystemState) {
-        let roster = self.roster();
+    pub(super) fn continue_with(&mut self, backup: &Backup, system: &SystemState) {
+        let members = system.configurations.current().members.values();
+        let machine = |channel| self.machines.iter().position(|machine| machine.channel == channel);
+        let roster: Vec<usize> =
+            members.map(|it| machine(it.channel).expect("each member has one")).collect();
         let keys = roster.iter().map(|machine| &*self.machines[*machine].secrets.identity);
         let keys = (0..).map(ReplicaId).zip(keys);
         let (certificate, snapshot) = certified(system, &backup.application, &self.genesis, keys);
