@@ -7,6 +7,7 @@
 
 use smr_replica::witness::Accepted;
 use smr_replica::{Phase, Status};
+use smr_wire::Slot;
 use smr_wire::client::FaultModel;
 
 use crate::campaign::{ANSWER_US, Campaign};
@@ -64,7 +65,7 @@ impl Mistakes {
             Ok(begun) => begun,
             Err(failure) => return (Err(failure), Trace::off()),
         };
-        let mut run = Run { world, cure: None, binding_from: 0 };
+        let mut run = Run { world, cure: None, adopted_after: None, binding_from: 0 };
         let result = match caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())) {
             // A service that has no cure must still have been safe.
             Err(violation)
@@ -85,6 +86,8 @@ impl Mistakes {
 struct Run {
     world: World,
     cure: Option<Cure>,
+    /// The stable checkpoint at the time of the last adoption.
+    adopted_after: Option<Slot>,
     /// The first command after the last cure. The administrator has accepted that earlier answers may change.
     binding_from: usize,
 }
@@ -159,7 +162,6 @@ impl Run {
 
     /// Demands that `what` comes in time, if necessary after a cure.
     fn demand(&mut self, what: &str, has_come: impl Fn(&World) -> bool) -> Result<(), Violation> {
-        let stable = |world: &World| statuses(world).iter().map(|status| status.stable).max();
         let began_us = self.world.now_us();
         let mut progress = (stable(&self.world), began_us);
         while !has_come(&self.world) {
@@ -198,8 +200,9 @@ impl Run {
             let Status { decided, stable, .. } = world.status(*machine);
             decided.since(stable) >= world.limits().log_slots_max
         };
+        // Only an adoption that fails names the rescue.
         let has_no_slot =
-            is_split && is_hidden && ((has_ended && holders.len() > 1) || holders.iter().any(is_used_up));
+            self.adopted_after == stable(world) && (has_ended || holders.iter().any(is_used_up));
         let is_source =
             |it: &&usize| world.replica(**it).system().adoption.source() == Some(world.local(**it).me);
         let lost_source = outvoted.iter().find(is_source).filter(|_| holders.len() < group.available());
@@ -227,6 +230,7 @@ impl Run {
             }
             Some(source) if is_split || holders.len() < group.believed() => {
                 world.adopt(*source);
+                self.adopted_after = stable(world);
                 Cure::Adopt
             }
             _ => return Ok(false),
@@ -252,6 +256,10 @@ impl Run {
             self.cure
         )
     }
+}
+
+fn stable(world: &World) -> Option<Slot> {
+    statuses(world).iter().map(|status| status.stable).max()
 }
 
 fn statuses(world: &World) -> Vec<Status> {
