@@ -252,19 +252,17 @@ impl Problem {
             }
             Problem::Memory(shortage) => shortage.advice(),
             Problem::Refused(refusal) => format!("{} {}", refusal.facts(blueprint), refusal.help(blueprint)),
-            Problem::ReplayDiffers(differing) if is_stopped => format!(
-                "{} If another replica still runs with the earlier results, `smrcloud rescue {} --adopt REPLICA` gives \
-                 its state to all. Otherwise: {}",
-                differing.facts(),
-                blueprint.name,
-                replay_help(blueprint)
-            ),
-            Problem::ReplayDiffers(differing) => format!(
-                "{} A replica fetches the next checkpoint by itself if the others have kept its history. If that does not \
-                 happen: {}",
-                differing.facts(),
-                replay_help(blueprint)
-            ),
+            Problem::ReplayDiffers(differing) => {
+                let fetches =
+                    "A replica fetches the next checkpoint by itself if the others have kept its history. ";
+                format!(
+                    "{} {}If no checkpoint forms, and another replica still runs with the earlier results, `smrcloud \
+                     rescue {name} --adopt REPLICA` gives its state to all. Otherwise: {}",
+                    differing.facts(),
+                    if is_stopped { "" } else { fetches },
+                    replay_help(blueprint)
+                )
+            }
             Problem::Halted { replica, why } => format!("Replica {replica} has halted{continues}: {why}."),
             Problem::StateOftenWrong { replica } => format!(
                 "Replica {replica} keeps finding its own state wrong, and fetches the right one. {}.",

@@ -162,9 +162,9 @@ impl<'a> VitalReports<'a> {
 
     /// Those of the running program, and those that have left unreadable entries.
     pub(super) fn current_mistakes(&self) -> Vec<Mistake> {
-        let began = self.reports.reached(|status| status.programs.current_since()).unwrap_or_default();
+        let is_current = |slot| self.reports.confirm(|status| status.programs.is_current_at(slot));
         let mut mistakes = self.mistakes();
-        mistakes.retain(|it| it.fault.slot >= began || !(it.undone || it.fault.entries.is_empty()));
+        mistakes.retain(|it| is_current(it.fault.slot) || !(it.undone || it.fault.entries.is_empty()));
         mistakes
     }
 

@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use smr_plan::Blueprint;
+use smr_replica::Version;
 use smr_replica::vitals::RiskKind;
 use smr_wire::client::FaultModel;
 use tokio::time::sleep;
 
 use super::administrator::Administrator;
 use crate::inventory::collection::look;
+use crate::inventory::diagnosis::statuses;
+use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::risks::Risk;
 use crate::inventory::stalls::common_state;
 use crate::state::error::DeployError;
@@ -23,10 +27,9 @@ impl Administrator<'_> {
         record: &Record,
         checkpoint: impl Future<Output = T>,
     ) -> Result<T, DeployError> {
-        let adopts_by_itself = record.blueprint.against == FaultModel::Crash && record.blueprint.confirms();
         tokio::select! {
             result = checkpoint => Ok(result),
-            error = self.differing_states(record), if !adopts_by_itself => Err(error),
+            error = self.differing_states(record) => Err(error),
         }
     }
 
@@ -34,10 +37,17 @@ impl Administrator<'_> {
         loop {
             sleep(LOOK).await;
             if let Ok(replicas) = look(self.service, record, self.provider, self.ask_timeout).await
+                && !adopts_by_itself(&record.blueprint, &replicas)
                 && Risk::all(&record.blueprint, &replicas).iter().any(|it| it.kind == RiskKind::StatesDiffer)
             {
                 return DeployError::StatesDiffer { cure: common_state(&record.blueprint, &replicas) };
             }
         }
     }
+}
+
+fn adopts_by_itself(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> bool {
+    blueprint.against == FaultModel::Crash
+        && blueprint.confirms()
+        && statuses(replicas).any(|status| status.version >= Version::V0_4_0)
 }

@@ -226,8 +226,8 @@ pub enum DeployError {
     )]
     StatesDiffer { cure: String },
     #[error(
-        "the replicas did not get equal states from the migrations of the new one, so they have cancelled its \
-         release, and the state is unchanged. A migration must not depend on the machine's clock, files or \
+        "the replicas did not get equal states from the migrations of the new one in time, so they have \
+         cancelled its release, and the state is unchanged. A migration must not depend on the machine's clock, files or \
          random numbers: correct it, and release again"
     )]
     Cancelled,

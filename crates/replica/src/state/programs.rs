@@ -106,9 +106,11 @@ pub enum Right {
 /// The log names another program than the one that this replica runs.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "this replica runs the program {runs}, but from slot {from} on the service executes the program {needs}{}: \
-     `smrcloud up` with the description of the service starts the right one",
-    unreadable.as_ref().map(|why| format!(", whose state it cannot read ({why})")).unwrap_or_default()
+    "this replica runs the program {runs}, but from slot {from} on the service executes the program {needs}{}",
+    match unreadable {
+        Some(why) => format!(", whose state it cannot read ({why}): correct that, or keep the other program"),
+        None => ": `smrcloud up` with the description of the service starts the right one".to_owned(),
+    }
 )]
 pub struct OtherProgram {
     pub runs: Digest,
@@ -205,10 +207,10 @@ impl Programs {
         true
     }
 
-    /// The first listed slot of the current builds. A service may have returned to them since.
-    pub fn current_since(&self) -> Slot {
-        let current = self.released.last().map(|last| &last.builds);
-        self.released.iter().find(|it| Some(&it.builds) == current).map(|it| it.from).unwrap_or_default()
+    /// Whether the current builds have executed `slot`. True if the log names no program.
+    pub fn is_current_at(&self, slot: Slot) -> bool {
+        let then = self.released.iter().rfind(|it| it.from <= slot).or(self.released.first());
+        then.map(|it| &it.builds) == self.released.last().map(|last| &last.builds)
     }
 
     /// Cancels the last release in `slot`.

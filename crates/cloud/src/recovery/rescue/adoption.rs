@@ -96,7 +96,8 @@ async fn signed(
 #[derive(Debug, thiserror::Error)]
 pub enum AdoptionError {
     #[error(
-        "the state of replica {replica} cannot be adopted: {why}. `smrcloud status {name}` lists the others"
+        "the state of replica {replica} cannot be adopted: {why}. `smrcloud status {name}` lists the others. If \
+         none can be, type `smrcloud rescue {name} --stalled`"
     )]
     Unfit { name: ServiceName, replica: ReplicaId, why: String },
     #[error(
