@@ -61,6 +61,10 @@ impl Replica {
         self.executed = slot;
         self.unsettled.clear();
         self.blocks.reset(slot);
+        // The replies up to there may not have left yet.
+        if slot > self.checkpoints.stable() {
+            self.send_away();
+        }
         self.comparing.begin_again(slot);
         self.forget_slow();
         let again = self.admitted.split_off(self.admitted.partition_point(|(admitted, _)| *admitted <= slot));

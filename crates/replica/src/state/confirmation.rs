@@ -146,7 +146,6 @@ impl Confirmation {
         self.open.iter_mut().for_each(|open| open.deadline = None);
         self.quarantines.set_time_back(by_ms);
         self.aborts.clear();
-        self.deferral = None;
         self.is_checkpoint_due = true;
         let (action, selection) = (TimerAction::SetBack { by_ms }, TimerSelection::default());
         self.change_timers(TimerChange { action, selection }, now);
@@ -171,7 +170,7 @@ impl Confirmation {
         arrived: usize,
         carried_max: usize,
     ) -> (Started, Vec<(Key, String)>) {
-        self.expire_deferral(now, arrived > 0);
+        let deferral = self.next_deferral(arrived > 0);
         let (changes, stops) = (std::mem::take(&mut self.changes), std::mem::take(&mut self.stops));
         let (mut started, mut refused) =
             (Started { time: now, tasks: Vec::new(), changes, stops }, Vec::new());
@@ -179,7 +178,7 @@ impl Confirmation {
         while let Some(task) = self.queue.pop_front() {
             if let Some(refusal) = self.refusal(&task.work, now) {
                 refused.push(refusal);
-            } else if self.deferral.as_ref().is_some_and(|deferral| deferral.covers(&task)) {
+            } else if deferral.as_ref().is_some_and(|deferral| deferral.covers(&task)) {
                 deferred.push(task);
             } else if started.tasks.len() < arrived + carried_max && started.takes(&task) {
                 started.tasks.push(task);

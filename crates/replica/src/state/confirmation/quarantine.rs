@@ -64,6 +64,11 @@ impl Quarantines {
         })
     }
 
+    /// The verbs with recent culprits.
+    pub(super) fn struck(&self) -> impl Iterator<Item = &String> {
+        self.verbs.keys()
+    }
+
     /// Counts a culprit.
     pub(super) fn strike(&mut self, call: &Call, now: Timestamp) {
         self.expire(now);

@@ -54,6 +54,8 @@ pub(super) struct Task {
     pub(super) is_alone: bool,
     /// Aborts without an observed mistake, of slots that had only this task.
     pub(super) attempts: u8,
+    /// The deferrals that have begun since its admission.
+    pub(super) deferrals: u8,
 }
 
 /// All that a slot starts.
@@ -79,6 +81,11 @@ impl Work {
         matches!(self, Work::Release | Work::Reversal(_))
     }
 
+    /// Whether it relies on the state that the tasks before it leave. A timer is parked by its index.
+    pub(super) fn keeps_its_place(&self) -> bool {
+        self.is_migration() || matches!(self, Work::Timers { parked, .. } if !parked.is_empty())
+    }
+
     /// The command of a client that it stands for.
     pub fn key(&self) -> Option<Key> {
         match self {
@@ -90,7 +97,7 @@ impl Work {
 
 impl Task {
     pub(super) fn new(work: Work) -> Task {
-        Task { is_alone: work.is_migration(), work, attempts: 0 }
+        Task { is_alone: work.is_migration(), work, attempts: 0, deferrals: 0 }
     }
 
     /// The same work in tasks that run alone, with at most one timer each.
@@ -101,7 +108,7 @@ impl Task {
         let single = |index: u16| {
             let own = parked.iter().filter(|timer| timer.index == u32::from(index));
             let parked = own.map(|timer| ParkedTimer { index: 0, ..timer.clone() }).collect();
-            Task { work: Work::Timers { budget: 1, parked }, is_alone: true, attempts: 0 }
+            Task { work: Work::Timers { budget: 1, parked }, is_alone: true, attempts: 0, ..self }
         };
         (0..*budget).map(single).collect()
     }

@@ -152,16 +152,39 @@ fn several_suspects_run_alone_before_one_is_blamed() {
 }
 
 #[test]
-fn other_verbs_pass_one_that_has_hung_for_a_second() {
+fn other_verbs_pass_one_that_has_hung_for_a_limited_number_of_slots() {
     let mut log = Log::new(ProtocolName::Paxos);
     log.admit(&["spin a", "spin b"]);
     assert!(log.aborts(&[0, 1], &log.suspecting(&[0])));
-    log.now = log.now.plus_ms(9000);
     assert!(log.admit(&["spin c"]).is_empty(), "others may wait behind it for their order");
-    log.now = log.now.plus_ms(999);
-    assert_eq!(log.admit(&["spin d", "put e"]), ["put e"]);
-    log.now = log.now.plus_ms(1);
-    assert_eq!(log.admit(&["put f"]), ["spin b", "spin c", "spin d", "put f"]);
+    assert!((0..63).all(|_| log.admit(&["put e"]) == ["put e"]));
+    assert_eq!(log.admit(&["put f"]), ["spin b", "spin c", "put f"]);
+}
+
+#[test]
+fn verbs_that_hang_in_turn_are_all_deferred_but_starve_no_task() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.admit(&["spin a", "spin b"]);
+    let passes = |number: &u32| {
+        assert!(log.aborts(&[0, 1], &log.suspecting(&[0])));
+        log.admit(&[&format!("verb{number} a")]).len() == 1
+    };
+    assert_eq!((0..20).take_while(passes).count(), 8);
+}
+
+#[test]
+fn commands_precede_the_timers_behind_one_that_has_hung() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    log.state.push(Work::Timers { budget: 8, parked: Vec::new() });
+    log.admit(&[]);
+    let place = Place { slot: Slot(1), position: 0, path: vec![2], history: Digest::default() };
+    let suspect =
+        Suspect { root: Root { place, call: Call::of(caller(b"a"), b"spin") }, entries: Vec::new() };
+    let observed = Some(Observed { mistake: Mistake::Hang, suspects: vec![suspect] });
+    assert!(log.aborts(&[0, 1], &Doubt { observed, ..log.timed_out() }));
+    assert!(matches!(&log.admit(&[])[..], [timers] if timers.contains("budget: 3")));
+    log.state.push(Work::Timers { budget: 8, parked: Vec::new() });
+    assert_eq!(log.admit(&["put a"]), ["put a"]);
 }
 
 #[test]
@@ -267,7 +290,7 @@ fn a_pause_outlasts_a_release_and_resuming_also_ends_a_quarantine() {
     (0..2).for_each(|_| log.fails("spin a"));
     assert!(log.admit(&["put a", "spin a"]).is_empty());
     ["put", "spin"].into_iter().for_each(|verb| log.state.quarantines.resume(verb));
-    log.now = log.now.plus_ms(1000);
+    assert!(log.admit(&[]).is_empty(), "this ends the deferral");
     assert_eq!(log.admit(&["put a", "spin a"]).len(), 2);
 }
 

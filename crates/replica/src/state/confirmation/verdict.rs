@@ -8,7 +8,6 @@ use smr_app::host::tentative::{Call, ParkedTimer, Root};
 use smr_wire::Timestamp;
 use smr_wire::client::TRY_LATER;
 
-use super::deferral::Deferral;
 use super::doubt::{Finding, Mistake, Observed, Suspect};
 use super::task::{Stop, Task, Work};
 use super::{Confirmation, Open};
@@ -50,8 +49,8 @@ impl Confirmation {
             // A further attempt would get no more time than this one.
             let is_last = finding == Finding::Nothing && self.failures == FAILURES_MAX;
             self.failures = FAILURES_MAX.min(self.failures + u8::from(finding == Finding::Nothing));
-            self.deferral = Some(Deferral::of(&[]));
-            return open.count_attempt(woken, is_last);
+            open.count_attempt(woken, is_last);
+            return self.defer(&[]);
         };
         // The task may only have woken commands that fail on different replicas.
         if common.suspects.is_empty() && !woken.is_empty() {
@@ -60,18 +59,17 @@ impl Confirmation {
         let (mistake, slot) = (common.mistake, open.slot);
         let task = if open.started.works().any(Work::is_migration) { "migration" } else { "" };
         let calls: Vec<Call> = common.suspects.iter().map(|suspect| suspect.root.call.clone()).collect();
+        let culprit = open.blame(common, is_sole);
+        let called = culprit.as_ref().and_then(|(call, _)| call.clone());
+        match &called {
+            Some(call) if is_certain => self.quarantines.strike(call, now),
+            None if is_certain && culprit.is_none() => self.quarantines.relapse(&calls, now),
+            _ => {}
+        }
         if matches!(mistake, Mistake::Hang | Mistake::Exit) {
-            self.deferral = Some(Deferral::of(&calls));
+            self.defer(if called.is_some() { called.as_slice() } else { &calls });
         }
-        let Some((call, entries)) = open.blame(common, is_sole) else {
-            if is_certain {
-                self.quarantines.relapse(&calls, now);
-            }
-            return;
-        };
-        if let Some(call) = call.as_ref().filter(|_| is_certain) {
-            self.quarantines.strike(call, now);
-        }
+        let Some((call, entries)) = culprit else { return };
         let kind = match mistake {
             Mistake::Hang | Mistake::Exit => FaultKind::Endless,
             Mistake::Changes => FaultKind::State(entries),
@@ -95,6 +93,8 @@ impl Open {
         let Some(task) = self.started.tasks.first_mut() else {
             return;
         };
+        // A client can repeat a command, but a release would be cancelled.
+        let is_last = is_last && !task.work.is_migration();
         let before = if is_last { task.attempts.max(ATTEMPTS_MAX - 1) } else { task.attempts };
         (task.is_alone, task.attempts) = (true, before.saturating_add(1));
         if task.attempts == ATTEMPTS_MAX {
@@ -161,12 +161,15 @@ impl Open {
         let tasks = &mut self.started.tasks;
         match &mut tasks[index].work {
             Work::Command(command) => tasks[index].work = Work::Refused { key: command.key, why },
-            Work::Timers { parked, .. } => {
+            Work::Timers { budget, parked } => {
                 parked.push(ParkedTimer {
                     index: root.and_then(|root| root.place.path.first().copied()).unwrap_or_default(),
                     command: root.map(|root| root.call.command),
                     reason: mistake.map(|mistake| mistake.to_string()),
                 });
+                // Later timers stay due. They might hang too, ahead of all commands.
+                let last = parked.iter().map(|timer| timer.index).max().unwrap_or_default();
+                *budget = u16::try_from(last).unwrap_or(u16::MAX).saturating_add(1).min(*budget);
                 // From the same state, the same timers start.
                 tasks[index].is_alone = true;
                 tasks[..=index].rotate_right(1);
