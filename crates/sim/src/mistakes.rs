@@ -5,14 +5,15 @@
 //!                             \--no progress: `Status` must show a limit --> the administrator cures it
 //! ```
 
-use smr_replica::witness::Accepted;
+mod advice;
+
 use smr_replica::{Phase, Status};
 use smr_wire::Slot;
-use smr_wire::client::FaultModel;
 
+use self::advice::{Advice, advice};
 use crate::campaign::{ANSWER_US, Campaign};
-use crate::check::journal::check_journal;
-use crate::erratic::{self, ERRATIC_SNAPSHOT};
+use crate::check::journal::{check_effects, check_journal};
+use crate::erratic;
 use crate::history::{Ask, BankOp};
 use crate::observe::Violation;
 use crate::panics::caught;
@@ -116,8 +117,9 @@ impl Run {
         self.demand("the answers", |world| world.clients().are_done())?;
         loop {
             let (binding_from, journal) = (self.binding_from, self.call("audit")?);
-            let history = &self.world.clients().history()[self.binding_from..];
+            let (earlier, history) = self.world.clients().history().split_at(self.binding_from);
             check_journal(history, &journal).map_err(Violation::Linearizability)?;
+            check_effects(earlier, &journal).map_err(Violation::Linearizability)?;
             self.take_checkpoint()?;
             if binding_from == self.binding_from {
                 return Ok(());
@@ -180,60 +182,20 @@ impl Run {
     /// Cures the limit that the correct replicas show. Returns false if they show none.
     fn cure_limit(&mut self) -> Result<bool, Violation> {
         let world = &mut self.world;
-        let group = world.replica(world.foremost()).group().clone();
-        let mut members = world.survivors();
-        members.retain(|machine| world.roster().contains(machine));
-        let (outvoted, holders): (Vec<usize>, Vec<usize>) =
-            members.iter().partition(|machine| world.status(**machine).replay_differs.is_some());
-        let is_late = |machine: &usize| {
-            world.replica(*machine).vitals(world.clock()).checkpoint_wait_ms * 1000 > STALLED_US / 2
-        };
-        let configurations = |machine: &usize| &world.replica(*machine).system().configurations;
-        let has_ended = members.iter().any(|it| configurations(it).number() != group.configuration);
-        let is_ending = has_ended
-            || members.iter().any(|it| configurations(it).barrier().is_some() || !world.replica(*it).votes());
-        // Confirmed results prove equal states, unless the program has a snapshot of its own.
-        let is_hidden = world.setting().application == ERRATIC_SNAPSHOT
-            && (group.model != FaultModel::Crash || has_ended);
-        let is_split = (is_hidden || self.cure.is_some()) && holders.iter().any(is_late);
-        let is_used_up = |machine: &usize| {
-            let Status { decided, stable, .. } = world.status(*machine);
-            decided.since(stable) >= world.limits().log_slots_max
-        };
-        // Only an adoption that fails names the rescue.
-        let has_no_slot =
-            self.adopted_after == stable(world) && (has_ended || holders.iter().any(is_used_up));
-        let is_source =
-            |it: &&usize| world.replica(**it).system().adoption.source() == Some(world.local(**it).me);
-        let lost_source = outvoted.iter().find(is_source).filter(|_| holders.len() < group.available());
-        // The command line accepts no other source.
-        let is_fit = |it: &&usize| !matches!(world.status(**it).phase, Phase::Healing | Phase::Rejoining);
-        let source = holders.iter().filter(is_fit).max_by_key(|holder| world.status(**holder).executed);
-        let has_no_source =
-            source.is_none() && (is_split || (!outvoted.is_empty() && holders.iter().any(is_late)));
-        let cure = match source {
-            None if holders.is_empty() || outvoted.len() > group.faults.into() => {
-                // Replays may differ from each other, and no slot after the last one could order an adoption.
-                let accepting = outvoted.iter().take(if is_ending { 1 } else { group.size() });
-                accepting.for_each(|machine| world.accept_replay(*machine, Accepted::Replay));
+        let adoption_has_failed = self.adopted_after == stable(world);
+        let cure = match advice(world, self.cure.is_some(), adoption_has_failed) {
+            None => return Ok(false),
+            Some(Advice::Accept(machines, accepted)) => {
+                machines.into_iter().for_each(|machine| world.accept_replay(machine, accepted));
                 Cure::AcceptReplay
             }
-            // Its checkpoint needs its vote, and the others are too few to order another source.
-            Some(_) if lost_source.is_some() => {
-                lost_source.into_iter().for_each(|source| world.accept_replay(*source, Accepted::Replay));
-                Cure::AcceptReplay
-            }
-            _ if (has_no_slot || has_no_source) && !world.setting().durable => Cure::NewService,
-            _ if has_no_slot || has_no_source => {
-                world.rescue()?;
-                Cure::Rescue
-            }
-            Some(source) if is_split || holders.len() < group.believed() => {
-                world.adopt(*source);
+            Some(Advice::Adopt(source)) => {
+                world.adopt(source);
                 self.adopted_after = stable(world);
                 Cure::Adopt
             }
-            _ => return Ok(false),
+            Some(Advice::Rescue) if world.setting().durable => world.rescue().map(|()| Cure::Rescue)?,
+            Some(Advice::Rescue) => Cure::NewService,
         };
         world.give_up_answers();
         (self.cure, self.binding_from) = (self.cure.max(Some(cure)), world.clients().history().len());
