@@ -218,6 +218,8 @@ impl<P: Default, C> Ledger<P, C> {
                 self.stable_before = slot;
                 self.stable = Some(certificate);
             }
+        } else {
+            self.stabilise(certificate);
         }
         moves
     }
@@ -316,6 +318,14 @@ mod tests {
         assert_eq!((filled(&ledger), ledger.is_reserved(Slot(5))), (4, true));
         ledger.stabilise(checkpoint(5));
         assert_eq!(filled(&ledger), 6);
+    }
+
+    #[test]
+    fn a_state_that_arrives_after_its_decisions_also_makes_room_in_the_log() {
+        let mut ledger = ledger();
+        decide(&mut ledger, LOG);
+        assert!(!ledger.install(checkpoint(3)));
+        assert_eq!(ledger.vote_limit(), Slot(3 + LOG));
     }
 
     #[test]

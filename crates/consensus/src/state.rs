@@ -254,15 +254,12 @@ impl<E: VotingEngine> EngineState<E> {
         Some((self.ledger.push(batch.clone(), certificate), batch))
     }
 
-    /// Replaces missed decisions by a certified snapshot. Returns whether the prefix moved. Entries that were
-    /// proposed in the skipped slots wait again, because they may be undecided. Sessions prevent that they
-    /// run twice.
-    fn on_installed(&mut self, certificate: CheckpointCertificate) -> bool {
-        let moved = self.ledger.install(certificate);
-        if moved {
+    /// Replaces missed decisions by a certified snapshot. Entries that were proposed in the skipped slots
+    /// wait again, because they may be undecided. Sessions prevent that they run twice.
+    fn on_installed(&mut self, certificate: CheckpointCertificate) {
+        if self.ledger.install(certificate) {
             self.pool.reset();
         }
-        moved
     }
 
     fn status(&self, primary: ReplicaId) -> EngineStatus {

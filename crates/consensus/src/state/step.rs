@@ -120,9 +120,8 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
             }
         }
         EngineEvent::Installed(certificate) => {
-            if state.on_installed(certificate) {
-                engine.vote_reached();
-            }
+            state.on_installed(certificate);
+            engine.vote_reached();
         }
         EngineEvent::ExtendLog => {
             state.ledger.extend();
@@ -253,9 +252,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Stable(certificate) => {
                 self.ledger.stabilise(certificate);
             }
-            EngineEvent::Installed(certificate) => {
-                self.on_installed(certificate);
-            }
+            EngineEvent::Installed(certificate) => self.on_installed(certificate),
             EngineEvent::Adapt(config) => self.adapt(config),
             EngineEvent::Hurry(hurries) => self.pool.hurry(hurries),
             EngineEvent::Seal(seal) => self.seal(seal),
