@@ -14,8 +14,7 @@ use smr_wire::{Slot, View};
 
 use super::World;
 use super::restore::Backup;
-use crate::event::SimEvent;
-use crate::host::Machine;
+use crate::host::{Health, Machine};
 use crate::observe::Violation;
 
 impl World {
@@ -43,9 +42,11 @@ impl World {
         let order = self.machines[*machine].order.clone().filter(|_| newest.checkpoint.is_some());
         let draft = Found { checkpoint: newest.checkpoint.clone(), records, order, ..Found::default() };
         let state = self.execute_offline(*machine, draft, &configuration, last)?;
+        // Only the members start again, and a change of them is given up.
+        self.machines.iter_mut().for_each(|machine| machine.health = Health::Dead);
+        self.wanted = None;
         let order = self.order_same_members(state.system.configurations.current());
         self.continue_with(&state, &with_members(state.system.clone(), order, &self.genesis, self.clock()));
-        self.plan(self.now_us, SimEvent::Administrator);
         Ok(())
     }
 
