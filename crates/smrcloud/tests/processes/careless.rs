@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use smr_client::{Client, Config};
 use smr_crypto::IdentityKey;
+use tokio::time::timeout;
 
 use crate::processes::deployed::{Deployed, Kind, PAXOS, PBFT};
 use crate::processes::until;
@@ -188,4 +189,32 @@ async fn a_release_onto_different_states_names_the_adoption_that_lets_it_pass() 
     );
     assert!(deployed.run(&["rescue", "kv", "--adopt", "0", "--yes"]).status.success());
     deployed.up_again();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute; .ci/full runs it"]
+async fn extended_brake_on_a_full_log() {
+    let deployed = Deployed::up_example_with(PAXOS.on_disk(), "careless", UNCONFIRMED);
+    let (client, mut booked) = (client(&deployed, 1), 0);
+    client.call(b"scatter".to_vec()).await.expect("it is answered at once");
+    let book = |number: u32| timeout(PAUSE_MAX, client.call(format!("book s{number} Ann").into_bytes()));
+    while let Ok(Ok(_)) = book(booked).await {
+        booked += 1;
+        assert!(booked < 5000, "the log does not fill");
+    }
+    assert!(booked > 1000, "the service stops after {booked} slots");
+    for order in [
+        "pause kv pid",
+        "pause kv who",
+        "resume kv who",
+        "timers kv cancel --verb book",
+        "rescue kv --adopt 0 --yes",
+    ] {
+        let began = Instant::now();
+        let output = deployed.run(&Vec::from_iter(order.split(' ')));
+        assert!(output.status.success(), "{order}: {}", String::from_utf8_lossy(&output.stderr));
+        println!("{order}: {:?}", began.elapsed());
+    }
+    assert_eq!(deployed.run(&["call", "kv", "who", &format!("s{}", booked - 1)]).stdout, b"Ann\n");
+    assert!(String::from_utf8_lossy(&deployed.run(&["call", "kv", "pid"]).stderr).contains("paused"));
 }
