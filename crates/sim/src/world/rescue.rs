@@ -119,7 +119,7 @@ impl World {
             for effect in effects {
                 match effect {
                     Effect::Execute(work, rules) => {
-                        machine.host.execute_under(work, rules).expect("it has room")
+                        machine.host.execute_under(work, rules).expect("it has room");
                     }
                     Effect::Checkpoint { slot, strategy } => {
                         machine.host.checkpoint(slot, strategy).expect("it has room");
