@@ -378,11 +378,15 @@ impl Pool {
         if !self.is_urgent() || clock.0.abs_diff(self.hurried.0) < pause_ms {
             return None;
         }
-        let limits = config.batch_limits();
         self.hurried = clock;
-        let (mut taken, mut bytes) = (Vec::new(), 0);
-        self.take_urgent(limits, &mut taken, &mut bytes);
-        Some(taken)
+        Some(self.take_only_urgent(config.batch_limits()))
+    }
+
+    /// As [`Pool::take`], without the requests.
+    pub fn take_only_urgent(&mut self, limits: BatchLimits) -> Vec<Entry> {
+        let mut taken = Vec::new();
+        self.take_urgent(limits, &mut taken, &mut 0);
+        taken
     }
 
     /// Whether a client request waits that this replica watches. The primary knows such requests and has

@@ -10,10 +10,16 @@
 //! A lone client with one command at a time never waits, since that command is the awaited one. If clients do
 //! not come back, as under a load that does not depend on answers, the proposer waits more and more rarely.
 
+use std::ops::Range;
+
 use smr_wire::{Slot, Timestamp};
 
 /// The longest wait, in times of the last slot.
 const WAIT_SLOTS: u64 = 2;
+
+/// A slot that is unsettled for so long, in ms, costs more than a further round of ordering. Beyond that, it
+/// may hang.
+const LONG_MS: Range<u64> = 20..500;
 
 /// Strikes for a wait in vain. So many double the number of slots that follow the next one without a wait. A
 /// good wait takes one strike back.
@@ -108,6 +114,14 @@ impl Gathering {
         }
     }
 
+    /// Whether the clients of a long slot are still to come. A system command, such as the confirmation of
+    /// that slot, then takes no requests along: they would form a second group.
+    pub(super) fn awaits_long_slot(&self, clock: Timestamp, arrived: u64) -> bool {
+        self.pause == 0
+            && arrived < self.awaited
+            && self.proposed.is_some_and(|proposed| LONG_MS.contains(&clock.since(proposed)))
+    }
+
     /// Ends the wait, whatever the clock says.
     pub(super) fn time_is_up(&mut self) {
         self.until = Timestamp(0);
@@ -199,5 +213,14 @@ mod tests {
         gathering.time_is_up();
         assert_eq!(gathering.wait(seen(1069), 20), Wait::Ends);
         assert_eq!(gathering.wait(seen(1069), 20), Wait::No);
+    }
+
+    #[test]
+    fn only_a_long_slot_whose_clients_are_away_keeps_requests_from_a_system_command() {
+        let (mut gathering, clock) = (Gathering::default(), Timestamp(0));
+        gathering.proposed(Slot(1), clock, 8);
+        gathering.wait(Seen { clock, decided: Slot(1), is_settled: false, arrived: 8, may_wait: false }, 20);
+        let awaits = |(ms, arrived)| gathering.awaits_long_slot(Timestamp(ms), arrived);
+        assert_eq!([(5, 9), (40, 9), (40, 16), (900, 9)].map(awaits), [false, true, false, false]);
     }
 }

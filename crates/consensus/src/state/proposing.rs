@@ -30,10 +30,22 @@ impl<E: VotingEngine> EngineState<E> {
         if self.gathers(slot, open_slots) {
             return None;
         }
+        if self.proposes_urgent_alone(open_slots) {
+            return Some(Batch::new(self.clock, self.pool.take_only_urgent(self.config.batch_limits())));
+        }
         let batch = batcher::cut(&mut self.pool, (open_slots, slots_left), self.clock, &self.config)?;
         self.distance.proposed(slot, self.clock);
         self.gathering.proposed(slot, self.clock, batch.entries().iter().map(Entry::commands).sum());
         Some(batch)
+    }
+
+    /// Whether system commands get a slot without the requests, which continue to gather.
+    fn proposes_urgent_alone(&self, open_slots: u64) -> bool {
+        self.pool.is_urgent()
+            && (self.config.pipeline_slots..self.config.urgent_slots()).contains(&open_slots)
+            && self.distance.is_short()
+            && !self.pool.fills_half_a_batch()
+            && self.gathering.awaits_long_slot(self.clock, self.pool.commands_arrived())
     }
 
     /// Whether the proposal in `slot` waits for more commands.
