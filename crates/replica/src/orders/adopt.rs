@@ -30,6 +30,8 @@ impl Kind for Adopt {
     fn apply(&self, state: &mut SystemState, _: &Genesis) -> Option<Applied> {
         state.configurations.current().members.contains_key(&self.source).then(|| {
             state.adoption.order = self.number;
+            // On different states, correct commands differ too.
+            state.confirmation.quarantines.lift();
             state.adopt(self.source, self.until)
         })
     }

@@ -89,7 +89,7 @@ impl Quarantines {
         }
     }
 
-    /// Forgets all culprits, since another program runs.
+    /// Forgets all culprits, since another program runs, or the replicas adopt a state.
     pub(crate) fn lift(&mut self) {
         self.verbs.clear();
     }
