@@ -237,9 +237,10 @@ fn an_older_checkpoint_changes_nothing_and_the_log_reaches_down_to_the_one_befor
 fn an_installed_state_moves_the_prefix_forward_and_never_back() {
     let mut replica = Alone::with(config());
     (1..=6).for_each(|slot| replica.decides(slot));
-    for behind in [4, 6] {
+    // As with any stable checkpoint, the log begins at the one before.
+    for (behind, base) in [(4, 0), (6, 4)] {
         replica.step(EngineEvent::Installed(checkpoint(behind)));
-        assert_eq!((replica.0.decided(), replica.0.status().log_base), (Slot(6), Slot(0)));
+        assert_eq!((replica.0.decided(), replica.0.status().log_base), (Slot(6), Slot(base)));
     }
     replica.step(EngineEvent::Installed(checkpoint(9)));
     assert_eq!((replica.0.decided(), replica.0.status().log_base), (Slot(9), Slot(9)));
