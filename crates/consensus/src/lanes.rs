@@ -442,6 +442,7 @@ impl VotingEngine for Lanes {
 
     /// This replica's own votes show its last proposal in the view, and how far others had proposed.
     fn restored(&mut self) {
+        self.forget_views();
         let view = self.state.view;
         for (slot, place) in self.state.ledger.window.iter() {
             if place.is_ours == Some(view) {

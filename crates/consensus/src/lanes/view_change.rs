@@ -236,7 +236,7 @@ impl Lanes {
 
     /// Deletes certificates of earlier views, except for the last one and those of the core's votes in open
     /// slots.
-    fn forget_views(&mut self) {
+    pub(super) fn forget_views(&mut self) {
         let open = self.registers.lanes().iter().flatten().filter(|vote| vote.item.slot > self.decided());
         let named: Vec<View> = open.map(|vote| vote.view).chain([self.beginning.view]).collect();
         self.begun.retain(|view, _| named.contains(view));
