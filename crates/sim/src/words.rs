@@ -341,6 +341,7 @@ impl Words {
             PeerMessage::HistoryQuery { first, .. } => format!("HistoryQuery s{first}"),
             PeerMessage::History { first, confirmed } => format!("History s{first} up to s{confirmed}"),
             PeerMessage::Probe { .. } => "Probe".to_owned(),
+            PeerMessage::Admitted { slot, .. } => format!("Admitted s{slot}"),
             PeerMessage::SlotResult(result) => format!("Result s{}", result.slot),
             PeerMessage::Echo { .. } => "Echo".to_owned(),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),

@@ -157,6 +157,13 @@ pub enum PeerMessage {
     },
     /// Known since [`crate::Version::V0_4_0`].
     SlotResult(SlotResult),
+    /// The last slot that the sender has admitted, and the barrier that it knows after that slot. It answers a
+    /// [`PeerMessage::HistoryQuery`] during an adoption. Known since [`crate::Version::V0_4_0`].
+    Admitted {
+        configuration: ConfigurationNumber,
+        slot: Slot,
+        barrier: Option<smr_consensus::Barrier>,
+    },
 }
 
 /// Most roots of a slot that can become suspects at once.
@@ -229,6 +236,7 @@ impl Verify for PeerMessage {
             | PeerMessage::ReadIndex { .. }
             | PeerMessage::HistoryQuery { .. }
             | PeerMessage::History { .. }
+            | PeerMessage::Admitted { .. }
             | PeerMessage::Probe { .. }
             | PeerMessage::Echo { .. }
             | PeerMessage::Results { .. }

@@ -55,11 +55,15 @@ impl Replica {
     /// The replica whose vote alone convinces an outvoted one. That admits no slot behind a checkpoint, so an
     /// order counts for it before the log delivers it.
     pub(super) fn trusted_source(&self) -> Option<ReplicaId> {
-        let ordered = self.orders.iter().find_map(|pending| match &pending.order {
+        self.ordered_source().or(self.system.adoption.source())
+    }
+
+    /// The source in an order that this replica has not admitted yet.
+    pub(super) fn ordered_source(&self) -> Option<ReplicaId> {
+        self.orders.iter().find_map(|pending| match &pending.order {
             Order::Adopt(order) => Some(order.source),
             _ => None,
-        });
-        ordered.or(self.system.adoption.source())
+        })
     }
 
     /// Whether the answer to `message` may show a certificate that a restart would lose. Peers repeat it.

@@ -30,6 +30,9 @@ impl Replica {
             PeerMessage::CommandResults { slot, hashes } => self.on_command_results(from, slot, &hashes),
             PeerMessage::HistoryQuery { first, digests } => self.on_history_query(from, first, &digests),
             PeerMessage::History { first, confirmed } => self.on_history(from, first, confirmed),
+            PeerMessage::Admitted { configuration, slot, barrier } => {
+                self.on_peer_admitted(from, configuration, slot, barrier);
+            }
             PeerMessage::SlotResult(result) => self.on_slot_result(from, result),
             PeerMessage::Probe { sent } => self.send(from, PeerMessage::Echo { sent }),
             PeerMessage::Echo { sent } => self.on_echo(from, sent),

@@ -231,6 +231,7 @@ impl Replica {
             self.comparing.note_witness(from, self.replaying.witness.shared(digests));
         }
         self.send(from, PeerMessage::History { first, confirmed });
+        self.show_admitted(from);
         if let Some(certificate) = self.checkpoints.certificate_from(first) {
             self.send(from, PeerMessage::Stable(certificate.clone()));
         }

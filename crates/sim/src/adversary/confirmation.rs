@@ -51,8 +51,16 @@ impl Adversary {
         self.heard.forged.last().cloned()
     }
 
-    /// Its result for `to`: a wrong one for all, one for each receiver, that of the receiver, or none.
+    /// Its result for `to`: a wrong one for all, one for each receiver, that of the receiver, or none. It also
+    /// hides a barrier from an outvoted replica.
     pub(super) fn forge_result(&mut self, to: ReplicaId, message: Message) -> Option<Message> {
+        if let Message::Peer(PeerMessage::Admitted { configuration, slot, .. }) = message {
+            return Some(Message::Peer(PeerMessage::Admitted {
+                configuration,
+                slot: slot.plus(99),
+                barrier: None,
+            }));
+        }
         let Message::Peer(PeerMessage::SlotResult(own)) = message else { return Some(message) };
         let echo = self.heard.results.get(&own.slot).and_then(|results| results.get(&to));
         let mut lie = match Rng::new(own.slot.0 ^ self.late_us).within(0, 4) {

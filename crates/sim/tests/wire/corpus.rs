@@ -60,6 +60,7 @@ pub(crate) const FIRST_RELEASE: Run = Run {
         "Probe",
         "Echo",
         "SlotResult",
+        "Admitted",
     ],
 };
 

@@ -38,7 +38,7 @@ macro_rules! kinds {
 kinds! { PeerMessage:
     Share ShareOn Agrees ShareQuery CheckpointVote Stable Moved Reconfigured StateQuery StateOffer LeavesQuery
     Leaves ListsQuery Lists ChunksQuery Chunks Results CommandResults ReadQuery ReadIndex HistoryQuery History
-    Probe Echo SlotResult;
+    Probe Echo SlotResult Admitted;
 }
 kinds! { SyncMessage<C> where C: Forward ViewChangeVotes Status Fetch Decided Pruned FetchBody Body Resigns; }
 kinds! { pbft::Message: Proposal Vote ViewChange NewView;

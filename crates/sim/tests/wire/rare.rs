@@ -70,6 +70,11 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
                 digests: (first.0..).map(Slot).zip(hashes.clone()).collect(),
             },
             PeerMessage::History { first: *first, confirmed: first.next() },
+            PeerMessage::Admitted {
+                configuration: smr_wire::ConfigurationNumber(0),
+                slot: *first,
+                barrier: None,
+            },
             PeerMessage::SlotResult(SlotResult {
                 slot: first.next(),
                 previous: Digest::default(),

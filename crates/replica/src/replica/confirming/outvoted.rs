@@ -5,10 +5,12 @@
 //!       \--AcceptReplay--> the own results count
 //! ```
 
+use std::collections::BTreeMap;
+
 use smr_app::WhichCommand;
 use smr_consensus::checkpoint::CheckpointCertificate;
-use smr_consensus::{Protocol, Record};
-use smr_wire::Slot;
+use smr_consensus::{Barrier, EngineEvent, Protocol, Record};
+use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use super::{Confirming, Fate};
 use crate::interface::effect::{Effect, Observation};
@@ -27,6 +29,8 @@ pub(super) struct Outvoted {
     /// Whether the replica may have had the confirmed result before it restarted.
     is_replay: bool,
     waited_ms: u64,
+    /// The last [`PeerMessage::Admitted`] of each peer.
+    admitted: BTreeMap<ReplicaId, (Slot, Option<Barrier>)>,
 }
 
 impl Confirming {
@@ -80,7 +84,8 @@ impl Replica {
         }
         let is_replay = self.offline.is_some() || slot <= self.replaying.witness.last();
         self.report(if is_replay { Observation::ReplayDiffers(slot) } else { Observation::Outvoted(slot) });
-        self.confirming.outvoted = Some(Outvoted { difference, is_replay, waited_ms: 0 });
+        self.confirming.outvoted =
+            Some(Outvoted { difference, is_replay, waited_ms: 0, admitted: BTreeMap::new() });
         self.confirming.exchange.note_change();
         self.send_away();
     }
@@ -119,6 +124,40 @@ impl Replica {
         }
     }
 
+    /// Lets a peer that may be outvoted vote in the slots that an adoption needs.
+    pub(in crate::replica) fn show_admitted(&mut self, to: ReplicaId) {
+        if self.confirms() && self.has_own_state() && self.trusted_source().is_some() {
+            let (known, slot) = (&self.system.configurations, self.system.slot);
+            self.send(
+                to,
+                PeerMessage::Admitted { configuration: known.number(), slot, barrier: known.barrier() },
+            );
+        }
+    }
+
+    /// Moves the limit of the ordering to a slot that a correct peer has admitted. This replica admits none
+    /// behind a checkpoint, so it cannot find the barrier itself.
+    pub(in crate::replica) fn on_peer_admitted(
+        &mut self,
+        from: ReplicaId,
+        configuration: ConfigurationNumber,
+        slot: Slot,
+        barrier: Option<Barrier>,
+    ) {
+        // Once the others have a checkpoint, their log no longer limits the slots that would wait here.
+        let is_useful = configuration == self.local.group.configuration
+            && self.ordered_source().is_some()
+            && self.repair().is_none();
+        let Some(outvoted) = self.confirming.outvoted.as_mut().filter(|_| is_useful) else { return };
+        outvoted.admitted.insert(from, (slot, barrier));
+        let agreeing = outvoted.admitted.values().filter(|other| other.0 >= slot && other.1 == barrier);
+        if agreeing.count() >= self.local.group.believed() {
+            let slot = slot.min(self.engine.status().decided);
+            self.inbox.extend(barrier.map(EngineEvent::Barrier));
+            self.inbox.extend([EngineEvent::Executed(slot), EngineEvent::Settled(slot)]);
+        }
+    }
+
     /// Fetches a certified state that includes the slot in which this replica is outvoted.
     pub(in crate::replica) fn repair_from(&mut self, certificate: &CheckpointCertificate) {
         let Some(Outvoted { difference, is_replay, .. }) = &self.confirming.outvoted else { return };
@@ -147,5 +186,49 @@ impl Replica {
             self.cases.stop(slot, stuck.suspects.iter().map(|suspect| suspect.root.place.clone()));
             self.execute_again();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use smr_consensus::ProtocolName;
+    use smr_crypto::Verifier;
+    use smr_wire::Timestamp;
+
+    use super::*;
+    use crate::Adopt;
+    use crate::common::{ADMINISTRATOR, genesis, key, secrets};
+
+    /// Whether the last of these reports reaches the ordering: peer, configuration, slot and barrier.
+    fn is_believed(reports: [(u16, u32, u64, Option<u64>); 2]) -> bool {
+        let (genesis, verifier) = (Arc::new(genesis(ProtocolName::Pbft, 1)), Arc::new(Verifier::new(8)));
+        let mut replica = Replica::new(genesis, ReplicaId(0), secrets(0), key(20).public(), verifier);
+        let difference = Difference { slot: Slot(1), command: String::new(), kind: DifferenceKind::Result };
+        replica.confirming.outvoted =
+            Some(Outvoted { difference, is_replay: false, waited_ms: 0, admitted: BTreeMap::new() });
+        let order = Adopt::sign(&key(ADMINISTRATOR), replica.service, 1, ReplicaId(1), Timestamp(50));
+        replica.on_order(order.into());
+        for (peer, configuration, slot, end) in reports {
+            let barrier = end.map(Slot).map(|slot| Barrier { slot, requests: slot });
+            replica.on_peer_admitted(
+                ReplicaId(peer),
+                ConfigurationNumber(configuration),
+                Slot(slot),
+                barrier,
+            );
+        }
+        replica.inbox.iter().any(|event| matches!(event, EngineEvent::Executed(_)))
+    }
+
+    #[test]
+    fn a_faulty_peer_cannot_lead_an_outvoted_replica_past_a_barrier() {
+        assert!(is_believed([(1, 0, 9, None), (2, 0, 8, None)]));
+        assert!(is_believed([(1, 0, 9, Some(20)), (2, 0, 9, Some(20))]));
+        assert!(!is_believed([(1, 0, 9, None), (1, 0, 9, None)]), "one peer may lie");
+        assert!(!is_believed([(1, 0, 8, None), (2, 0, 9, None)]), "slot 9 may set a barrier");
+        assert!(!is_believed([(1, 0, 9, Some(20)), (2, 0, 9, None)]));
+        assert!(!is_believed([(1, 1, 30, None), (2, 0, 30, None)]), "the first peer has passed it");
     }
 }
