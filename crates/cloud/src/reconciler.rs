@@ -18,6 +18,7 @@ pub(crate) mod delivery;
 pub(crate) mod deposit;
 pub(crate) mod described;
 mod differing;
+pub(crate) mod dump;
 pub(crate) mod finish;
 pub(crate) mod fuzzing;
 pub(crate) mod numbered;

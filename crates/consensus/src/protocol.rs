@@ -42,6 +42,9 @@ pub trait Protocol {
     /// The promises that belong to no slot, such as the current view. They are stored again before older
     /// records are deleted.
     fn standing(&self) -> Vec<Self::Record>;
+
+    /// The record that proves the decision of `batch` in `slot`, unless the proof is pruned.
+    fn decision(&self, slot: Slot, batch: Batch) -> Option<Self::Record>;
 }
 
 /// A certified snapshot found on disk.

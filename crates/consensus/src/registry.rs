@@ -117,6 +117,12 @@ macro_rules! registry {
                     $(Inner::$engine(engine) => engine.standing().into_iter().map(stored).collect(),)+
                 }
             }
+
+            fn decision(&self, slot: Slot, batch: Batch) -> Option<Record> {
+                match &self.inner {
+                    $(Inner::$engine(engine) => engine.decision(slot, batch).map(stored),)+
+                }
+            }
         }
     };
 }

@@ -240,6 +240,10 @@ impl Protocol for Solo {
     fn standing(&self) -> Vec<Record> {
         Vec::new()
     }
+
+    fn decision(&self, slot: Slot, batch: Batch) -> Option<Record> {
+        Some(Record::Decided { slot, proof: (), batch: Some(batch) })
+    }
 }
 
 #[cfg(test)]

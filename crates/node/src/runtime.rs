@@ -29,6 +29,7 @@ use crate::metrics::slot_times::RecentSlots;
 use crate::net::handshakes::Handshakes;
 use crate::net::inbox::{Inbox, Sources};
 use crate::net::limits::Limits;
+use crate::store::recovery::DiskError;
 use crate::trusted::CoreStatus;
 
 /// Number of valid signatures to cache, so that repeated messages need no second check; about 8 MB.
@@ -93,6 +94,7 @@ pub(crate) enum Control {
     Step(Event),
     /// Asks for the certified snapshot after a slot, or else the newest one.
     Certified(Slot, oneshot::Sender<Certified>),
+    Dump(oneshot::Sender<Result<(), DiskError>>),
     Stop,
 }
 
@@ -109,6 +111,7 @@ pub(crate) struct Standing {
     /// Number of endless commands in hosts that were replaced.
     pub(crate) endless: u32,
     pub(crate) is_atomic: bool,
+    pub(crate) is_dumped: bool,
     pub(crate) recent_slots: RecentSlots,
     pub(crate) consumers: Vec<smr_wire::stream::ConsumerStatus>,
     pub(crate) vitals: smr_replica::vitals::Vitals,

@@ -102,7 +102,7 @@ pub use orders::timers::TimerOrder;
 pub use orders::upgrade::Upgrade;
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
-pub use replica::{CannotResume, Found, Offline, Replica};
+pub use replica::{CannotResume, Dump, Found, Offline, Replica};
 pub use replies::Statement;
 pub use replies::waiting::ConnectionId;
 pub use restart_certificate::RestartCertificate;

@@ -14,7 +14,7 @@ use self::advice::{Advice, advice};
 use crate::campaign::{ANSWER_US, Campaign};
 use crate::check::journal::{check_effects, check_journal};
 use crate::erratic;
-use crate::history::{Ask, BankOp};
+use crate::history::{Ask, BankOp, Record};
 use crate::observe::Violation;
 use crate::panics::caught;
 use crate::rng::Rng;
@@ -51,8 +51,8 @@ pub enum Cure {
     Adopt,
     /// An adoption lacks a slot or a source.
     Rescue,
-    /// The same in memory, where no log is stored. The run ends there, and its journal is not read.
-    NewService,
+    /// The same in memory. A new service continues with the state.
+    RescueFromMemory,
 }
 
 impl Mistakes {
@@ -66,19 +66,11 @@ impl Mistakes {
             Ok(begun) => begun,
             Err(failure) => return (Err(failure), Trace::off()),
         };
-        let mut run = Run { world, cure: None, adopted_after: None, binding_from: 0 };
-        let result = match caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())) {
-            // A service that has no cure must still have been safe.
-            Err(violation)
-                if !matches!((&violation, run.cure), (Violation::Liveness(_), Some(Cure::NewService))) =>
-            {
-                Err(violation)
-            }
-            _ => {
-                let culprits = run.world.status(run.world.foremost()).program_faults.len();
-                Ok(Ending { cure: run.cure, aborts: run.world.observer().aborted(), culprits })
-            }
-        };
+        let mut run = Run { world, cure: None, adopted_after: None, binding_from: 0, inherited: Vec::new() };
+        let result = caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())).map(|()| {
+            let culprits = run.world.status(run.world.foremost()).program_faults.len();
+            Ending { cure: run.cure, aborts: run.world.observer().aborted(), culprits }
+        });
         let (step, at_ms) = (run.world.happened(), run.world.now_us() / 1000);
         (result.map_err(|violation| Box::new(Failure { seed, step, at_ms, violation })), run.world.trace)
     }
@@ -91,6 +83,8 @@ struct Run {
     adopted_after: Option<Slot>,
     /// The first command after the last cure. The administrator has accepted that earlier answers may change.
     binding_from: usize,
+    /// The commands of the services that this one continues.
+    inherited: Vec<Record>,
 }
 
 impl Run {
@@ -117,7 +111,8 @@ impl Run {
         self.demand("the answers", |world| world.clients().are_done())?;
         loop {
             let (binding_from, journal) = (self.binding_from, self.call("audit")?);
-            let (earlier, history) = self.world.clients().history().split_at(self.binding_from);
+            let commands = [&self.inherited, self.world.clients().history()].concat();
+            let (earlier, history) = commands.split_at(self.binding_from);
             check_journal(history, &journal).map_err(Violation::Linearizability)?;
             check_effects(earlier, &journal).map_err(Violation::Linearizability)?;
             self.take_checkpoint()?;
@@ -136,8 +131,12 @@ impl Run {
         self.demand("a checkpoint", |world| statuses(world).iter().all(|status| status.stable >= last))
     }
 
+    fn commands(&self) -> usize {
+        self.inherited.len() + self.world.clients().history().len()
+    }
+
     fn next_number(&self) -> u64 {
-        self.world.clients().history().len() as u64 + 1
+        self.commands() as u64 + 1
     }
 
     fn ask(&mut self, client: usize, command: String) {
@@ -162,17 +161,21 @@ impl Run {
         )))
     }
 
-    /// Demands that `what` comes in time, if necessary after a cure.
+    /// Demands that `what` comes in time, if necessary after a cure. A new service owes nothing of the old
+    /// one, so its start ends the demand. [`Run::finish`] then begins again.
     fn demand(&mut self, what: &str, has_come: impl Fn(&World) -> bool) -> Result<(), Violation> {
-        let began_us = self.world.now_us();
+        let (began_us, service) = (self.world.now_us(), self.world.service());
         let mut progress = (stable(&self.world), began_us);
         while !has_come(&self.world) {
             let now_us = self.world.now_us();
-            if now_us > began_us + 3 * ANSWER_US || self.cure == Some(Cure::NewService) {
+            if now_us > began_us + 3 * ANSWER_US {
                 return Err(Violation::Liveness(format!("{what} does not come: {}", self.describe())));
             }
             if stable(&self.world) > progress.0 || (now_us > progress.1 + STALLED_US && self.cure_limit()?) {
                 progress = (stable(&self.world), now_us);
+            }
+            if self.world.service() != service {
+                return Ok(());
             }
             self.world.run(now_us + LOOK_US, u64::MAX)?;
         }
@@ -195,10 +198,14 @@ impl Run {
                 Cure::Adopt
             }
             Some(Advice::Rescue) if world.setting().durable => world.rescue().map(|()| Cure::Rescue)?,
-            Some(Advice::Rescue) => Cure::NewService,
+            Some(Advice::Rescue) => {
+                self.inherited.extend_from_slice(world.clients().history());
+                (*world, self.adopted_after) = (world.rescue_from_memory()?, None);
+                Cure::RescueFromMemory
+            }
         };
         world.give_up_answers();
-        (self.cure, self.binding_from) = (self.cure.max(Some(cure)), world.clients().history().len());
+        (self.cure, self.binding_from) = (self.cure.max(Some(cure)), self.commands());
         Ok(true)
     }
 

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use smr_app::state::Chunk;
 use smr_consensus::{Config as OrderingConfig, ProtocolName};
+use smr_replica::initial_state::InitialState;
 use smr_replica::{Config, Scheduling, Version};
 use smr_wire::{ReplicaId, Timestamp};
 
@@ -61,6 +63,8 @@ pub struct Setting {
     /// If set, the supervisor of a zone readmits replicas in place of the administrator. Its grant is for
     /// these ones.
     pub zone: Option<BTreeSet<ReplicaId>>,
+    /// The state with which the service begins, if it continues another one.
+    pub initial: Option<InitialState>,
 }
 
 impl Setting {
@@ -90,7 +94,12 @@ impl Setting {
             encode: false,
             durable: false,
             zone: None,
+            initial: None,
         }
+    }
+
+    pub(crate) fn initial_chunks(&self) -> Vec<Chunk> {
+        self.initial.iter().flat_map(InitialState::chunks).cloned().collect()
     }
 }
 

@@ -32,9 +32,9 @@ use smr_crypto::dkg::{DealingSeed, DecryptionKey};
 use smr_crypto::{Digest, IdentityKey, PublicKey, Verifier};
 use smr_replica::programs::{Begins, Release, Running};
 use smr_replica::{
-    AgreedSettings, CheckpointOrder, Event, FirstConfiguration, Genesis, Incarnations, Member, Membership,
-    NewRights, NewScheduling, NewSettings, Replica, RestartCertificate, Rights, Scheduling, Secrets, Upgrade,
-    Version,
+    AgreedSettings, CheckpointOrder, Event, FirstConfiguration, Found, Genesis, Incarnations, Member,
+    Membership, NewRights, NewScheduling, NewSettings, Replica, RestartCertificate, Rights, Scheduling,
+    Secrets, Upgrade, Version,
 };
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Timestamp};
@@ -104,7 +104,8 @@ impl World {
     pub fn new(setting: Setting, seed: u64, trace: Trace) -> World {
         let mut world = World::still(setting, seed, trace);
         for index in 0..world.machines.len() {
-            let start_us = world.rng.within(0, 20_000);
+            // A replica restores an initial state when it starts, so no message may reach it before.
+            let start_us = if world.setting.initial.is_some() { 0 } else { world.rng.within(0, 20_000) };
             world.plan(start_us, SimEvent::Event { machine: index, event: Event::Start });
         }
         for client in 0..world.setting.clients {
@@ -145,8 +146,10 @@ impl World {
                 verifier.clone(),
             );
             let adversary = adversary(&setting, index, &local, &mut rng, &verifier);
-            let replica =
-                Replica::new(genesis.clone(), local.me, own.clone(), incarnations[index], verifier.clone());
+            let found = Found { initial: setting.initial_chunks(), ..Found::default() };
+            let (keys, verifier) = (incarnations[index], verifier.clone());
+            let replica = Replica::resume(genesis.clone(), local.me, own.clone(), keys, verifier, found)
+                .expect("it has no records");
             let mut machine = Machine::new(local.clone(), own, replica, &genesis, adversary, rng.draw());
             let window_slots = genesis.config.consensus.window_slots;
             let core = |key: &Arc<IdentityKey>| {
@@ -434,20 +437,21 @@ fn genesis(
     };
     let members = secrets.iter().enumerate().map(|(index, own)| member(own, index, rng)).collect();
     let administrator = IdentityKey::from_seed(&rng.bytes32());
-    let genesis = Genesis::new(
-        FirstConfiguration {
-            name: "sim".into(),
-            application: setting.application.clone(),
-            protocol: setting.protocol,
-            faults: setting.faults,
-            members,
-            administrator: administrator.public(),
-            durable: setting.durable,
-            scheduling: setting.scheduling.clone(),
-            config: setting.config.clone(),
-        },
-        setting.version,
-    );
+    let first = FirstConfiguration {
+        name: "sim".into(),
+        application: setting.application.clone(),
+        protocol: setting.protocol,
+        faults: setting.faults,
+        members,
+        administrator: administrator.public(),
+        durable: setting.durable,
+        scheduling: setting.scheduling.clone(),
+        config: setting.config.clone(),
+    };
+    let genesis = match &setting.initial {
+        Some(state) => Genesis::with_state(first, setting.version, state.digest()),
+        None => Genesis::new(first, setting.version),
+    };
     genesis.validate().expect("settings of simulations are valid");
     (genesis, administrator)
 }

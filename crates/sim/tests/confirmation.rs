@@ -49,6 +49,9 @@ fn run_mistakes(models: &[[ProtocolName; 2]], seeds: &RangeInclusive<u64>, trace
             trace.lines().iter().for_each(|line| println!("{line}"));
             match result {
                 Ok(ending) => {
+                    if let Some(cure) = ending.cure {
+                        println!("MODEL={model:?} SEED={seed}: needs {cure:?}");
+                    }
                     *cures.entry(ending.cure).or_default() += 1;
                     (aborts, culprits) = (aborts + ending.aborts, culprits + ending.culprits);
                 }

@@ -395,6 +395,7 @@ async fn resumable(
     let has_other_sessions =
         record.blueprint.limits.sessions_per_client() != asked.limits.sessions_per_client();
     Err(match record.descriptor {
+        _ if alive == 0 && record.is_dumped => DeployError::Dumped { name },
         _ if alive > 0 && has_other_sessions => DeployError::Fixed { name, differences },
         _ if alive > 0 => DeployError::Running { name, alive, of },
         None => DeployError::NeverReady { name },

@@ -12,7 +12,7 @@ use smr_plan::{PlaceName, ServiceName};
 use smr_wire::ReplicaId;
 
 use super::locked;
-use crate::inventory::collection::{ASK_TIMEOUT, check_current, places, reach};
+use crate::inventory::collection::{ASK_TIMEOUT, check_current, places, reach, running};
 use crate::inventory::replica_health::out_of_reach;
 use crate::provider::agent::search::search;
 use crate::provider::machine::{Location, Seen};
@@ -21,6 +21,7 @@ use crate::provider::{Away, Ending, Handle, Left, Provider, ProviderError, Remai
 use crate::reconciler::abandoned;
 use crate::reconciler::delivery::unrecorded;
 use crate::reconciler::deposit::supersede;
+use crate::reconciler::dump::{DumpError, dump};
 use crate::reconciler::finish::{self, finish};
 use crate::reconciler::start::spot;
 use crate::state::blueprint::{is_on_disk, is_pod};
@@ -50,6 +51,34 @@ pub async fn remove(
         return Err(RemoveError::Unknown { name: name.clone(), known: home.services()? });
     }
     remove_locked(service, provider, time_limit, erase, losses).await
+}
+
+/// Stops a service, and keeps its state on disk even if it was in memory. Replicas that count as `lost` need
+/// not write theirs.
+///
+/// # Errors
+/// The state cannot be written, or the service cannot be stopped.
+pub async fn stop_for_rescue(
+    service: &ServiceDir,
+    provider: &dyn Provider,
+    time_limit: Duration,
+    lost: &BTreeSet<ReplicaId>,
+) -> Result<(), RemoveError> {
+    let _lock = service.lock_between_repairs().await?;
+    let record = service.record()?.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?;
+    let has_state = is_on_disk(&record.blueprint) || !running(provider, &record).await.is_empty();
+    // The service of a killed rescue may have answered clients, so the previous files must not return.
+    if has_state && !service.is_being_rescued(&record) {
+        service.finish_rescue().map_err(ServiceError::from)?;
+    }
+    let losses = if is_on_disk(&record.blueprint) || service.interrupted_rescue().is_some() {
+        Losses::Refused
+    } else {
+        // It fails for a replica that is out of reach, and does not count as lost.
+        dump(service, record, provider, lost).await?;
+        Losses::Allowed
+    };
+    remove_locked(service.clone(), provider, time_limit, false, losses).await.map(drop)
 }
 
 /// Removes a new, empty service whose creation was killed. Any other service stays as it is, and so does one
@@ -112,9 +141,9 @@ async fn remove_locked(
     }
     // Fails before anything has changed.
     let clients = reach_away(&service, &record, &places).await?;
-    let kept =
-        (is_on_disk(&record.blueprint) && record.descriptor.is_some() && !erase).then(|| service.path());
-    if kept.is_some() {
+    let resumes = is_on_disk(&record.blueprint) && record.descriptor.is_some();
+    let kept = ((resumes || record.is_dumped) && !erase).then(|| service.path());
+    if resumes && !erase {
         if places.iter().any(|seen| seen.location == Location::Here) {
             // A full disk must not prevent the stop.
             let _ = supersede(&service, provider, &mut record).await;
@@ -281,6 +310,8 @@ pub enum RemoveError {
     Service(#[from] ServiceError),
     #[error(transparent)]
     Provider(#[from] ProviderError),
+    #[error(transparent)]
+    Dump(#[from] DumpError),
 }
 
 impl RemoveError {

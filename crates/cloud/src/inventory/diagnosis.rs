@@ -388,7 +388,9 @@ fn problems(
     let lost = those(&ReplicaHealth::lost_memory);
     let is_lost = lost.len() > usize::from(blueprint.faults) && !is_on_disk(blueprint);
     let refusal = refusal(record, verdict, replicas);
-    if is_lost {
+    if is_lost && record.is_dumped {
+        problems.push(Problem::Dumped);
+    } else if is_lost {
         let all_ended = replicas.iter().filter(|health| health.lost_memory()).all(ReplicaHealth::has_ended);
         let others = those(&|health| health.status().is_some() && !health.lost_memory());
         problems.push(Problem::StateLost { lost, all_ended, others });

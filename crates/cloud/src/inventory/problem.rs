@@ -36,6 +36,8 @@ pub enum Problem {
     Dissent { slot: Slot, replicas: Vec<ReplicaId>, is_survived: bool },
     /// More replicas `lost` their state in memory than the service survives.
     StateLost { lost: Vec<ReplicaId>, all_ended: bool, others: Vec<ReplicaId> },
+    /// A rescue has stopped a service in memory, and has not finished.
+    Dumped,
     /// The replica would end again after a restart, so an operator has to act first.
     Broken { replica: ReplicaId, last: ExitReport },
     /// The replica ended, and can continue after a restart.
@@ -178,12 +180,17 @@ impl Problem {
                 };
                 format!("{names} {reports} another history up to slot {slot} than the others, {then}")
             }
+            Problem::Dumped => format!(
+                "A rescue has begun to write its state to disk, and has not finished. `smrcloud rescue {name} --stalled` \
+                 continues that."
+            ),
             Problem::StateLost { lost, all_ended, others } => {
                 let how = if *all_ended { "ended" } else { "ended, halted or lost their memory" };
                 let state = match names(others) {
                     None => "and its state is lost".to_owned(),
                     Some(others) => format!(
-                        "although {} still have a state in memory: too few replicas know whether it is complete",
+                        "although {} still have a state in memory: too few replicas know whether it is complete. \
+                         `smrcloud rescue {name} --stalled` begins a new service with that state",
                         others.to_lowercase()
                     ),
                 };

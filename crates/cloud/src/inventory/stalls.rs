@@ -23,12 +23,9 @@ pub(crate) fn common_state(blueprint: &Blueprint, replicas: &[ReplicaHealth]) ->
 
 /// The advice if the log may take no order.
 pub(super) fn last_resort(blueprint: &Blueprint) -> String {
-    if is_on_disk(blueprint) {
-        format!(
-            "`smrcloud rescue {} --stalled` executes the log once, and restarts all replicas with that state.",
-            blueprint.name
-        )
-    } else {
-        "A service in memory has to begin again; read out its data if it still answers.".to_owned()
-    }
+    let key = if is_on_disk(blueprint) { "" } else { ", under a new key" };
+    format!(
+        "`smrcloud rescue {} --stalled` executes the log once, and restarts all replicas with that state{key}.",
+        blueprint.name
+    )
 }

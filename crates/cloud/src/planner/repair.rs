@@ -94,7 +94,11 @@ impl Round<'_> {
             }
         }
         // No restarted replica could get the state back.
-        if diagnosis.problems.iter().any(|problem| matches!(problem, Problem::StateLost { .. })) {
+        if diagnosis
+            .problems
+            .iter()
+            .any(|problem| matches!(problem, Problem::StateLost { .. } | Problem::Dumped))
+        {
             return;
         }
         if !self.is_zone {

@@ -163,6 +163,21 @@ pub struct Rescued {
     pub left: Vec<Left>,
 }
 
+/// Puts the previous files back if a rescue was killed before its new service had a record.
+///
+/// # Errors
+/// Another command works on the service, or an IO error.
+pub fn undo_unrecorded(service: &ServiceDir) -> Result<(), RescueError> {
+    if service.interrupted_rescue().is_none() {
+        return Ok(());
+    }
+    let _lock = service.lock()?;
+    match (service.interrupted_rescue(), service.record()?) {
+        (Some(aside), None) => put_back(service, &aside),
+        _ => Ok(()),
+    }
+}
+
 /// Reads what is left of a stopped service, and changes nothing.
 ///
 /// # Errors
@@ -184,7 +199,10 @@ pub async fn examine(
         put_back(service, &aside)?;
     }
     let record = service.record()?.ok_or_else(|| ServiceError::NotBegun { name: name() })?;
-    if record.blueprint.durability == Durability::Memory {
+    // A dump has no results with which a replay could be compared.
+    if record.blueprint.durability == Durability::Memory
+        && (!(record.is_dumped && record.stopped) || choices.log == Log::Executed)
+    {
         return Err(RescueError::Memory { name: name() });
     }
     let blueprint = match &choices.to {
@@ -200,7 +218,9 @@ pub async fn examine(
     let stores = Stores::read(service, &record, directories, genesis, &choices.without);
     let mut judgement = judge(Size::of(stores.group()), &stores.remains);
     // If a program gives each replica another state, only a single replay leads to a common one.
-    judgement.is_needed |= matches!(choices.log, Log::Accepted | Log::Stalled);
+    judgement.is_needed |= matches!(choices.log, Log::Accepted | Log::Stalled) || record.is_dumped;
+    // A dump has no votes, so a single replica may have known a decision.
+    judgement.may_lack_commands |= record.is_dumped && !judgement.lost.is_empty();
     let mut report = Report {
         name: name(),
         service: stores.genesis.service(),
@@ -463,7 +483,7 @@ impl Examined {
             }
         }
         let deployed = deploy(home, &blueprint, &options, provider, on_progress, interrupted).await?;
-        remove_file(&unfinished(aside))?;
+        service.finish_rescue()?;
         if administrator.public() != genesis.administrator {
             // Clients know only the first key of the administrator.
             return Ok((deployed, None));
@@ -503,10 +523,6 @@ fn unfinished(aside: &Path) -> PathBuf {
     aside.join(RESCUE_UNFINISHED)
 }
 
-fn remove_file(path: &Path) -> Result<(), FileError> {
-    fs::remove_file(path).map_err(|error| FileError::io(path, error))
-}
-
 /// Puts the files at `new` in the place of those `here`, which move to `aside`.
 fn exchange(new: &Path, here: &Path, aside: &Path) -> Result<(), FileError> {
     let rename = |from: &Path, to: &Path| fs::rename(from, to).map_err(|error| FileError::io(to, error));
@@ -541,7 +557,8 @@ fn put_back(service: &ServiceDir, aside: &Path) -> Result<(), RescueError> {
 #[derive(Debug, thiserror::Error)]
 pub enum RescueError {
     #[error(
-        "{name} has durability = \"memory\", so nothing of it is on a disk. Only a backup can bring it back"
+        "{name} has durability = \"memory\", so it has no stores. `smrcloud rescue {name} --stalled` reads the \
+         replicas that still run. Without them, only a backup can bring it back"
     )]
     Memory { name: ServiceName },
     #[error(

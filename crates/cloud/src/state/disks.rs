@@ -26,6 +26,7 @@ const OWN_NAMES: &[&str] = &[
     "decryption.seed",
     "deposit",
     "disk-damages.json",
+    "dump",
     "executes-all",
     "executing.bin",
     "finished.json",

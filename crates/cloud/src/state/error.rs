@@ -60,6 +60,11 @@ pub enum DeployError {
          so it is gone; clear what is left with `smrcloud down {name}`, then try again"
     )]
     Stale { name: ServiceName },
+    #[error(
+        "a rescue has stopped `{name}`, and has not finished. `smrcloud rescue {name} --stalled` continues it with \
+         its state; `smrcloud down {name} --erase` deletes that"
+    )]
+    Dumped { name: ServiceName },
     /// A stopped service has this name, and differs from the description.
     #[error(
         "a service `{name}` was stopped here and can continue, but this description asks for another one:\n  {}\n\

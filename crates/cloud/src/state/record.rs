@@ -75,6 +75,9 @@ pub struct Record {
     /// Whether a command stopped the service, so that no supervisor restarts its replicas.
     #[serde(default)]
     pub stopped: bool,
+    /// Whether a rescue has ordered the replicas of a service in memory to write their states to disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dumped: bool,
     /// Why the last `up` refused to continue.
     #[serde(default)]
     pub refused: Option<Refusal>,
@@ -162,6 +165,7 @@ impl Record {
             environment: BTreeMap::new(),
             is_supervised: false,
             stopped: false,
+            is_dumped: false,
             refused: None,
             watcher: None,
             descriptor: None,

@@ -339,6 +339,14 @@ impl ServiceDir {
         all.find(|aside| aside.join(RESCUE_UNFINISHED).exists() && aside.join(RESCUE_BEFORE).exists())
     }
 
+    /// Notes that the service of a rescue has begun. The previous files then stay aside for good.
+    pub(crate) fn finish_rescue(&self) -> Result<(), FileError> {
+        let Some(marker) = self.interrupted_rescue().map(|aside| aside.join(RESCUE_UNFINISHED)) else {
+            return Ok(());
+        };
+        fs::remove_file(&marker).map_err(|error| FileError::io(&marker, error))
+    }
+
     /// Whether `record` is that of an unfinished rescue. It means nothing without the files of that rescue.
     pub fn is_being_rescued(&self, record: &Record) -> bool {
         let is_begun =

@@ -64,6 +64,11 @@ impl<E: VotingEngine> Protocol for E {
     fn standing(&self) -> Vec<RecordOf<E>> {
         self.promises()
     }
+
+    fn decision(&self, slot: Slot, batch: Batch) -> Option<RecordOf<E>> {
+        let (_, proof) = self.state().ledger.log.get(slot)?;
+        Some(Record::Decided { slot, proof: proof.clone(), batch: Some(batch) })
+    }
 }
 
 /// Handles an event of a replica whose votes count.

@@ -79,13 +79,29 @@ enum LaterAsk {
     AcceptReplay { slot: Slot, accepted: Accepted },
     /// Any order for the log. One that [`Order`] has too is the same JSON, so earlier releases accept it.
     Order(smr_replica::Order),
+    /// A replica in memory writes its state and its log to a store, and then takes no further step.
+    Dump,
 }
 
 impl LaterAsk {
-    fn event(self) -> Event {
+    /// `None` if the replica is ending.
+    async fn answer(self, runtime: &Runtime) -> Option<Answer> {
         match self {
-            LaterAsk::AcceptReplay { slot, accepted } => Event::AcceptReplay { slot, accepted },
-            LaterAsk::Order(order) => Event::Order(order),
+            LaterAsk::AcceptReplay { slot, accepted } => {
+                step(runtime, Event::AcceptReplay { slot, accepted }).await
+            }
+            LaterAsk::Order(order) => step(runtime, Event::Order(order)).await,
+            LaterAsk::Dump if runtime.genesis.durable => Some(Answer::Refused("it has a store".to_owned())),
+            LaterAsk::Dump => {
+                let (reply, written) = oneshot::channel();
+                runtime.control.send(Control::Dump(reply)).await.ok()?;
+                Some(
+                    written
+                        .await
+                        .ok()?
+                        .map_or_else(|why| Answer::Refused(why.to_string()), |()| Answer::Ordered),
+                )
+            }
         }
     }
 }
@@ -550,7 +566,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
             (Ok(ask), Asker::Administrator(_)) => answer(runtime, &mut backup, ask).await,
             (Ok(ask), Asker::Zone(grant)) => zone::answer(runtime, grant, ask).await,
             (Err(_), Asker::Administrator(_)) if let Ok(ask) = serde_json::from_slice(&bytes) => {
-                step(runtime, LaterAsk::event(ask)).await
+                LaterAsk::answer(ask, runtime).await
             }
             (Err(error), _) => Some(Answer::Refused(error.to_string())),
         };
@@ -663,7 +679,13 @@ pub(crate) async fn report(runtime: &Runtime) -> Option<(NodeStatus, Vitals)> {
     runtime.control.send(Control::Status(reply)).await.ok()?;
     let mut standing = answer.await.ok()?;
     let vitals = std::mem::take(&mut standing.vitals);
-    Some((NodeStatus::new(runtime, standing), vitals))
+    let is_dumped = standing.is_dumped;
+    let mut status = NodeStatus::new(runtime, standing);
+    if is_dumped {
+        let why = "it has written its state to disk for a rescue";
+        (status.phase, status.halted) = (NodePhase::Halted, Some(why.to_owned()));
+    }
+    Some((status, vitals))
 }
 
 fn service(runtime: &Runtime) -> Option<SignedServiceStatement> {

@@ -12,7 +12,8 @@ use smr_replica::initial_state::InitialState;
 
 use crate::dir::files::{self, FileError};
 
-const INITIAL_FILE: &str = "initial.state";
+/// In the directory of a replica.
+pub const INITIAL_FILE: &str = "initial.state";
 
 /// Most bytes of a chunk.
 const CHUNK_BYTES_MAX: usize = 64 << 20;

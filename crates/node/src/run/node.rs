@@ -182,6 +182,7 @@ impl Node {
             effects: Vec::new(),
             failed: None,
             leaves_by: None,
+            is_dumped: false,
             runtime: runtime.clone(),
         };
         let accepting =

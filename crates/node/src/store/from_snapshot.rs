@@ -1,18 +1,21 @@
 //! Creates the store of a replica that begins with a known state, as a state transfer would leave it.
 
+use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::PublicKey;
-use smr_replica::{Genesis, Snapshot};
+use smr_replica::{Dump, Genesis, Snapshot};
 use smr_store::Store;
 use smr_wire::ReplicaId;
 
 use super::files::Files;
 use super::keeper::State;
 use super::recovery::{DiskError, Unnamed, begin};
+use super::{STORE_DIR, remove};
+use crate::dir::files::{FileError, private_dir, sync_names};
 
 /// Creates the store of replica `me` in its directory `dir`, for this incarnation, with a `state` and later
 /// `records`. Without a state, the log begins with the service.
@@ -32,6 +35,28 @@ pub(crate) fn create(
     }
     begun.store.close()?;
     Ok(begun.unnamed.iter().try_for_each(Unnamed::name)?)
+}
+
+/// Gives a replica in memory a store. An earlier one stays until the new one is complete.
+pub(crate) fn write_dump(
+    dir: &Path,
+    genesis: &Genesis,
+    place: (ReplicaId, PublicKey),
+    Dump { checkpoint, records }: &Dump,
+) -> Result<(), DiskError> {
+    let (draft, store) = (dir.join("dump"), dir.join(STORE_DIR));
+    let write = || {
+        private_dir(&draft)?;
+        let state = checkpoint.as_ref().map(|(certificate, snapshot)| (certificate, snapshot.clone()));
+        create(&draft, genesis, place, state, records)?;
+        remove(&store)?;
+        let moved = fs::rename(draft.join(STORE_DIR), &store).and_then(|()| sync_names(&store));
+        Ok(moved.map_err(|error| FileError::io(&store, error))?)
+    };
+    remove(&draft)?;
+    let written = write();
+    remove(&draft)?;
+    written
 }
 
 /// Writes a state into a store that nothing else writes to.

@@ -7,20 +7,51 @@ use smr_consensus::evidence::{Evidence, Reader, batch, decision};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, Group, Written};
 use smr_replica::effect::WhichHost;
+use smr_replica::initial_state::InitialState;
 use smr_replica::programs::Right;
 use smr_replica::rescue::with_members;
-use smr_replica::{Configuration, Effect, Event, Found, Input, Offline, Reconfiguration, Replica};
+use smr_replica::{
+    Configuration, Dump, Effect, Event, Found, Input, Offline, Reconfiguration, Replica, Snapshot,
+};
 use smr_wire::{Slot, View};
 
 use super::World;
 use super::restore::Backup;
 use crate::host::{Health, Machine};
+use crate::network::Weather;
 use crate::observe::Violation;
+use crate::setting::Setting;
+use crate::trace::Trace;
 
 impl World {
     /// Stops the service, and continues it from the disks of the correct replicas.
     pub(crate) fn rescue(&mut self) -> Result<(), Violation> {
         let stores: Vec<_> = self.survivors().into_iter().map(|it| (it, self.read_disk(it))).collect();
+        let state = self.last_state(&stores)?;
+        // Only the members start again, and a change of them is given up.
+        self.machines.iter_mut().for_each(|machine| machine.health = Health::Dead);
+        self.wanted = None;
+        let order = self.order_same_members(state.system.configurations.current());
+        self.continue_with(&state, &with_members(state.system.clone(), order, &self.genesis, self.clock()));
+        Ok(())
+    }
+
+    /// The new service that continues one in memory, from the dumps of the correct replicas.
+    pub(crate) fn rescue_from_memory(&mut self) -> Result<World, Violation> {
+        let store = |machine| {
+            let Dump { checkpoint, records } = self.replica(machine).dump()?;
+            let checkpoint = checkpoint.map(|(certificate, state)| (certificate, Snapshot::clone(&state)));
+            Some((machine, Found { checkpoint, records, ..Found::default() }))
+        };
+        let stores: Vec<_> = self.survivors().into_iter().filter_map(store).collect();
+        let state = self.last_state(&stores)?;
+        let initial = Some(InitialState::of_checkpoint(&state.application).expect("a host has written it"));
+        let setting = Setting { initial, weather: Weather::calm(), ..self.setting.clone() };
+        Ok(World::new(setting, self.rng.draw(), std::mem::replace(&mut self.trace, Trace::off())))
+    }
+
+    /// The state after the last slot that the `stores` of these machines prove.
+    fn last_state(&mut self, stores: &[(usize, Found)]) -> Result<Backup, Violation> {
         let base = |found: &Found| found.checkpoint.as_ref().map(|(proof, _)| proof.checkpoint.slot);
         let newest = stores.iter().max_by_key(|(_, found)| (base(found), found.records.len()));
         let (machine, newest) = newest.expect("some replica is correct");
@@ -30,7 +61,7 @@ impl World {
                 state.read(&self.genesis).expect("it is certified").0.configurations.current().clone()
             }
         };
-        let mut proven = self.proven(&stores, &configuration.group(self.service()));
+        let mut proven = self.proven(stores, &configuration.group(self.service()));
         let first = base(newest).unwrap_or_default();
         let last = proven.keys().copied().fold(first, Slot::max);
         let every = configuration.config(&self.genesis).checkpoint_slots;
@@ -40,14 +71,10 @@ impl World {
         };
         let records = first.up_to(Slot((last.0 / every + 1) * every)).map(written).collect();
         let order = self.machines[*machine].order.clone().filter(|_| newest.checkpoint.is_some());
-        let draft = Found { checkpoint: newest.checkpoint.clone(), records, order, ..Found::default() };
-        let state = self.execute_offline(*machine, draft, &configuration, last)?;
-        // Only the members start again, and a change of them is given up.
-        self.machines.iter_mut().for_each(|machine| machine.health = Health::Dead);
-        self.wanted = None;
-        let order = self.order_same_members(state.system.configurations.current());
-        self.continue_with(&state, &with_members(state.system.clone(), order, &self.genesis, self.clock()));
-        Ok(())
+        let initial = if newest.checkpoint.is_some() { Vec::new() } else { self.setting.initial_chunks() };
+        let draft =
+            Found { checkpoint: newest.checkpoint.clone(), records, order, initial, administrator: None };
+        self.execute_offline(*machine, draft, &configuration, last)
     }
 
     /// The order for a configuration in which each member votes with a new store.

@@ -10,8 +10,11 @@ use clap::Args;
 use serde::Serialize;
 use smr_cloud::DeployOptions;
 use smr_cloud::rescue::statement::Statement;
-use smr_cloud::rescue::{Choices, Key, Log as Commands, Report, RescueError, Rescued, examine};
+use smr_cloud::rescue::{
+    Choices, Key, Log as Commands, Report, RescueError, Rescued, examine, undo_unrecorded,
+};
 use smr_node::files::{Secrecy, write_atomically};
+use smr_plan::Durability;
 use smr_transport::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::sync::oneshot;
@@ -76,6 +79,9 @@ impl Rescue {
         if let Some(replica) = self.adopt {
             return self.adopt_state(ReplicaId(replica), output);
         }
+        if let Ok(name) = services::name(&self.service) {
+            undo_unrecorded(&services::home()?.service(&name)).map_err(trouble)?;
+        }
         let (service, record) = services::service(&self.service)?;
         let (home, provider, runtime) =
             (services::home()?, transfer_words::places(output)?, services::runtime()?);
@@ -98,7 +104,7 @@ impl Rescue {
             to: self.to.as_deref().map(at_places).transpose()?,
         };
         if self.stalled {
-            self.stop_stalled(&record.blueprint, output)?;
+            self.stop_stalled(&service, &record.blueprint, output)?;
         }
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
         let since = if self.stalled { " since the service was stopped" } else { "" };
@@ -107,8 +113,10 @@ impl Rescue {
         let examined = examined.ok_or_else(interrupted)?.map_err(trouble)?;
         let report = examined.report.clone();
         let is_possible = examined.check();
-        // The consent to stop a stalled service covers no loss of replicas or of its key.
-        if self.yes || (self.stalled && report.judgement.lost.is_empty() && report.key == choices.key) {
+        // The consent to stop a stalled service covers no loss of replicas, and no unannounced loss of its key.
+        let is_in_memory = record.blueprint.durability == Durability::Memory;
+        let is_announced = report.judgement.lost.is_empty() && (report.key == choices.key || is_in_memory);
+        if self.yes || (self.stalled && is_announced) {
             output.progress(&rescue_words::report(&report))?;
             is_possible.map_err(trouble)?;
         } else {
@@ -117,9 +125,15 @@ impl Rescue {
             if is_possible.is_err() || !is_wanted().ok_or_else(interrupted)? {
                 if self.stalled {
                     let name = &report.name;
-                    return Err(Trouble::new(format!(
-                        "{name} is stopped, and was not rescued; `smrcloud up {name}` starts it as it was"
-                    )));
+                    let next = match is_in_memory {
+                        true => {
+                            format!(
+                                "its state stays on disk for another try, until `smrcloud down {name} --erase`"
+                            )
+                        }
+                        false => format!("`smrcloud up {name}` starts it as it was"),
+                    };
+                    return Err(Trouble::new(format!("{name} is stopped, and was not rescued; {next}")));
                 }
                 return Ok(ExitCode::SUCCESS);
             }

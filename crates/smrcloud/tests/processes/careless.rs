@@ -172,6 +172,43 @@ async fn different_states_fail_the_check_and_the_advised_rescue_brings_checkpoin
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_stalled_service_in_memory_continues_under_a_new_key() {
+    let deployed = Deployed::up_example_with(PBFT, "careless", UNCONFIRMED);
+    let said = |line: &str| deployed.run(&Vec::from_iter(line.split(' ')));
+    let succeeds = |line: &str| {
+        let output = said(line);
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    };
+    // The first log begins with a checkpoint, and the second one with the initial state of the new service.
+    succeeds("call kv book mon Ann");
+    succeeds("inspect kv");
+    for day in ["tue", "wed"] {
+        let before = deployed.descriptor().service_key;
+        succeeds("call kv scatter");
+        succeeds(&format!("call kv book {day} Ann"));
+        assert!(!said("rescue kv --stalled").status.success(), "it needs consent");
+        // A file in the place of its draft fails the dump of one replica.
+        let obstacle = deployed.home.path().join("services/kv/replicas/3/dump");
+        fs::write(&obstacle, "").expect("a file");
+        assert!(!said("rescue kv --stalled --yes").status.success());
+        assert!(deployed.status()["group"]["advice"].to_string().contains("A rescue has begun"));
+        fs::remove_file(obstacle).expect("it is there");
+        if day == "wed" {
+            succeeds("down kv");
+            assert!(String::from_utf8_lossy(&deployed.try_up().stderr).contains("--stalled"));
+        }
+        succeeds("rescue kv --stalled --yes");
+        assert_ne!(deployed.descriptor().service_key, before);
+    }
+    for day in ["mon", "tue", "wed"] {
+        assert_eq!(succeeds(&format!("call kv who {day}")), b"Ann\n");
+    }
+    succeeds("inspect kv");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_release_onto_different_states_names_the_adoption_that_lets_it_pass() {
     let deployed = Deployed::up_example_with(PAXOS.on_disk(), "careless", "confirm = false\nfuzz = \"off\"");
     assert!(deployed.run(&["call", "kv", "scatter"]).status.success());

@@ -169,7 +169,8 @@ fn the_advice_for_a_stopped_service_fits_its_losses() {
         health.advice,
         [
             "Replicas 0 and 3 ended, and the service survives the loss of 1. It cannot continue, although replicas 1 and \
-             2 still have a state in memory: too few replicas know whether it is complete. `smrcloud down kv` removes \
+             2 still have a state in memory: too few replicas know whether it is complete. `smrcloud rescue kv \
+             --stalled` begins a new service with that state. `smrcloud down kv` removes \
              what is left. `smrcloud up` with the description then begins a new service with a new key. A service with \
              durability = \"disk\" survives such a loss."
         ]

@@ -16,7 +16,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_node::files::{FileError, is_gone, private_dir};
+use smr_node::initial_state::INITIAL_FILE;
 use smr_node::serve::GENESIS_FILE;
+use smr_node::store::newest_slot;
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::ServerStream;
 use tokio::fs::{File, OpenOptions};
@@ -75,8 +77,9 @@ impl TryFrom<String> for FileName {
 }
 
 impl FileName {
+    /// The initial state counts, because it is the base of a log without a checkpoint.
     pub(super) fn is_in_store(&self) -> bool {
-        self.0.contains('/')
+        self.0.contains('/') || self.0 == INITIAL_FILE
     }
 
     pub(super) fn within(&self, dir: &Path) -> PathBuf {
@@ -116,7 +119,13 @@ pub(super) async fn answer(
     stream: &mut ServerStream<TcpStream>,
 ) -> Result<Answer, Failure> {
     let path = match ask {
-        AboutFiles::ListStores => return Ok(Answer::Files(list(dir, &STORES)?)),
+        AboutFiles::ListStores => {
+            let mut files = list(dir, &STORES)?;
+            if newest_slot(dir).is_none() {
+                files.extend(list(dir, &[""])?.into_iter().filter(|(name, _)| name.is_in_store()));
+            }
+            return Ok(Answer::Files(files));
+        }
         AboutFiles::Put(..) if dir.join(GENESIS_FILE).exists() => {
             return Err("its replica is a member of a service already".into());
         }

@@ -154,9 +154,10 @@ async fn run(
 ) -> Result<(), String> {
     let mut command = Command::new(program);
     command.arg(VERB).arg(draft).arg(me.to_string()).arg(keys);
-    command.stdin(Stdio::null()).kill_on_drop(true);
-    let output =
-        spawn::output(&mut command).await.map_err(|error| format!("{}: {error}", program.display()))?;
+    // The program may print for each command of the log.
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+    let output = async { spawn::once_closed(|| command.spawn())?.wait_with_output().await };
+    let output = output.await.map_err(|error| format!("{}: {error}", program.display()))?;
     let said = String::from_utf8_lossy(&output.stderr);
     // A panic ends with a note.
     let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));

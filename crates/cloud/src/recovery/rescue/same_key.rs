@@ -37,6 +37,9 @@ pub(super) fn obstacle(
     keys: impl IntoIterator<Item = ReplicaId>,
 ) -> Option<String> {
     let Ok((system, _)) = state.read(genesis) else { return Some("its state cannot be read".to_owned()) };
+    if !genesis.durable {
+        return Some("its state was in memory, and all its replicas had to stop".to_owned());
+    }
     if counts_on_tpms(&record.blueprint) {
         return Some("the TPMs of its machines certify its trusted cores".to_owned());
     }

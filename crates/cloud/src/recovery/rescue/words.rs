@@ -109,7 +109,7 @@ fn losses(judgement: &Judgement) -> &'static str {
     let has_gap = judgement.state.as_ref().is_some_and(|state| state.gap.is_some());
     match (judgement.may_lack_commands, has_gap) {
         (true, _) => {
-            "\nAcknowledged commands may be missing: the lost replicas were enough to decide without the others."
+            "\nAcknowledged commands may be missing: only the lost replicas may have known their decision."
         }
         (false, true) => "\nNo other acknowledged command is lost, if the remaining replicas were correct.",
         (false, false) => "\nNo acknowledged command is lost, if the remaining replicas were correct.",

@@ -136,6 +136,16 @@ impl Client {
         self.send(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
     }
 
+    /// Orders a replica in memory to write its state and its log to disk, within `time_limit`. If that
+    /// succeeds, it never votes or answers a client again.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica cannot write them.
+    pub async fn dump(mut self, time_limit: Duration) -> Result<(), OperatorError> {
+        self.time_limit = time_limit;
+        self.send(LaterAsk::Dump, &Answer::Ordered).await
+    }
+
     /// Configures the clients that the replica accepts, and its local settings.
     ///
     /// # Errors

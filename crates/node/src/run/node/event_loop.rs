@@ -29,8 +29,9 @@ use crate::run::misbehave::Liar;
 use crate::run::peer_questions::{Account, Questions};
 use crate::run::peers::Peers;
 use crate::runtime::{Control, Published, Queues, Runtime, Standing};
+use crate::store::from_snapshot::write_dump;
 use crate::store::keeper::Keeper;
-use crate::store::recovery::Unnamed;
+use crate::store::recovery::{DiskError, Unnamed};
 use crate::trusted::stall::Silence;
 use crate::trusted::{Lost, TrustedCore};
 
@@ -83,6 +84,8 @@ pub(super) struct EventLoop {
     pub(super) failed: Option<Ended>,
     /// When the replica ends, even if no other one has taken over its role as the primary.
     pub(super) leaves_by: Option<Instant>,
+    /// Whether the replica has written a dump. A later step could acknowledge a command that it lacks.
+    pub(super) is_dumped: bool,
     #[cfg(feature = "misbehave")]
     pub(super) liar: Option<Liar>,
 }
@@ -201,22 +204,14 @@ impl EventLoop {
             }
             Some(control) = queues.control.recv() => match control {
                 Control::Status(reply) => {
-                    let core_silent = self.silence.lasts(Instant::now());
-                    let mut status = self.replica.status();
-                    // The answer to the administrator is a promise, so it must be on disk first.
-                    status.sealed = status.sealed.filter(|_| self.gate.is_open());
-                    let forgot = self.unnamed.is_some();
-                    let endless = self.execution.endless();
-                    let is_atomic = self.execution.host().is_atomic();
-                    let recent_slots = self.execution.recent_slots();
-                    let consumers = self.execution.host().containers().map(smr_app::state::State::consumers).unwrap_or_default();
-                    let vitals = self.vitals();
-                    let standing = Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers, vitals };
-                    let _ = reply.send(standing);
+                    let _ = reply.send(self.standing());
                 }
                 Control::Step(event) => self.step(event),
                 Control::Certified(slot, reply) => {
                     let _ = reply.send((self.replica.marked(), self.replica.certified(slot)));
+                }
+                Control::Dump(reply) => {
+                    let _ = reply.send(self.dump().await);
                 }
                 Control::Stop if self.leaves_by.is_none() && self.hands_over() => {
                     self.leaves_by = Some(Instant::now() + HAND_OVER);
@@ -232,6 +227,41 @@ impl EventLoop {
             () = tokio::time::sleep_until(timer.unwrap_or_else(Instant::now)), if timer.is_some() => {}
         }
         ControlFlow::Continue(())
+    }
+
+    /// No event is handled meanwhile. After a failure, the replica continues.
+    async fn dump(&mut self) -> Result<(), DiskError> {
+        if let Some(dump) = self.replica.dump().filter(|_| !self.is_dumped) {
+            let runtime = self.runtime.clone();
+            let place = (runtime.me, runtime.incarnation());
+            let write = move || write_dump(&runtime.addresses.dir, &runtime.genesis, place, &dump);
+            tokio::task::spawn_blocking(write).await.expect("writing a store does not panic")?;
+        }
+        warn!("`smrcloud rescue --stalled` has read this replica, which now only waits to be stopped");
+        self.is_dumped = true;
+        Ok(())
+    }
+
+    fn standing(&mut self) -> Standing {
+        let mut status = self.replica.status();
+        // The answer to the administrator is a promise, so it must be on disk first.
+        status.sealed = status.sealed.filter(|_| self.gate.is_open());
+        Standing {
+            status,
+            core_silent: self.silence.lasts(Instant::now()),
+            forgot: self.unnamed.is_some(),
+            endless: self.execution.endless(),
+            is_atomic: self.execution.host().is_atomic(),
+            is_dumped: self.is_dumped,
+            recent_slots: self.execution.recent_slots(),
+            consumers: self
+                .execution
+                .host()
+                .containers()
+                .map(smr_app::state::State::consumers)
+                .unwrap_or_default(),
+            vitals: self.vitals(),
+        }
     }
 
     fn vitals(&self) -> Vitals {
@@ -286,6 +316,9 @@ impl EventLoop {
     }
 
     fn step(&mut self, event: Event) {
+        if self.is_dumped {
+            return;
+        }
         let counters = &self.runtime.metrics.counters;
         counters.events.one();
         #[cfg(feature = "misbehave")]

@@ -2,13 +2,12 @@
 
 use std::process::ExitCode;
 
-use smr_cloud::rescue::RescueError;
 use smr_cloud::rescue::adoption::{TERM_MINUTES, adopt};
-use smr_cloud::{Losses, remove};
+use smr_cloud::{ServiceDir, stop_for_rescue};
 use smr_plan::{Blueprint, Durability};
 use smr_wire::ReplicaId;
 
-use super::{Rescue, down, trouble};
+use super::{Rescue, down};
 use crate::output::{Output, Trouble, ask, fitted};
 use crate::services;
 
@@ -34,27 +33,36 @@ impl Rescue {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Stops a stalled service, unless that would delete its state.
-    pub(super) fn stop_stalled(&self, blueprint: &Blueprint, output: Output) -> Result<(), Trouble> {
+    /// Stops a stalled service, after the user's consent.
+    pub(super) fn stop_stalled(
+        &self,
+        service: &ServiceDir,
+        blueprint: &Blueprint,
+        output: Output,
+    ) -> Result<(), Trouble> {
         let name = &blueprint.name;
-        if blueprint.durability == Durability::Memory {
-            return Err(trouble(RescueError::Memory { name: name.clone() }));
-        }
+        let memory = match blueprint.durability == Durability::Memory {
+            true => {
+                " Its state is written to disk for that, and it gets a new key: clients need a new descriptor."
+            }
+            false => "",
+        };
         let upgrade = match blueprint.application.is_separate() {
             true => " It then runs this release of SMRCloud, and no earlier one can open it.",
             false => "",
         };
         let consequence = format!(
             "This stops {name}, executes the commands above its last checkpoint once, and restarts all replicas with \
-             that state.{upgrade} Values that were not deterministic are new, so answers with them may no longer hold."
+             that state.{memory}{upgrade} Values that were not deterministic are new, so answers with them may no \
+             longer hold."
         );
         self.consent(&consequence, output)?;
         output.progress(&format!("stopping {name}, and executing its log"))?;
-        let (home, runtime, provider) = (services::home()?, services::runtime()?, services::places()?);
+        let (runtime, provider) = (services::runtime()?, services::places()?);
+        let lost = self.without.iter().copied().map(ReplicaId).collect();
         // The examination names replicas that are out of reach.
-        let stopped =
-            runtime.block_on(remove(&home, name, &provider, down::STOP_TIMEOUT, false, Losses::Refused));
-        stopped.map(drop).map_err(|error| down::trouble(&error, error.help()))
+        let stopped = runtime.block_on(stop_for_rescue(service, &provider, down::STOP_TIMEOUT, &lost));
+        stopped.map_err(|error| down::trouble(&error, error.help()))
     }
 
     fn consent(&self, consequence: &str, output: Output) -> Result<(), Trouble> {
