@@ -56,6 +56,9 @@ pub(crate) fn service(text: &str) -> Result<(ServiceDir, Record), Trouble> {
     if let Some(record) = dir.record().map_err(Trouble::new)? {
         return Ok((dir, record));
     }
+    if let Some(advice) = unfinished_rescue(&dir) {
+        return Err(Trouble::new(format!("{text} is being rescued")).help(advice));
+    }
     let known = home.services().map_err(Trouble::new)?;
     let known: Vec<&str> = known.iter().map(ServiceName::as_str).collect();
     let trouble = Trouble::new(format!("there is no service {text} here"));
@@ -67,6 +70,16 @@ pub(crate) fn service(text: &str) -> Result<(ServiceDir, Record), Trouble> {
         )),
         known => trouble.help(format!("there are: {}", known.join(", "))),
     })
+}
+
+/// The advice while a rescue has moved the files of a service aside, and its new service is not complete.
+pub(crate) fn unfinished_rescue(service: &ServiceDir) -> Option<String> {
+    Some(format!(
+        "A rescue has not finished, and the previous files are in {}. If it was interrupted, repeat `smrcloud rescue \
+         {}` with the same flags.",
+        service.interrupted_rescue()?.display(),
+        service.name()
+    ))
 }
 
 /// Refuses the description of a service where its name belongs.

@@ -203,7 +203,10 @@ pub async fn examine(
     if record.blueprint.durability == Durability::Memory
         && (!(record.is_dumped && record.stopped) || choices.log == Log::Executed)
     {
-        return Err(RescueError::Memory { name: name() });
+        return Err(match record.is_dumped {
+            true => DeployError::Dumped { name: name() }.into(),
+            false => RescueError::Memory { name: name() },
+        });
     }
     let blueprint = match &choices.to {
         Some(described) => at_places_of(&record.blueprint, described)?,

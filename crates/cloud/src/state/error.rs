@@ -30,7 +30,8 @@ pub enum DeployError {
     #[error("the command was interrupted; `smrcloud status` shows what runs now")]
     Interrupted,
     #[error(
-        "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` puts them back and continues"
+        "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` with the \
+         same flags puts them back and continues"
     )]
     HalfRescued { name: ServiceName, aside: PathBuf },
     #[error(

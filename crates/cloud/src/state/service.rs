@@ -334,7 +334,8 @@ impl ServiceDir {
     }
 
     /// The files of a rescue that was interrupted before the new service was up.
-    pub(crate) fn interrupted_rescue(&self) -> Option<PathBuf> {
+    #[must_use]
+    pub fn interrupted_rescue(&self) -> Option<PathBuf> {
         let mut all = entries(&self.rescued()).ok()?.into_iter();
         all.find(|aside| aside.join(RESCUE_UNFINISHED).exists() && aside.join(RESCUE_BEFORE).exists())
     }

@@ -30,7 +30,8 @@ pub(crate) fn done(rescued: &Rescued) -> String {
         rescued.left.iter().map(|left| format!("\n{} still has {}: remove that.", left.place, left.what));
     let left = left.collect::<Vec<_>>().concat();
     fitted(&format!(
-        "\n{name} is up again.\n{key}\nThe previous files and the report are in {}. Never start these replicas again.{left}",
+        "\n{name} is up again.\n{key}\nThe previous files and the report are in {}. Never start these replicas \
+         again. The files have data and keys, and stay until you delete them.{left}",
         rescued.aside.display()
     ))
 }

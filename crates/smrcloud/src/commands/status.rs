@@ -45,6 +45,7 @@ impl Status {
         let asked = health(&dir, &record, &provider, services::ASK_TIMEOUT);
         let mut health = wait_for(asked)?.map_err(Trouble::new)?;
         health.advice.extend(scheduler::advice(&record.blueprint, &health));
+        health.advice.splice(..0, services::unfinished_rescue(&dir));
         let (code, health_code) = codes(health.verdict);
         let execution = execution(&record.blueprint, scheduler::running_atomicity(&health));
         let mut status = ServiceStatus::new(health, &record);

@@ -89,6 +89,9 @@ impl Stores {
                 self.check_states(&survivor, provers, verifier, &mut remains);
                 self.survivors.insert(replica, survivor);
             }
+            Err(_) if !self.genesis.durable && smr_node::store::is_copy(dir).is_none() => {
+                remains.damages.push("it had lost its memory, and has written no state".to_owned());
+            }
             Err(error) => remains.damages.push(error.to_string()),
         }
         remains
