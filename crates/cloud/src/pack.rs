@@ -32,7 +32,7 @@ mod unpacked;
 pub mod upload;
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -143,10 +143,10 @@ impl Pack {
 
     /// Whether the file `other` is this pack with `rules`.
     pub(crate) fn is_in(&self, other: &Path, rules: Rules) -> bool {
-        let code = |pack: &Pack| Digest::of_stream(pack.part(&(0..pack.files.end))?);
+        let has_code =
+            |other: &Pack| are_equal(self.part(&(0..self.files.end))?, other.part(&(0..other.files.end))?);
         Pack::open(other).is_ok_and(|other| {
-            (&other.manifest, other.rules) == (&self.manifest, rules)
-                && matches!((code(self), code(&other)), (Ok(own), Ok(other)) if own == other)
+            (&other.manifest, other.rules) == (&self.manifest, rules) && has_code(&other).unwrap_or(false)
         })
     }
 
@@ -160,12 +160,26 @@ impl Pack {
     fn begins_with(&self, binary: &Path) -> io::Result<bool> {
         let binary = File::open(binary)?;
         Ok(binary.metadata()?.len() == self.packages.start
-            && Digest::of_stream(binary)? == Digest::of_stream(self.part(&(0..self.packages.start))?)?)
+            && are_equal(binary, self.part(&(0..self.packages.start))?)?)
     }
 
     fn part(&self, range: &Range<u64>) -> io::Result<io::Take<&File>> {
         (&self.file).seek(SeekFrom::Start(range.start))?;
         Ok((&self.file).take(range.end - range.start))
+    }
+}
+
+/// Whether both have the same bytes. Their digests would take a second on a processor without SHA instructions.
+fn are_equal(one: impl Read, other: impl Read) -> io::Result<bool> {
+    let (mut one, mut other) = (BufReader::new(one), BufReader::new(other));
+    loop {
+        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
+        let common = left.len().min(right.len());
+        if common == 0 || left[..common] != right[..common] {
+            return Ok(left.is_empty() && right.is_empty());
+        }
+        one.consume(common);
+        other.consume(common);
     }
 }
 

@@ -203,3 +203,9 @@ fn rules_are_a_part_of_the_application_but_its_secret_is_not() {
         [handed, bound, lax].map(|file| Pack::open(&file).unwrap().contents().unwrap());
     assert!(handed == bound && bound != lax);
 }
+
+#[test]
+fn streams_are_equal_only_with_the_same_bytes_and_length() {
+    let equals = |other: &[u8]| super::are_equal(std::io::Read::chain(&b"a"[..], &b"bc"[..]), other).unwrap();
+    assert_eq!([&b"abc"[..], b"abd", b"ab", b"abcd", b""].map(equals), [true, false, false, false, false]);
+}

@@ -93,8 +93,10 @@ impl Programs {
     /// Copies `program`, unless there is a copy already.
     pub(crate) fn add(&self, program: &Path) -> Result<Program, FileError> {
         let copy = |digest| Program { digest, original: None };
-        let known = digest(program)?;
-        if self.path(known).exists() {
+        File::open(program).map_err(|error| FileError::io(program, error))?;
+        // A new service has no copy, so it need not hash the program twice.
+        let known = self.0.exists().then(|| digest(program)).transpose()?;
+        if let Some(known) = known.filter(|known| self.path(*known).exists()) {
             // An earlier release wrote no notes.
             if !note_file(&self.path(known)).exists() {
                 let _ = note(&self.path(known), digest(&self.path(known))?);
