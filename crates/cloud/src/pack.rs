@@ -169,7 +169,7 @@ impl Pack {
     }
 }
 
-/// Whether both have the same bytes. Their digests would take a second on a processor without SHA instructions.
+/// Whether both have the same bytes. Hashing two executables takes a second on some processors.
 fn are_equal(one: impl Read, other: impl Read) -> io::Result<bool> {
     let (mut one, mut other) = (BufReader::new(one), BufReader::new(other));
     loop {

@@ -17,7 +17,7 @@ use crate::state::service::{ServiceDir, ServiceError};
 /// Enough for the largest state on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(900);
 
-/// Returns once each running replica has a dump, except those that count as `lost`. The caller holds the lock.
+/// Returns once each running replica has a dump, except the `lost` ones. The caller holds the lock.
 pub(crate) async fn dump(
     service: &ServiceDir,
     mut record: Record,
@@ -51,7 +51,7 @@ pub(crate) async fn dump(
     for (replica, answer) in answers {
         answer.map_err(|why| DumpError::Unwritten { replica, why })?;
     }
-    // A replica that has restarted may have nothing to write. The only state may then be that of a `lost` one.
+    // A restarted replica may have nothing to write. The only state may then be that of a `lost` one.
     for (_, kept) in record.replica_ids().zip(&record.replicas).filter(|(replica, _)| !lost.contains(replica))
     {
         if provider.examine(&kept.handle).await.is_ok_and(|store| store.is_copy.is_some()) {

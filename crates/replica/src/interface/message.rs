@@ -157,7 +157,7 @@ pub enum PeerMessage {
     },
     /// Known since [`crate::Version::V0_4_0`].
     SlotResult(SlotResult),
-    /// The last slot that the sender has admitted, and the barrier that it knows after that slot. It answers a
+    /// The last slot that the sender has admitted, and the barrier that it knows after it. It answers a
     /// [`PeerMessage::HistoryQuery`] during an adoption. Known since [`crate::Version::V0_4_0`].
     Admitted {
         configuration: ConfigurationNumber,

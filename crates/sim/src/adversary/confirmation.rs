@@ -51,8 +51,8 @@ impl Adversary {
         self.heard.forged.last().cloned()
     }
 
-    /// Its result for `to`: a wrong one for all, one for each receiver, that of the receiver, or none. It also
-    /// hides a barrier from an outvoted replica.
+    /// Its result for `to`: a wrong one for all, one for each receiver, that of the receiver, or none. It
+    /// also hides a barrier from an outvoted replica.
     pub(super) fn forge_result(&mut self, to: ReplicaId, message: Message) -> Option<Message> {
         if let Message::Peer(PeerMessage::Admitted { configuration, slot, .. }) = message {
             return Some(Message::Peer(PeerMessage::Admitted {

@@ -113,7 +113,7 @@ impl Rescue {
         let examined = examined.ok_or_else(interrupted)?.map_err(trouble)?;
         let report = examined.report.clone();
         let is_possible = examined.check();
-        // The consent to stop a stalled service covers no loss of replicas, and no unannounced loss of its key.
+        // The consent to the stop covers no loss of replicas, and no unannounced loss of the key.
         let is_in_memory = record.blueprint.durability == Durability::Memory;
         let is_announced = report.judgement.lost.is_empty() && (report.key == choices.key || is_in_memory);
         if self.yes || (self.stalled && is_announced) {
