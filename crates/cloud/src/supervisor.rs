@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use serde::Serialize;
 use smr_plan::ServiceName;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::inventory::Inventory;
 use crate::inventory::backups::BackupStatus;
+use crate::inventory::collection::collect;
+use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::Watch;
 use crate::inventory::status::ServiceStatus;
 use crate::inventory::trend::Trend;
+use crate::inventory::{Detail, Inventory};
 use crate::planner::news::{News, Repair};
 use crate::planner::{Goal, Planner};
 use crate::provider::kubernetes::supervising;
@@ -33,10 +35,13 @@ use crate::state::service::ServiceDir;
 use backups::Backups;
 use cores::CoreLimits;
 use monitor::Monitor;
-use promises::Promises;
+use promises::{Promises, unseen_max};
 
 /// Time limit for each report. A replica that hangs delays each round by this.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Pause between two looks during an operation.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
@@ -74,6 +79,10 @@ pub struct Supervision<'a> {
     facts: Vec<String>,
     /// The supervisor that the record named at the last round.
     named: Option<Handle>,
+    /// Shared by [`Supervision::run`] and [`Supervision::measure`], because one outage can span both.
+    promises: Promises,
+    trend: Trend,
+    began: Instant,
     /// The least pause after a look at a healthy service. A process with many services raises it.
     pub rest: &'a (dyn Fn() -> Duration + Sync),
 }
@@ -86,7 +95,17 @@ impl<'a> Supervision<'a> {
         provider: &'a dyn Provider,
         facts: Vec<String>,
     ) -> Self {
-        Supervision { service, options, provider, facts, named: None, rest: &|| Duration::ZERO }
+        Supervision {
+            promises: Promises::new(&service),
+            trend: Trend::default(),
+            began: Instant::now(),
+            named: None,
+            rest: &|| Duration::ZERO,
+            service,
+            options,
+            provider,
+            facts,
+        }
     }
 
     /// Repairs the service and reports events, until another command stops it.
@@ -101,15 +120,35 @@ impl<'a> Supervision<'a> {
             monitor,
             backups,
             cores: CoreLimits::new(&service),
-            promises: Promises::new(&service),
             events,
-            trend: Trend::default(),
-            began: Instant::now(),
-            is_healthy: false,
+            rest_max: Duration::ZERO,
         };
         // The loop of a supervisor returns no error.
         let _ = supervising(Reconciler::new(&mut planner, &service, &mut executor, &mut watcher).run()).await;
         on_event(Event::TakenDown { name: service.name().clone() });
+    }
+
+    /// Measures the promises and repairs nothing, for the time of an operation. Returns once the service is
+    /// stopped or gone.
+    pub async fn measure(&mut self) {
+        while let Some(record) = self.service.record().ok().flatten().filter(|record| !record.stopped) {
+            let look = collect(&self.service, &record, self.provider, Detail::Reports, ASK_TIMEOUT);
+            // The operation may have moved or stopped replicas meanwhile.
+            if !record.blueprint.wishes.is_empty()
+                && let Ok(inventory) = look.await
+                && self.service.record().is_ok_and(|current| current.as_ref() == Some(&record))
+            {
+                let diagnosis = self.diagnose(&record, &inventory);
+                // The notes stay in memory, and `run` reports a file that cannot be written.
+                let _ = self.promises.tick(&record, &diagnosis, self.began.elapsed());
+            }
+            sleep(MEASURE_EVERY).await;
+        }
+    }
+
+    fn diagnose(&mut self, record: &Record, inventory: &Inventory) -> Diagnosis {
+        let (replicas, elapsed) = (inventory.replicas.clone(), self.began.elapsed());
+        self.trend.step(record, Watch::Kept, replicas, elapsed).unless(inventory.behind.as_ref())
     }
 
     /// Whether other commands stopped the service and started it again, so that it is no longer this
@@ -142,11 +181,8 @@ struct Watcher<'a, 'b> {
     monitor: Monitor,
     backups: Backups,
     cores: CoreLimits,
-    promises: Promises,
     events: Events<'a>,
-    trend: Trend,
-    began: Instant,
-    is_healthy: bool,
+    rest_max: Duration,
 }
 
 impl Observer for Watcher<'_, '_> {
@@ -173,18 +209,18 @@ impl Observer for Watcher<'_, '_> {
     }
 
     fn observed(&mut self, record: &Record, inventory: &Inventory) {
-        let diagnosis =
-            self.trend.step(record, Watch::Kept, inventory.replicas.clone(), self.began.elapsed());
-        let diagnosis = diagnosis.unless(inventory.behind.as_ref());
-        self.is_healthy = diagnosis.replication == crate::Verdict::Healthy;
+        let diagnosis = self.supervision.diagnose(record, inventory);
+        let is_healthy = diagnosis.replication == crate::Verdict::Healthy;
+        self.rest_max = if is_healthy { unseen_max(record) } else { Duration::ZERO };
         if inventory.behind.is_none() {
             self.backups.tick(record).into_iter().for_each(&mut *self.events.on_event);
             self.cores.tick(record).into_iter().for_each(|error| self.events.report(News::Failed(error)));
         } else {
             self.cores.stop();
         }
-        self.events.note(self.promises.tick(record, &diagnosis, self.began.elapsed()));
-        let promises = self.promises.verdicts(record, &diagnosis);
+        let Supervision { promises, began, .. } = self.supervision;
+        self.events.note(promises.tick(record, &diagnosis, began.elapsed()));
+        let promises = promises.verdicts(record, &diagnosis);
         self.events.note(self.monitor.show(&self.supervision.service, record, &diagnosis, &promises));
         let mut status = ServiceStatus::new(diagnosis, record);
         status.backups = BackupStatus::read(&self.supervision.service, record);
@@ -202,7 +238,7 @@ impl Observer for Watcher<'_, '_> {
     }
 
     fn rest(&self) -> Duration {
-        if self.is_healthy { (self.supervision.rest)() } else { Duration::ZERO }
+        (self.supervision.rest)().min(self.rest_max)
     }
 }
 
@@ -239,5 +275,35 @@ impl<'a> Events<'a> {
 
     fn round_ended(&mut self) {
         self.earlier_errors = std::mem::take(&mut self.errors);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inventory::promises::{Promise, Standing};
+    use crate::provider::process::Processes;
+    use crate::state::service::Home;
+    use crate::state::service::tests::blueprint;
+
+    #[tokio::test]
+    async fn an_outage_counts_while_an_operation_holds_the_lock() {
+        let (dir, mut record) = (tempfile::tempdir().unwrap(), Record::new(blueprint("kv", 1)));
+        let service = Home::at(dir.path().join("home")).service(&record.blueprint.name);
+        record.blueprint.wishes.back_within_ms = Some(500);
+        service.create().unwrap();
+        service.keep(&record).unwrap();
+        let options = DeployOptions::new("smrcloud".into(), dir.path().to_owned());
+        let provider = Processes::default();
+        let mut supervision = Supervision::new(service.clone(), &options, &provider, Vec::new());
+        let operation = async {
+            let (_lock, down) = (service.lock().unwrap(), Diagnosis::of(&record, Watch::Kept, Vec::new()));
+            while Promise::read(&service, &record, &down)[0].verdict != Standing::Broken {
+                sleep(Duration::from_millis(20)).await;
+            }
+            service.keep(&Record { stopped: true, ..record.clone() }).unwrap();
+        };
+        let both = async { tokio::join!(supervision.measure(), operation) };
+        tokio::time::timeout(Duration::from_secs(60), both).await.expect("the outage is stored");
     }
 }

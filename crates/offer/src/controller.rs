@@ -16,6 +16,7 @@ mod writer;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -109,46 +110,72 @@ pub(crate) fn spawn(
     })
 }
 
+/// An outage counts during an operation, too.
+async fn measure(supervision: &mut Option<Supervision<'_>>) -> Infallible {
+    if let Some(supervision) = supervision {
+        supervision.measure().await;
+    }
+    *supervision = None;
+    pending().await
+}
+
 impl Controller {
     async fn run(&self) -> Result<(), Failure> {
         if !self.server.restore(&self.service).await? {
             // The agents have the current program.
             self.adopt().await;
         }
+        let (server, options) = (&self.server, self.server.options(self.dir.path()));
+        let rest = || (REST_FOR_EACH_SERVICE * server.contact().services).min(REST_MAX);
+        let begin = || {
+            let mut supervision = Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new());
+            supervision.rest = &rest;
+            supervision
+        };
+        // `None` from a stop until the end of the next start.
+        let mut supervision = None;
         let mut finished = 0;
         loop {
+            supervision = self.runs().then(|| supervision.unwrap_or_else(begin));
             let (service, open, _turn) = tokio::select! {
                 biased;
                 next = self.next_operation(finished) => match next? {
                     Some(next) => next,
                     None => return Ok(()),
                 },
-                () = self.supervise() => return Ok(()),
+                never = self.supervise(&mut supervision) => match never {},
                 never = self.keep_up() => match never {},
             };
-            let (customer, name, kind) = (&service.customer, &service.name, open.work.kind());
-            info!(%customer, %name, operation = open.operation, %kind, "an operation begins");
-            // The counters of the replicas may end with the operation.
-            self.report().await;
-            let outcome = tokio::select! {
-                outcome = Box::pin(self.perform(&service, &open)) => outcome?,
-                never = self.keep_observing() => match never {},
+            let is_gone = tokio::select! {
+                is_gone = self.operate(&service, &open) => is_gone?,
+                never = measure(&mut supervision) => match never {},
             };
-            let is_gone = !self.dir.path().exists()
-                && (!service.is_created || matches!(open.work, Work::Remove { .. }));
-            self.report().await;
-            if matches!(open.work.effect(), Work::Apply { .. } | Work::Restore(_) | Work::Start) {
-                self.spread_programs().await?;
-            }
-            info!(%customer, %name, operation = open.operation, has_failed = outcome.error.is_some(), "an operation ends");
-            self.writer
-                .write(Finish { service: service.id, operation: open.operation, outcome, is_gone })
-                .await;
             if is_gone {
                 return Ok(());
             }
             finished = open.operation;
         }
+    }
+
+    /// Performs and finishes an operation. Returns whether the service is gone.
+    async fn operate(&self, service: &Service, open: &Open) -> Result<bool, Failure> {
+        let (customer, name, kind) = (&service.customer, &service.name, open.work.kind());
+        info!(%customer, %name, operation = open.operation, %kind, "an operation begins");
+        // The counters of the replicas may end with the operation.
+        self.report().await;
+        let outcome = tokio::select! {
+            outcome = Box::pin(self.perform(service, open)) => outcome?,
+            never = self.keep_observing() => match never {},
+        };
+        let is_gone =
+            !self.dir.path().exists() && (!service.is_created || matches!(open.work, Work::Remove { .. }));
+        self.report().await;
+        if matches!(open.work.effect(), Work::Apply { .. } | Work::Restore(_) | Work::Start) {
+            self.spread_programs().await?;
+        }
+        info!(%customer, %name, operation = open.operation, has_failed = outcome.error.is_some(), "an operation ends");
+        self.writer.write(Finish { service: service.id, operation: open.operation, outcome, is_gone }).await;
+        Ok(is_gone)
     }
 
     /// Waits for an operation after the `finished` one, for its turn, and for the end of a repair.
@@ -177,10 +204,7 @@ impl Controller {
         Ok(Some((service, open, turn)))
     }
 
-    async fn supervise(&self) {
-        let options = self.server.options(self.dir.path());
-        let server = &self.server;
-        let rest = || (REST_FOR_EACH_SERVICE * server.contact().services).min(REST_MAX);
+    async fn supervise(&self, supervision: &mut Option<Supervision<'_>>) -> Infallible {
         let mut on_event = |event| {
             let (customer, name) = (&self.service.customer, &self.service.name);
             match event {
@@ -190,16 +214,15 @@ impl Controller {
             }
             self.news.notify_one();
         };
-        while self
-            .record()
-            .is_ok_and(|record| record.is_some_and(|it| !it.stopped && it.descriptor.is_some()))
-        {
-            let mut supervision = Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new());
-            supervision.rest = &rest;
+        while let Some(supervision) = supervision.as_mut().filter(|_| self.runs()) {
             supervision.run(&mut on_event).await;
             sleep(RETRY_AFTER).await;
         }
-        pending::<()>().await;
+        pending().await
+    }
+
+    fn runs(&self) -> bool {
+        self.record().is_ok_and(|record| record.is_some_and(|it| !it.stopped && it.descriptor.is_some()))
     }
 
     /// Fetches the current record and program from the agents. That makes every other copy an old one.

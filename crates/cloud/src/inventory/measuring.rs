@@ -11,6 +11,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use crate::inventory::diagnosis::{Diagnosis, statuses};
 use crate::inventory::problem::Verdict;
+use crate::inventory::reports::Reports;
 use crate::state::observations::{Observations, Work};
 
 /// A longer time between two looks is unobserved, unless an outage lasted at the first: a repair can be slow.
@@ -25,6 +26,8 @@ pub(crate) struct Measuring {
     pub(crate) observations: Observations,
     /// The last look of this supervisor, and its monotonic time.
     last: Option<(Look, u64)>,
+    /// The last decided slot at that look.
+    decided: Option<Slot>,
     /// The length of the current outage.
     outage_ms: u64,
     /// The counts of each replica since it is ready, the oldest first.
@@ -33,10 +36,11 @@ pub(crate) struct Measuring {
 
 impl Measuring {
     pub(crate) fn new(observations: Observations) -> Measuring {
-        Measuring { observations, last: None, outage_ms: 0, counts: BTreeMap::new() }
+        Measuring { observations, last: None, decided: None, outage_ms: 0, counts: BTreeMap::new() }
     }
 
-    /// Takes the next look. `elapsed_ms` is monotonic, and `now` only names the day.
+    /// Takes the next look. Outages are measured by the monotonic `elapsed_ms`. Gaps are measured by `now`,
+    /// which also advances between two supervisors, and while the machine is suspended.
     pub(crate) fn step(&mut self, diagnosis: &Diagnosis, elapsed_ms: u64, now: Timestamp) {
         let last = self.last.filter(|(look, at_ms)| look.is_outage() || elapsed_ms - at_ms <= GAP_MS_MAX);
         let look = Look::of(diagnosis, last.map(|(look, _)| look));
@@ -47,9 +51,20 @@ impl Measuring {
         } else {
             self.outage_ms = 0;
         }
-        self.last = look.map(|look| (look, elapsed_ms));
+        self.observations.extend_gap(now, self.observations.ms_since_look(now));
+        match (look, self.decided) {
+            (Some(Look::Serves), _) => self.observations.close_gap(),
+            (Some(Look::Waits(Some(slot))), Some(before)) if slot > before => self.observations.close_gap(),
+            _ => {}
+        }
+        (self.last, self.decided) = (look.map(|look| (look, elapsed_ms)), diagnosis.decided());
         self.count(diagnosis, elapsed_ms);
         self.observations.note_look(now, self.counts.values().filter_map(work).collect());
+    }
+
+    /// Makes the time until the next look unobserved.
+    pub(crate) fn pause(&mut self) {
+        self.last = None;
     }
 
     pub(crate) fn has_outage(&self) -> bool {
@@ -95,11 +110,18 @@ impl Look {
             (Verdict::Forming, _) => None,
             _ if diagnosis.is_blind() => None,
             (Verdict::Stalled | Verdict::Stopped | Verdict::Split | Verdict::Unknown, _) => Some(Look::Fails),
+            _ if is_between_programs(diagnosis) => Some(Look::Fails),
             _ if !diagnosis.waits() => Some(Look::Serves),
             (_, Some(Look::Waits(slot) | Look::Stuck(slot))) if slot == decided => Some(Look::Stuck(slot)),
             _ => Some(Look::Waits(decided)),
         }
     }
+}
+
+/// Whether f+1 replicas execute no commands because of a release. They still vote.
+fn is_between_programs(diagnosis: &Diagnosis) -> bool {
+    Reports::of(&diagnosis.replicas, diagnosis.f)
+        .confirm(|status| status.finished.is_some() || status.unreleased)
 }
 
 /// The counters of a replica at one look. A faulty replica may report any, so no arithmetic may overflow.
@@ -161,8 +183,8 @@ mod tests {
         measuring.step(&diagnosis, second * 1000, NOON.plus_ms(second * 1000));
     }
 
-    /// The seconds observed, unobserved, of outage, and of the longest outage. Each character is a second.
-    fn seconds(looks: &str) -> [u64; 4] {
+    /// The notes and the time after these looks. Each character is a second.
+    fn notes(looks: &str) -> (Observations, Timestamp) {
         let away = |replica| {
             let state = ReplicaState::Down { reason: String::new(), is_away: true };
             ReplicaHealth::new(ReplicaId(replica), state)
@@ -178,6 +200,12 @@ mod tests {
                 'w' => four_with(|status| status.waiting = 1),
                 'b' => four_with(|status| (status.waiting, status.decided) = (1, Slot(20 + second))),
                 'l' => four_with(|status| status.waiting = usize::from(status.replica.0 == 0)),
+                'F' => four_with(|status| status.finished = Some(Slot(8))),
+                'U' => four_with(|status| status.unreleased = true),
+                'p' => {
+                    measuring.pause();
+                    continue;
+                }
                 '|' => {
                     measuring = Measuring::new(measuring.observations);
                     continue;
@@ -186,7 +214,12 @@ mod tests {
             };
             look(&mut measuring, second, replicas);
         }
-        let (notes, now) = (measuring.observations, NOON.plus_ms(1000 * looks.len() as u64));
+        (measuring.observations, NOON.plus_ms(1000 * looks.len() as u64))
+    }
+
+    /// The seconds observed, unobserved, of outage, and of the longest outage.
+    fn seconds(looks: &str) -> [u64; 4] {
+        let (notes, now) = notes(looks);
         let day = notes.last_days(1, now);
         [day.observed_ms, notes.unobserved_ms(now), day.outage_ms, day.longest_outage_ms].map(|ms| ms / 1000)
     }
@@ -196,6 +229,7 @@ mod tests {
         assert_eq!(seconds("..dd.."), [5, 0, 0, 0]);
         assert_eq!(seconds(".XXX..AA."), [8, 0, 5, 3]);
         assert_eq!(seconds(".wwd."), [4, 0, 2, 2], "a failover");
+        assert_eq!(seconds(".FXUU."), [5, 0, 4, 4], "a release");
     }
 
     #[test]
@@ -207,9 +241,23 @@ mod tests {
     fn time_without_a_look_is_unobserved() {
         assert_eq!(seconds("..X|   .."), [3, 5, 0, 0], "`down` stops the replicas, and the supervisor");
         assert_eq!(seconds(".XX.|.."), [4, 2, 2, 2], "the next supervisor continues the notes");
+        assert_eq!(seconds(".Xp  .."), [2, 4, 0, 0], "the service had no wishes meanwhile");
         assert_eq!(seconds("..???.."), [2, 4, 0, 0]);
         assert_eq!(seconds(&format!("..{:40}..", "")), [2, 41, 0, 0]);
         assert_eq!(seconds(&format!(".X{:40}..", "")), [43, 0, 41, 41], "a slow repair");
+    }
+
+    #[test]
+    fn a_gap_lasts_until_a_look_sees_the_service_serve() {
+        let gap = |looks: &str| {
+            let (notes, now) = notes(looks);
+            notes.longest_gap_ms(now) / 1000
+        };
+        assert_eq!(gap("..bbd.."), 1);
+        assert_eq!(gap("..    ..?."), 5, "a supervisor that hangs");
+        assert_eq!(gap("..XX|  ??X.."), 9, "outages and unobserved time add up");
+        assert_eq!(gap("..|  www."), 7, "waiting commands do not show that it serves");
+        assert_eq!(gap(&format!("..{:70}", "")), 71, "the supervisor is gone");
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub(crate) struct Observations {
     /// The first look of any supervisor.
     first: Option<Timestamp>,
     last: Option<Timestamp>,
+    /// The time before the last look in which no look saw the service serve. Release 0.3.0 stored none.
+    gap_ms: Option<u64>,
     /// In the order of their first notes, because the clock may jump.
     days: Vec<Day>,
     /// At most one entry for each replica.
@@ -38,6 +40,9 @@ pub(crate) struct Day {
     pub(crate) outage_ms: u64,
     /// With the part of that outage that lay in earlier days.
     pub(crate) longest_outage_ms: u64,
+    /// The longest time between two looks that saw the service serve. An outage may have lasted so long.
+    #[serde(default)]
+    longest_gap_ms: u64,
 }
 
 /// The recent work of one replica, according to its own reports.
@@ -68,16 +73,34 @@ impl Observations {
 
     /// Notes the `ms` before `now`. An outage has lasted for `outage_ms` at their end; 0 if there is none.
     pub(crate) fn note_time(&mut self, now: Timestamp, ms: u64, outage_ms: u64) {
-        let number = now.0 / DAY_MS;
-        let index = self.days.iter().position(|day| day.number == number).unwrap_or_else(|| {
-            self.days.drain(..(self.days.len() + 1).saturating_sub(PERIOD_DAYS.into()));
-            self.days.push(Day { number, ..Day::default() });
-            self.days.len() - 1
-        });
-        let day = &mut self.days[index];
+        let day = self.day(now);
         day.observed_ms = day.observed_ms.saturating_add(ms);
         day.outage_ms = day.outage_ms.saturating_add(ms.min(outage_ms));
         day.longest_outage_ms = day.longest_outage_ms.max(outage_ms);
+    }
+
+    /// Notes that `ms` have passed since the previous look, whatever that has seen.
+    pub(crate) fn extend_gap(&mut self, now: Timestamp, ms: u64) {
+        let gap_ms = self.gap_ms().saturating_add(ms);
+        self.gap_ms = Some(gap_ms);
+        let day = self.day(now);
+        day.longest_gap_ms = day.longest_gap_ms.max(gap_ms);
+    }
+
+    /// Notes that a look has seen the service serve.
+    pub(crate) fn close_gap(&mut self) {
+        self.gap_ms = Some(0);
+    }
+
+    /// The longest time of the period in which no look saw the service serve.
+    pub(crate) fn longest_gap_ms(&self, now: Timestamp) -> u64 {
+        let open_ms = self.gap_ms().saturating_add(self.ms_since_look(self.current(now).unwrap_or(now)));
+        open_ms.max(self.last_days(PERIOD_DAYS, now).longest_gap_ms)
+    }
+
+    /// A clock that is behind the last look may hide as much time.
+    pub(crate) fn ms_since_look(&self, now: Timestamp) -> u64 {
+        self.last.map_or(0, |last| last.0.abs_diff(now.0))
     }
 
     /// The sum of the last `count` days, today included.
@@ -89,6 +112,7 @@ impl Observations {
             observed_ms: sum.observed_ms.saturating_add(day.observed_ms),
             outage_ms: sum.outage_ms.saturating_add(day.outage_ms),
             longest_outage_ms: sum.longest_outage_ms.max(day.longest_outage_ms),
+            longest_gap_ms: sum.longest_gap_ms.max(day.longest_gap_ms),
         })
     }
 
@@ -104,6 +128,21 @@ impl Observations {
         if self.current(now).is_some() { &self.work } else { &[] }
     }
 
+    /// In notes without gaps, all unobserved time may have been one.
+    fn gap_ms(&self) -> u64 {
+        self.gap_ms.or_else(|| Some(self.unobserved_ms(self.last?))).unwrap_or_default()
+    }
+
+    fn day(&mut self, now: Timestamp) -> &mut Day {
+        let number = now.0 / DAY_MS;
+        let index = self.days.iter().position(|day| day.number == number).unwrap_or_else(|| {
+            self.days.drain(..(self.days.len() + 1).saturating_sub(PERIOD_DAYS.into()));
+            self.days.push(Day { number, ..Day::default() });
+            self.days.len() - 1
+        });
+        &mut self.days[index]
+    }
+
     /// The last look, if it is recent.
     fn current(&self, now: Timestamp) -> Option<Timestamp> {
         self.last.filter(|last| last.0.abs_diff(now.0) <= CURRENT_MS)
@@ -113,6 +152,15 @@ impl Observations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unobserved_time_in_the_notes_of_release_0_3_0_counts_as_one_gap() {
+        let stored = r#"{"first":1,"last":70,"work":[],
+            "days":[{"number":0,"observed_ms":9,"outage_ms":4,"longest_outage_ms":3}]}"#;
+        let notes: Observations = serde_json::from_str(stored).unwrap();
+        assert_eq!(notes.last_days(1, Timestamp(70)).longest_outage_ms, 3);
+        assert_eq!(notes.longest_gap_ms(Timestamp(70)), 60);
+    }
 
     #[test]
     fn days_leave_the_period_and_a_jump_of_the_clock_erases_none() {

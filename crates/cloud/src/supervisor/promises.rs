@@ -36,10 +36,11 @@ impl Promises {
         elapsed: Duration,
     ) -> Result<(), DeployError> {
         if record.blueprint.wishes.is_empty() {
+            self.measuring.pause();
             return Ok(());
         }
         self.measuring.step(diagnosis, elapsed.as_millis().try_into().unwrap_or(u64::MAX), clock());
-        if self.measuring.has_outage() || elapsed >= self.stored + STORE_EVERY {
+        if self.measuring.has_outage() || elapsed >= self.stored + STORE_EVERY.min(unseen_max(record)) {
             self.measuring.observations.write(&self.service).map_err(ServiceError::from)?;
             self.stored = elapsed;
         }
@@ -51,6 +52,11 @@ impl Promises {
             (BackupStatus::read(&self.service, record), &self.measuring.observations);
         Evidence { record, diagnosis, backups: backups.as_ref(), observations, now: clock() }.promises()
     }
+}
+
+/// The longest time between two looks, or two writes of the notes. More could hide a broken `back_within`.
+pub(super) fn unseen_max(record: &Record) -> Duration {
+    record.blueprint.wishes.back_within_ms.map_or(Duration::MAX, |ms| Duration::from_millis(ms / 3))
 }
 
 type Figure = fn(&Promise) -> Option<f64>;

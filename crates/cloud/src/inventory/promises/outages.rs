@@ -51,6 +51,13 @@ impl Evidence<'_> {
                 span(VISIBLE_MS)
             ));
         }
+        let gap_ms = self.observations.longest_gap_ms(self.now);
+        if ms <= promised_ms && gap_ms > promised_ms {
+            return Finding::unmeasured(format!(
+                "an unobserved outage in the last {PERIOD_DAYS} days may have lasted {}",
+                Amount::Ms(gap_ms)
+            ));
+        }
         let note = format!("longest outage; {}", self.coverage(observed_ms));
         Finding::measured(Amount::Ms(ms), note).broken_if(ms > promised_ms, || {
             self.past_or_current(self.recent().longest_outage_ms > promised_ms).unwrap_or_else(|| {

@@ -140,6 +140,23 @@ fn a_time_that_is_too_short_to_observe_can_be_broken_but_not_kept() {
 }
 
 #[test]
+fn unobserved_time_that_may_hide_a_long_outage_keeps_no_promise() {
+    let mut case = Case::wishing(|wishes| wishes.back_within_ms = Some(10_000));
+    case.observe(MINUTE_MS, 0);
+    for (gap_ms, verdict) in [(10_000, Kept), (9000, Kept), (10_001, Unmeasured)] {
+        case.observations.extend_gap(case.now, gap_ms);
+        case.observations.close_gap();
+        assert_eq!(case.verdict(), verdict, "{gap_ms}");
+    }
+    case.observe(30 * DAY_MS, 0);
+    assert_eq!(case.verdict(), Kept);
+    case.now = case.now.plus_ms(HOUR_MS);
+    assert_eq!(case.verdict(), Unmeasured, "the supervisor is gone");
+    case.observe(0, 12_000);
+    assert_eq!(case.verdict(), Broken);
+}
+
+#[test]
 fn one_replica_neither_breaks_nor_fakes_a_promise() {
     let with = |medians_us: &[u64]| {
         let mut case = Case::wishing(|wishes| wishes.answers_within_us = Some(50));

@@ -1,7 +1,7 @@
 //! What a customer does with its services, at an offer on one machine.
 
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::scene::Scene;
 use crate::hosts::images::python_root;
@@ -172,4 +172,29 @@ async fn extended_services_and_usage_outlast_a_restart_of_the_machine_and_a_resc
     until("the usage", || scene.commands("ann", "kv") == 1002).await;
     assert!(scene.run("ann", "logs kv").contains("replica"));
     scene.run("provider", "up ledger");
+}
+
+#[tokio::test]
+#[ignore = "needs root and bubblewrap; .ci/full runs it"]
+async fn extended_an_outage_counts_during_an_operation() {
+    let (scene, _server) = Scene::start(Project::new(), "");
+    let token = scene.customer("ann", "");
+    scene.kv("ann", "kv", "faults = 1\nback_within = '10 s'");
+    let verdict = || scene.json("ann", "status kv")["status"]["promises"][0]["verdict"].clone();
+    until("the promise is kept", || verdict() == "kept").await;
+    let status = "SMRCLOUD_HOME=../first smrcloud status $(ls ../first/services | grep -v ledger) --json";
+    let status: Value = serde_json::from_str(&scene.project.run(status)).expect("JSON");
+    let pids = [1, 2].map(|index| status["replicas"][index]["pid"].to_string().parse().expect("a number"));
+    let opened = scene.ask(&token, "POST /v1/services/kv/rejuvenate", "").body;
+    let operation = || scene.ask(&token, &format!("GET /v1/operations/{}", opened["id"]), "").body;
+    until("the operation begins", || !operation()["progress"][0].is_null()).await;
+    for pid in pids {
+        signal(pid, Signal::STOP);
+    }
+    until("the promise is broken", || verdict() == "broken").await;
+    let during = operation();
+    for pid in pids {
+        signal(pid, Signal::CONT);
+    }
+    assert!(during["ended_ms"].is_null(), "{during}");
 }
