@@ -42,7 +42,7 @@ pub(crate) async fn run_once(
     };
     let containers = Containers::of(place, engine).await?;
     let code = std::fs::read(program).map_err(|error| FileError::io(program, error))?;
-    Ok(containers.engine.run_once(&containers.recipe()?, &code, arguments, time_limit).await?)
+    Ok(containers.engine.run_once(&containers.recipe().await?, &code, arguments, time_limit).await?)
 }
 
 pub(super) struct Containers {
@@ -64,13 +64,16 @@ impl Containers {
             let why = format!("lower its `cores` from {cores} to at most {has}, which its machine has");
             return Err(ProviderError::Site { place: self.place.name.clone(), why });
         }
-        self.image(&self.recipe()?).await.map(drop)
+        self.image(&self.recipe().await?).await.map(drop)
     }
 
-    fn recipe(&self) -> Result<Recipe, ProviderError> {
+    /// Hashing takes seconds on a busy machine. Calls to other engines must not time out meanwhile.
+    async fn recipe(&self) -> Result<Recipe, ProviderError> {
         // The file of this process, even if its name belongs to a later build by now.
         let program = format!("/proc/{}/exe", std::process::id());
-        Ok(Recipe::over(self.place.image.as_deref(), Path::new(&program))?)
+        let base = self.place.image.clone();
+        let made = tokio::task::spawn_blocking(move || Recipe::over(base.as_deref(), Path::new(&program)));
+        Ok(made.await.expect("making a recipe does not panic")?)
     }
 
     async fn image(&self, recipe: &Recipe) -> Result<ImageId, ProviderError> {
@@ -95,7 +98,7 @@ impl Containers {
             State::Running => return Ok(true),
             _ => return Ok(self.engine.start(&name).await.map(|()| true)?),
         }
-        let recipe = self.recipe()?;
+        let recipe = self.recipe().await?;
         let image = self.image(&recipe).await?;
         let is_shared = self.place.address.is_loopback() && self.engine.shares_network().await?;
         let published = (0..Place::PORTS_PER_REPLICA).map(|offset| (PORT + offset, agent.port + offset));
