@@ -34,6 +34,10 @@ impl<M> Verified<M> {
         self.configuration
     }
 
+    pub fn sender(&self) -> ReplicaId {
+        self.from
+    }
+
     pub fn into_parts(self) -> (ReplicaId, M) {
         (self.from, self.message)
     }

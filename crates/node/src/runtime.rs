@@ -221,7 +221,7 @@ impl Runtime {
 
     /// The member with this channel key.
     pub(crate) fn member_with_channel(&self, channel: &PublicKey) -> Option<ReplicaId> {
-        self.known().contacts.iter().position(|known| known.key == *channel).map(ReplicaId::at)
+        self.known().peer_with(self.me, channel)
     }
 
     /// Notes that a peer has connected, so that it can be reached.

@@ -88,6 +88,7 @@ pub use erasure::OldShares;
 pub use gate::Gate;
 pub use genesis::{FirstConfiguration, Genesis, Member};
 pub use incarnations::Incarnations;
+pub use membership::pairing::{Inherited, Pairing};
 pub use message::{Incoming, Message};
 pub use orders::Order;
 pub use orders::administrator::NewAdministrator;

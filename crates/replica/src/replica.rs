@@ -12,6 +12,7 @@ pub mod early_messages;
 mod endpoints;
 mod execution;
 mod full_log;
+mod handover;
 mod idempotency;
 mod idle_checkpoint;
 mod invariants;
@@ -66,6 +67,7 @@ use self::checkpoint_on_demand::CheckpointOnDemand;
 use self::configuration::Transition;
 use self::confirming::{Confirming, Report};
 pub use self::dump::Dump;
+use self::handover::Handover;
 use self::idle_checkpoint::Idling;
 use self::keys::Keys;
 pub use self::offline::Offline;
@@ -195,6 +197,7 @@ pub struct Replica {
     checkpoints: Checkpoints,
     transfer: Transfer,
     transition: Transition,
+    handover: Handover,
     restarting: Restarting,
     finishing: Finishing,
     on_demand: CheckpointOnDemand,
@@ -340,6 +343,7 @@ impl Replica {
             checkpoints: Checkpoints::new(&genesis.config, faults),
             transfer: Transfer::default(),
             transition: Transition::among(&genesis),
+            handover: Handover::None,
             incarnations,
             restarting: Restarting::default(),
             finishing: Finishing::default(),
@@ -385,6 +389,8 @@ impl Replica {
                 self.speak(false);
                 self.tick_rollback_detection();
             }
+            Event::Paired(pairing) => self.on_paired(*pairing),
+            Event::Peer(incoming) if incoming.sender() == self.local.me => self.on_partner(incoming),
             Event::Peer(Incoming::Consensus(message)) => self.on_ordering(message),
             Event::Peer(Incoming::Elsewhere { from, channel, configuration, message }) => {
                 self.on_elsewhere(from, channel, configuration, *message);
@@ -703,6 +709,7 @@ impl Replica {
                 self.repeat();
                 self.tick_adopting();
                 self.tick_full_log();
+                self.tick_handover();
                 self.tick_endpoints(clock);
                 self.tick_timers();
             }

@@ -343,6 +343,8 @@ impl Words {
             PeerMessage::Probe { .. } => "Probe".to_owned(),
             PeerMessage::Admitted { slot, .. } => format!("Admitted s{slot}"),
             PeerMessage::SlotResult(result) => format!("Result s{}", result.slot),
+            PeerMessage::KeyShareQuery => "KeyShareQuery".to_owned(),
+            PeerMessage::KeyShare(_) => "KeyShare".to_owned(),
             PeerMessage::Echo { .. } => "Echo".to_owned(),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),
             PeerMessage::CheckpointVote { checkpoint, .. } => {

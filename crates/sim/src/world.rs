@@ -82,6 +82,8 @@ pub struct World {
     incarnations: BTreeSet<PublicKey>,
     /// The group that the administrator wants, until the service has it.
     wanted: Option<Membership>,
+    /// Whether replacements are planned ones.
+    hands_over: bool,
     spares: Vec<Spare>,
     programs: Programs,
     /// The restart certificates, by the configuration that they end.
@@ -183,6 +185,7 @@ impl World {
             administrator: Arc::new(administrator),
             incarnations: incarnations.into_iter().flat_map(|keys| [keys.core, keys.store]).collect(),
             wanted: None,
+            hands_over: false,
             spares: Vec::new(),
             programs: Programs::default(),
             restart_certificates: BTreeMap::new(),

@@ -5,6 +5,7 @@ mod confirmation;
 mod cost;
 mod finishing;
 mod frozen;
+mod handover;
 mod healing;
 mod idempotency;
 mod members;

@@ -25,7 +25,7 @@ pub struct Attempt {
     pub share: Option<PresentShare>,
 }
 
-/// A share on its way to the trusted core of its replica. It never leaves the machine.
+/// A share on its way to the trusted core of its replica, or to the successor of that replica.
 #[derive(Clone, Debug)]
 pub struct PresentShare(pub Arc<KeyShare>);
 

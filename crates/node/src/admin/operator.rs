@@ -81,6 +81,8 @@ enum LaterAsk {
     Order(smr_replica::Order),
     /// A replica in memory writes its state and its log to a store, and then takes no further step.
     Dump,
+    /// Links the two replicas of a planned replacement.
+    Pair(Box<smr_replica::Pairing>),
 }
 
 impl LaterAsk {
@@ -91,6 +93,7 @@ impl LaterAsk {
                 step(runtime, Event::AcceptReplay { slot, accepted }).await
             }
             LaterAsk::Order(order) => step(runtime, Event::Order(order)).await,
+            LaterAsk::Pair(pairing) => step(runtime, Event::Paired(pairing)).await,
             LaterAsk::Dump if runtime.genesis.durable => Some(Answer::Refused("it has a store".to_owned())),
             LaterAsk::Dump => {
                 let (reply, written) = oneshot::channel();

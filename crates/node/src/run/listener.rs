@@ -86,13 +86,13 @@ impl Listener {
                 client_connection::serve(runtime, stream, address, hears).await;
             }
             Role::Peer => match key.and_then(|key| Some((runtime.member_with_channel(&key)?, key))) {
-                Some((from, key)) if from != runtime.me => {
+                Some((from, key)) => {
                     drop(pass);
                     runtime.handshakes.know(address);
                     runtime.arrives(from);
                     peers::receive(&runtime, &self.incomings, (from, key), stream).await;
                 }
-                _ => runtime.metrics.counters.handshakes_failed.one(),
+                None => runtime.metrics.counters.handshakes_failed.one(),
             },
             Role::Operator if key == Some(runtime.known().administrator) => {
                 drop(pass);

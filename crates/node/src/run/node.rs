@@ -177,7 +177,8 @@ impl Node {
             unnamed,
             gate: Gate::default(),
             timers: Timers::default(),
-            questions: Questions::new(runtime.known().contacts.len(), &runtime.limits, Instant::now()),
+            questions: Questions::new(runtime.known().contacts.len(), &runtime.limits, Instant::now())
+                .favouring(runtime.me, &runtime.limits, Instant::now()),
             asker: None,
             effects: Vec::new(),
             failed: None,

@@ -68,6 +68,14 @@ impl<Q> Questions<Q> {
         self.peers.resize_with(self.peers.len().max(size), peer);
     }
 
+    /// Answers the successor of the replica `me` under load as fast as at rest. It has no other source, and
+    /// must outrun the changes of the state.
+    pub(crate) fn favouring(mut self, me: ReplicaId, limits: &Limits, now: Instant) -> Questions<Q> {
+        self.grow(me.index() + 1, limits, now);
+        self.peers[me.index()].state = Budget::new(limits.idle_answers, now);
+        self
+    }
+
     /// Whether a consensus question is within the budget.
     pub(crate) fn allows(&mut self, asker: ReplicaId, now: Instant) -> bool {
         self.peers[asker.index()].consensus.allows(now)

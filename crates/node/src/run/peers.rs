@@ -35,7 +35,7 @@ use crate::runtime::Runtime;
 pub(crate) struct Peers {
     runtime: Arc<Runtime>,
     own: ChannelKey,
-    /// By number of the peer. `None` for this replica.
+    /// By number of the peer. The own number has the link to the [partner](KnownReplicas::partner), if any.
     links: Vec<Option<OutgoingLink>>,
     says_in: ConfigurationNumber,
     // Dropping `Peers` ends the tasks.
@@ -65,10 +65,11 @@ impl Peers {
     pub(crate) fn regroup(&mut self, known: &KnownReplicas) {
         self.says_in = known.voters.configuration;
         let mut before = std::mem::take(&mut self.links);
-        for (place, contact) in known.contacts.iter().enumerate() {
-            let link = before.get_mut(place).and_then(|link| link.take_if(|link| link.key == contact.key));
-            let is_other = ReplicaId::at(place) != self.runtime.me;
-            let link = link.or_else(|| is_other.then(|| self.link(ReplicaId::at(place), contact)));
+        for peer in (0..known.contacts.len()).map(ReplicaId::at) {
+            let link = known.peer(self.runtime.me, peer).map(|contact| {
+                let kept = before.get_mut(peer.index()).and_then(|it| it.take_if(|it| it.key == contact.key));
+                kept.unwrap_or_else(|| self.link(peer, contact))
+            });
             self.links.push(link);
         }
         before.into_iter().flatten().for_each(|left| left.task.abort());
@@ -107,7 +108,7 @@ impl Peers {
     /// Sends a message to all peers. It is encoded once.
     pub(crate) fn broadcast(&self, message: &Message) {
         let frame = Arc::new(smr_wire::encode(&(self.says_in, message)));
-        let all = (0..self.links.len()).map(ReplicaId::at);
+        let all = (0..self.links.len()).map(ReplicaId::at).filter(|to| *to != self.runtime.me);
         all.for_each(|to| self.put(to, Said::ToAll(frame.clone()), frame.len()));
     }
 
@@ -161,11 +162,13 @@ const USEFUL_FOR: Duration = Duration::from_secs(1);
 async fn keep_dialled(runtime: Arc<Runtime>, to: ReplicaId, mut dialer: Dialer, outbox: Arc<PeerOutbox>) {
     let mut wait = runtime.limits.redial_min;
     loop {
-        dialer.address = runtime.addresses.of(to);
+        let listed = runtime.addresses.of(to);
+        let partner = runtime.known().partner.clone().filter(|_| to == runtime.me);
+        dialer.address = partner.map_or_else(|| listed.clone(), |partner| partner.address);
         let dialled = tokio::select! {
             dialled = dialer.dial(runtime.limits.handshake) => dialled,
             // A connection attempt to the old address may take long to fail.
-            () = runtime.addresses.moved(to, &dialer.address) => continue,
+            () = runtime.addresses.moved(to, &listed) => continue,
         };
         match dialled {
             Ok(stream) => {
@@ -191,7 +194,7 @@ async fn keep_dialled(runtime: Arc<Runtime>, to: ReplicaId, mut dialer: Dialer, 
         }
         tokio::select! {
             () = tokio::time::sleep(wait.mul_f64(jitter())) => wait = (wait * 2).min(runtime.limits.redial_max),
-            () = runtime.addresses.moved(to, &dialer.address) => wait = runtime.limits.redial_min,
+            () = runtime.addresses.moved(to, &listed) => wait = runtime.limits.redial_min,
             () = runtime.arrived(to) => wait = runtime.limits.redial_min,
         }
     }
@@ -315,7 +318,7 @@ async fn receive_all<S: AsyncRead + Unpin>(
         }
         let known = runtime.known();
         // Another replica may have taken the place of this one.
-        if known.contacts.get(from.index()).is_none_or(|contact| contact.key != key) {
+        if known.peer(runtime.me, from).is_none_or(|contact| contact.key != key) {
             return;
         }
         let length = bytes.len();

@@ -57,6 +57,8 @@ pub struct Transfer {
 struct AtHand {
     sections: BTreeMap<Digest, Found>,
     chunks: BTreeMap<Digest, Chunk>,
+    /// Whether all were hashed on their arrival, and no application has used them since.
+    are_fetched: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -139,6 +141,7 @@ impl Transfer {
         self.wanted = Some(from);
         self.give_up();
         self.at_hand.sections.values_mut().for_each(|found| found.is_sound = false);
+        self.at_hand.are_fetched = false;
     }
 
     pub fn is_wanted(&self) -> bool {
@@ -158,6 +161,7 @@ impl Transfer {
 
     /// Adds sections of a local snapshot that may be reused. They are hashed first.
     pub fn has_at_hand(&mut self, sections: &[Section]) {
+        self.at_hand.are_fetched = false;
         for section in sections {
             let found = Found { section: section.clone(), is_sound: false };
             self.at_hand.sections.entry(section.digest()).or_insert(found);
@@ -331,7 +335,7 @@ impl Transfer {
             let fits = (1..=SECTION_CHUNKS_MAX).contains(&leaves.len());
             let is_right = fits && Section::digest_of(&leaves) == *digest;
             if is_right {
-                goal.list(section, leaves, at_hand.chunks());
+                goal.list(section, leaves, at_hand);
             }
             Some(is_right)
         })
@@ -432,7 +436,13 @@ impl Transfer {
         let Some(goal) = self.goal.take() else { return };
         // A goal without leaves has taken nothing from the local parts.
         if goal.sections.iter().any(|part| !matches!(part, Part::Unknown)) {
-            self.at_hand = AtHand::of(goal.sections);
+            let before = std::mem::replace(&mut self.at_hand, AtHand::of(goal.sections));
+            // No snapshot of the replica has the rest of a copy.
+            if before.are_fetched {
+                self.at_hand.are_fetched = true;
+                self.at_hand.sections.extend(before.sections);
+                self.at_hand.chunks.extend(before.chunks);
+            }
         }
         (self.sources, self.faulty, self.late, self.newer) = Default::default();
     }
@@ -446,6 +456,13 @@ impl Transfer {
         self.sources.clear();
         let whole = |part| if let Part::Whole(section) = part { Some(section) } else { None };
         Some((certificate, Snapshot::of_sections(sections.into_iter().filter_map(whole).collect())))
+    }
+
+    /// Ends the transfer of a state that is not installed. The next one fetches only what differs from it.
+    pub fn continue_from(&mut self, sections: &[Section]) {
+        self.finish();
+        sections.iter().for_each(|section| self.at_hand.put(section.clone(), true));
+        self.at_hand.are_fetched = true;
     }
 
     /// Ends the transfer. The next one will ask the next peer in turn.
@@ -518,15 +535,17 @@ impl Goal {
     }
 
     /// Stores the chunk digests of a section, and takes the chunks that are available locally.
-    fn list(&mut self, section: u32, leaves: Vec<Digest>, at_hand: &BTreeMap<Digest, Chunk>) {
+    fn list(&mut self, section: u32, leaves: Vec<Digest>, at_hand: &mut AtHand) {
+        let (are_fetched, at_hand) = (at_hand.are_fetched, at_hand.chunks());
         let chunks: Vec<Option<Chunk>> = leaves.iter().map(|leaf| at_hand.get(leaf).cloned()).collect();
         let missing = (0..).zip(&chunks).filter(|(_, chunk)| chunk.is_none());
         self.chunks_left.extend(missing.map(|(index, _)| place(section, index)));
-        let is_looked_at = chunks.iter().all(Option::is_none);
+        let is_looked_at = are_fetched || chunks.iter().all(Option::is_none);
         if !is_looked_at {
             self.at_hand.push(section);
         }
         self.sections[section as usize] = Part::Listed { leaves, chunks, is_looked_at };
+        self.complete(section as usize);
     }
 
     /// Hashes the local chunks of a section, and returns their size in bytes.

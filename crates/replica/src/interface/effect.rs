@@ -89,6 +89,8 @@ pub enum Event {
     Finish,
     /// The administrator needs a checkpoint that covers all commands that were acknowledged so far.
     TakeCheckpoint,
+    /// The administrator plans a replacement, in which this replica is the leaver or the successor.
+    Paired(Box<crate::Pairing>),
     /// An order of the administrator. The replica offers it to the log until it is obsolete.
     Order(Order),
     /// The replica is about to end. As the primary, it hands its role over.
@@ -334,6 +336,8 @@ pub struct KnownReplicas {
     pub later: Vec<Group>,
     /// Where the replicas are, by number.
     pub contacts: Vec<Contact>,
+    /// The other replica with the number of this one, in a planned replacement. It gets no broadcasts.
+    pub partner: Option<Contact>,
     /// The order with which they became members, unless the genesis names them. A replica that has lost its
     /// state finds them again with it ([`crate::Found`]).
     pub order: Option<Box<Reconfiguration>>,
@@ -342,6 +346,17 @@ pub struct KnownReplicas {
 }
 
 impl KnownReplicas {
+    /// The replica that `me` reaches under the number `peer`.
+    pub fn peer(&self, me: ReplicaId, peer: ReplicaId) -> Option<&Contact> {
+        if peer == me { self.partner.as_ref() } else { self.contacts.get(peer.index()) }
+    }
+
+    /// The number under which `me` knows the replica with this channel key.
+    pub fn peer_with(&self, me: ReplicaId, channel: &PublicKey) -> Option<ReplicaId> {
+        let mut numbers = (0..self.contacts.len()).map(ReplicaId::at);
+        numbers.find(|peer| self.peer(me, *peer).is_some_and(|contact| contact.key == *channel))
+    }
+
     /// The replicas at the start of a service, or those of `order`.
     pub fn first(genesis: &Genesis, order: Option<&Reconfiguration>) -> KnownReplicas {
         let members = order.map_or(&genesis.members, |order| &order.next.members);
@@ -349,6 +364,7 @@ impl KnownReplicas {
             voters: Arc::new(genesis.group()),
             later: order.map_or_else(Vec::new, |order| order.groups(genesis.service()).into()),
             contacts: members.iter().map(Member::contact).collect(),
+            partner: None,
             order: order.cloned().map(Box::new),
             administrator: genesis.administrator,
         }

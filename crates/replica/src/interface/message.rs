@@ -6,6 +6,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::host::tentative::RootHash;
 use smr_app::state::Chunk;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
+use smr_consensus::trusted_core::PresentShare;
 use smr_consensus::verified::{Rules, Verified, Verify};
 use smr_consensus::{Group, Refused};
 use smr_crypto::threshold::SignatureShare;
@@ -164,6 +165,10 @@ pub enum PeerMessage {
         slot: Slot,
         barrier: Option<smr_consensus::Barrier>,
     },
+    /// A successor asks the member that it replaces for [`PeerMessage::KeyShare`]. Both are known since
+    /// [`crate::Version::V0_4_0`], and count only between the replicas of a [`crate::Pairing`].
+    KeyShareQuery,
+    KeyShare(PresentShare),
 }
 
 /// Most roots of a slot that can become suspects at once.
@@ -237,6 +242,8 @@ impl Verify for PeerMessage {
             | PeerMessage::HistoryQuery { .. }
             | PeerMessage::History { .. }
             | PeerMessage::Admitted { .. }
+            | PeerMessage::KeyShareQuery
+            | PeerMessage::KeyShare(_)
             | PeerMessage::Probe { .. }
             | PeerMessage::Echo { .. }
             | PeerMessage::Results { .. }
@@ -289,6 +296,14 @@ pub enum Incoming {
 }
 
 impl Incoming {
+    pub(crate) fn sender(&self) -> ReplicaId {
+        match self {
+            Incoming::Consensus(message) => message.sender(),
+            Incoming::Peer(message) => message.sender(),
+            Incoming::Elsewhere { from, .. } => *from,
+        }
+    }
+
     /// Verifies a message that `from` sent in `configuration`. The key `channel` has proved the sender.
     /// Certificates of the groups `later` count too. Verifying signatures takes time, but may run on any
     /// thread.

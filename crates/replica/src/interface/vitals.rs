@@ -8,6 +8,7 @@ use smr_app::host::timers::{HeldTimer, TimerSummary};
 use smr_wire::delivery::StreamStatus;
 use smr_wire::{ClientId, Slot, Timestamp};
 
+use crate::membership::pairing::{Inherited, Pairing};
 use crate::parameters::config::ENDLESS_MS;
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
 
@@ -69,6 +70,9 @@ pub struct Vitals {
     pub execution_wait_ms: u64,
     pub timers: TimerVitals,
     pub streams: Vec<StreamStatus>,
+    /// The planned replacement in which the replica takes part.
+    pub pairing: Option<Pairing>,
+    pub inherited: Inherited,
 }
 
 impl Vitals {

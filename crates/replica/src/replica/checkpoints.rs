@@ -15,7 +15,10 @@ use crate::state::state_size::StateSize;
 impl Replica {
     /// The figures on checkpoints and the agreed time. The runtime adds those of disk and application.
     pub fn vitals(&self, clock: Timestamp) -> Vitals {
+        let (pairing, inherited) = self.handover.report();
         Vitals {
+            pairing,
+            inherited,
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
             is_changing_timers: self.is_changing_timers(),

@@ -98,6 +98,10 @@ impl Transition {
         self.later.is_some()
     }
 
+    pub(super) fn opening(&self) -> Option<&CheckpointCertificate> {
+        self.opening.as_ref()
+    }
+
     /// The last slot before the current configuration.
     pub(super) fn began_after(&self) -> Slot {
         self.opening.as_ref().map(|opening| opening.checkpoint.slot).unwrap_or_default()
@@ -290,10 +294,11 @@ impl Replica {
     pub fn known_replicas(&self) -> KnownReplicas {
         let Transition { contacts, members, later, before_later, .. } = &self.transition;
         let (voters, administrator) = (self.local.group.clone(), self.administrator());
+        let partner = self.handover.partner().cloned();
         match later {
             None => {
                 let (order, contacts) = (members.clone(), contacts.clone());
-                KnownReplicas { voters, later: Vec::new(), contacts, order, administrator }
+                KnownReplicas { voters, later: Vec::new(), contacts, partner, order, administrator }
             }
             Some(order) => KnownReplicas {
                 voters,
@@ -303,6 +308,7 @@ impl Replica {
                     .flat_map(|order| order.groups(self.service))
                     .collect(),
                 contacts: order.next.members.iter().map(Member::contact).collect(),
+                partner,
                 order: Some(order.clone()),
                 administrator,
             },
@@ -431,6 +437,7 @@ impl Replica {
             let number = self.system.configurations.number();
             self.transition.opening = Some(certificate.clone());
             self.halt(Halt::Left(number));
+            self.show_opening_to_partner();
             return true;
         }
         // An earlier configuration may have begun without it.
@@ -448,6 +455,8 @@ impl Replica {
             self.effects.push(Effect::Disarm(Timer::Consensus(timer)));
         }
         self.restarting = Restarting::default();
+        self.handover.stay();
+        self.show_opening_to_partner();
         if self.local.group.is_bound_by_disk() && !before.is_bound_by_disk() {
             self.count_on_store();
         }

@@ -70,7 +70,7 @@ impl Replica {
         if let Some(key) = self.system.key.clone() {
             let (epoch, since) = (self.system.epoch(), self.system.resharing.since);
             let share = self.system.key_share(self.local.me, &self.secrets);
-            let share = share.ok().map(Arc::new);
+            let share = share.ok().map(Arc::new).or(self.handover.take_share(self.local.me.0, &key));
             self.keys.add(Held { epoch, since, key: Arc::new(key), share });
         }
         self.certify_endpoints();

@@ -12,6 +12,8 @@ impl Replica {
     pub(super) fn on_peer(&mut self, from: ReplicaId, message: PeerMessage) {
         match message {
             _ if self.withholds_answer(&message) => {}
+            // Only the partner in a planned replacement may send these.
+            PeerMessage::KeyShareQuery | PeerMessage::KeyShare(_) => {}
             PeerMessage::Share { statement, share } => self.on_share(from, statement, None, share),
             PeerMessage::ShareOn { statement, digest, share } => {
                 self.on_share(from, statement, Some(digest), share);

@@ -133,7 +133,8 @@ impl Replica {
 
     /// Only states above this slot are useful.
     pub(super) fn needs_above(&self) -> Slot {
-        self.repair().map_or(self.system.slot, |healing| healing.from.minus(1))
+        let own = self.copied().unwrap_or(self.system.slot);
+        self.repair().map_or(own, |healing| healing.from.minus(1))
     }
 
     /// Continues after a certified state was installed. If this replica's state was wrong, the later slots

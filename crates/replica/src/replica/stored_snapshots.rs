@@ -255,6 +255,7 @@ impl Replica {
             }
             other => self.restoring = other,
         }
+        self.on_copy_kept(slot);
         let under_way = self.keeping.under_way.take_if(|certificate| certificate.checkpoint.slot == slot);
         if let Some(certificate) = under_way {
             self.on_stable(certificate);
@@ -278,6 +279,9 @@ impl Replica {
             }
             other => {
                 self.restoring = other;
+                if self.copied().is_some() {
+                    return self.on_copy_not_kept();
+                }
                 self.heal(Flaw::NoState(slot, why));
             }
         }

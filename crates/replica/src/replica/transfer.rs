@@ -98,7 +98,10 @@ impl Replica {
         }
         let above = self.needs_above();
         let (size, enough) = self.askable();
-        for (peer, query) in self.transfer.seek(self.local.me, size, enough, above) {
+        // A successor leaves out no number: until the barrier, only the leaver answers it.
+        let (me, enough) =
+            if self.copied().is_some() { (ReplicaId::at(size), size) } else { (self.local.me, enough) };
+        for (peer, query) in self.transfer.seek(me, size, enough, above) {
             self.send(peer, query);
         }
         self.arm(Timer::Transfer, self.config.transfer_ms);
@@ -137,6 +140,8 @@ impl Replica {
         // The replica has admitted later slots meanwhile. Going back would execute them twice.
         if certificate.checkpoint.slot <= self.needs_above() {
             self.transfer.finish();
+        } else if self.is_copy(&image) {
+            self.keep_copy(certificate, image);
         } else {
             self.on_replacement();
             self.keep_fetched(certificate, image);

@@ -21,6 +21,7 @@ use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 use crate::genesis::Genesis;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::Secrets;
+use crate::parameters::version::Version;
 use crate::state::configuration::Configuration;
 use crate::state::sessions::LogPosition;
 use crate::state::system::SystemState;
@@ -100,7 +101,9 @@ impl SystemState {
             let is_new = |(place, key): &(u16, &PublicKey)| old.get(usize::from(*place)) != Some(*key);
             let joined = (0..).zip(&new).filter(is_new).map(|(place, _)| place).collect();
             let receivers = self.take_receivers(&joined);
-            self.reshare(joined, receivers, genesis);
+            // A successor may have the share of the member that it replaces.
+            let barred = if self.version < Version::V0_4_0 { joined } else { BTreeSet::new() };
+            self.reshare(barred, receivers, genesis);
             self.issue_endpoints(genesis);
         } else if let Some(endpoints) = &self.endpoints
             && endpoints.model != self.configurations.current().model_for_clients(genesis)

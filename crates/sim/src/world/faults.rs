@@ -175,7 +175,9 @@ impl World {
     pub(super) fn suffer(&mut self, fault: Fault) {
         match fault {
             // While the members change, the service survives one failure less.
-            Fault::Kill(_) if self.wanted.is_some() => self.schedule(self.now_us + 200_000, fault),
+            Fault::Kill(_) if self.wanted.is_some() && !self.hands_over => {
+                self.schedule(self.now_us + 200_000, fault)
+            }
             Fault::Cut(island) => self.network.cut(island),
             Fault::Reconnect => self.network.reconnect_one(),
             Fault::Pause(machine, pause_us) => {

@@ -8,7 +8,8 @@ use smr_consensus::{LocalReplica, ProtocolName};
 use smr_crypto::dkg::DealingSeed;
 use smr_crypto::{Digest, IdentityKey, PublicKey};
 use smr_replica::{
-    ConnectionId, Event, Found, Halt, Member, Membership, Phase, Reconfiguration, Replica, Secrets, Version,
+    ConnectionId, Event, Found, Halt, Member, Membership, Pairing, Phase, Reconfiguration, Replica, Secrets,
+    Version,
 };
 use smr_wire::client::{EndpointCertificate, FaultModel, WIRE_VERSION};
 use smr_wire::{Epoch, FromContact, ReplicaId};
@@ -200,10 +201,44 @@ impl World {
         for place in 0..order.next.members.len() {
             self.start_spare(ReplicaId::at(place), &order);
         }
+        if self.hands_over && !self.prepare_successors(&before, &order) {
+            return;
+        }
         for machine in 0..self.machines.len() {
             let event = Event::Order(order.clone().into());
             self.plan(self.now_us, SimEvent::Event { machine, event });
         }
+    }
+
+    /// From now on, a member that is replaced hands over to its successor. Machines may die meanwhile.
+    pub fn plan_replacements(&mut self) {
+        self.hands_over = true;
+    }
+
+    /// Pairs the members that `order` replaces with their successors. Returns whether these are ready.
+    fn prepare_successors(&mut self, before: &Membership, order: &Reconfiguration) -> bool {
+        let (stable, mut are_ready) = (self.status(self.foremost()).stable, true);
+        for (old, new) in before.members.iter().zip(&order.next.members) {
+            let [leaver, successor] = [old, new].map(|member| {
+                self.machines.iter().position(|it| it.channel == member.channel).expect("it was started")
+            });
+            if leaver == successor || self.machines[leaver].health == Health::Dead {
+                continue;
+            }
+            let configuration = order.configuration;
+            let pairing = Pairing { configuration, leaver: old.contact(), successor: new.contact() };
+            let vitals = [leaver, successor].map(|machine| self.replica(machine).vitals(self.clock()));
+            are_ready &= vitals[1].inherited.is_enough(stable);
+            if vitals.iter().any(|vitals| vitals.pairing.as_ref() != Some(&pairing)) {
+                let paired = || Event::Paired(Box::new(pairing.clone()));
+                let ordered = Event::Order(order.clone().into());
+                for (machine, event) in [(leaver, paired()), (successor, ordered), (successor, paired())] {
+                    self.plan(self.now_us, SimEvent::Event { machine, event });
+                }
+                are_ready = false;
+            }
+        }
+        are_ready
     }
 
     /// Whether a member reports a current share. `None` while it lags. A faulty member always claims one.
@@ -315,14 +350,15 @@ impl World {
 
     /// The machines that `from` reaches as this replica. Both machines of a twin have its keys.
     pub(super) fn machines_at(&self, from: usize, to: ReplicaId) -> Vec<usize> {
-        let Some(contact) = self.machines[from].known.contacts.get(to.index()) else { return Vec::new() };
+        let Machine { known, local, .. } = &self.machines[from];
+        let Some(contact) = known.peer(local.me, to) else { return Vec::new() };
         (0..self.machines.len()).filter(|machine| self.machines[*machine].channel == contact.key).collect()
     }
 
     /// The replica as which `to` knows the machine `from`.
     pub(super) fn sender(&self, from: usize, to: usize) -> Option<ReplicaId> {
-        let contacts = &self.machines[to].known.contacts;
-        contacts.iter().position(|known| known.key == self.machines[from].channel).map(ReplicaId::at)
+        let Machine { known, local, .. } = &self.machines[to];
+        known.peer_with(local.me, &self.machines[from].channel)
     }
 
     /// Whether a replica halts because the service has replaced it.

@@ -105,6 +105,7 @@ impl Rest {
             administrator: rest.administrator.clone(),
             incarnations: rest.incarnations.clone(),
             wanted: None,
+            hands_over: false,
             spares: Vec::new(),
             programs: rest.programs.clone(),
             restart_certificates: rest.restart_certificates.clone(),

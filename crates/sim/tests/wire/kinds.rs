@@ -36,6 +36,7 @@ macro_rules! kinds {
 }
 
 kinds! { PeerMessage:
+    KeyShareQuery KeyShare
     Share ShareOn Agrees ShareQuery CheckpointVote Stable Moved Reconfigured StateQuery StateOffer LeavesQuery
     Leaves ListsQuery Lists ChunksQuery Chunks Results CommandResults ReadQuery ReadIndex HistoryQuery History
     Probe Echo SlotResult Admitted;

@@ -70,6 +70,8 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
                 digests: (first.0..).map(Slot).zip(hashes.clone()).collect(),
             },
             PeerMessage::History { first: *first, confirmed: first.next() },
+            PeerMessage::KeyShareQuery,
+            PeerMessage::KeyShare(smr_wire::decode(&[1; 34], 34).expect("a share")),
             PeerMessage::Admitted {
                 configuration: smr_wire::ConfigurationNumber(0),
                 slot: *first,

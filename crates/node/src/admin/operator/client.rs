@@ -146,6 +146,14 @@ impl Client {
         self.send(LaterAsk::Dump, &Answer::Ordered).await
     }
 
+    /// Links the replica to the other one of a planned replacement.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica is of a release before 0.4.0.
+    pub async fn pair(&mut self, pairing: smr_replica::Pairing) -> Result<(), OperatorError> {
+        self.send(LaterAsk::Pair(Box::new(pairing)), &Answer::Ordered).await
+    }
+
     /// Configures the clients that the replica accepts, and its local settings.
     ///
     /// # Errors

@@ -1,0 +1,213 @@
+//! A planned replacement. The *leaver* votes up to the barrier, and its *successor* after it. So their number
+//! always stands for a replica with the state and a share, and the service survives f other failures.
+//!
+//! ```text
+//!   paired --> the successor gets the leaver's share, and copies each stable checkpoint
+//!   order --> barrier: the leaver halts, and still serves its state and its log
+//!   the successor fetches the last changes, votes, and deals the leaver's share --> resharing ends
+//! ```
+//!
+//! - Both have one number, and each knows the other as the peer with its own number. No vote passes that link.
+//! - The successor believes nothing: states are certified, and a share has a public key.
+//! - The share stays in memory, and is erased with the others of its epoch. Until then both replicas count as
+//!   one member: an intruder in either has that share.
+
+use std::sync::Arc;
+
+use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_consensus::trusted_core::PresentShare;
+use smr_crypto::threshold::{GroupKey, KeyShare};
+use smr_wire::Slot;
+use smr_wire::client::Contact;
+
+use super::Replica;
+use crate::interface::effect::Effect;
+use crate::interface::message::{Incoming, PeerMessage};
+use crate::interface::status::Halt;
+use crate::membership::pairing::{Inherited, Pairing};
+use crate::state::snapshot::Snapshot;
+
+/// The part of this replica in a planned replacement.
+#[derive(Clone, Debug, Default)]
+pub(super) enum Handover {
+    #[default]
+    None,
+    Leaver(Pairing),
+    Successor(Pairing, Copying),
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Copying {
+    inherited: Inherited,
+    /// Unchecked, until the replica has a state.
+    share: Option<Arc<KeyShare>>,
+    /// The slot of the last copy, which may not be stored yet.
+    fetched: Slot,
+}
+
+impl Handover {
+    pub(super) fn partner(&self) -> Option<&Contact> {
+        match self {
+            Handover::None => None,
+            Handover::Leaver(pairing) => Some(&pairing.successor),
+            Handover::Successor(pairing, _) => Some(&pairing.leaver),
+        }
+    }
+
+    pub(super) fn report(&self) -> (Option<Pairing>, Inherited) {
+        match self {
+            Handover::None => (None, Inherited::default()),
+            Handover::Leaver(pairing) => (Some(pairing.clone()), Inherited::default()),
+            Handover::Successor(pairing, copying) => (Some(pairing.clone()), copying.inherited),
+        }
+    }
+
+    /// Gives up the leaver's share. Returns it if it is the one with this index in `key`.
+    pub(super) fn take_share(&mut self, index: u16, key: &GroupKey) -> Option<Arc<KeyShare>> {
+        let Handover::Successor(_, copying) = self else { return None };
+        let public = key.share_keys.get(usize::from(index));
+        copying.share.take().filter(|share| share.index() == index && public == Some(&share.public()))
+    }
+
+    /// A member that enters another configuration was not replaced. Its next share is for no successor.
+    pub(super) fn stay(&mut self) {
+        if let Handover::Leaver(_) = self {
+            *self = Handover::None;
+        }
+    }
+}
+
+impl Replica {
+    pub(super) fn on_paired(&mut self, pairing: Pairing) {
+        let own = self.known_replicas().contacts.get(self.local.me.index()).map(|contact| contact.key);
+        let is_current = pairing.configuration == self.local.group.configuration;
+        self.handover = match std::mem::take(&mut self.handover) {
+            _ if own == Some(pairing.leaver.key) && is_current => Handover::Leaver(pairing),
+            before if own != Some(pairing.successor.key) || self.keys.present().is_some() => before,
+            Handover::Successor(_, mut copying) => {
+                // The members may have new shares by now.
+                copying.inherited.has_share = false;
+                Handover::Successor(pairing, copying)
+            }
+            Handover::None | Handover::Leaver(_) => Handover::Successor(pairing, Copying::default()),
+        };
+        self.regroup();
+        self.tick_handover();
+    }
+
+    /// Handles a message from the other replica with this number.
+    pub(super) fn on_partner(&mut self, incoming: Incoming) {
+        use PeerMessage as M;
+        let Incoming::Peer(message) = incoming else { return };
+        let ((me, message), is_copying) = (message.into_parts(), self.copied().is_some());
+        match (&mut self.handover, message) {
+            (Handover::Leaver(_), M::KeyShareQuery) => {
+                if let Some(share) = self.keys.present().and_then(|held| held.share.clone()) {
+                    self.send(me, M::KeyShare(PresentShare(share)));
+                }
+            }
+            // The others have closed their links before this replica had their last votes.
+            (Handover::Leaver(pairing), M::Moved(_)) if self.halted.is_none() => {
+                let next = pairing.configuration.next();
+                self.halt(Halt::Left(next));
+            }
+            (
+                Handover::Leaver(_),
+                message @ (M::StateQuery { .. }
+                | M::LeavesQuery { .. }
+                | M::ListsQuery { .. }
+                | M::ChunksQuery { .. }),
+            )
+            | (
+                Handover::Successor(..),
+                message @ (M::StateOffer(_) | M::Leaves { .. } | M::Lists { .. } | M::Chunks { .. }),
+            ) => self.on_peer(me, message),
+            (Handover::Successor(_, copying), M::KeyShare(PresentShare(share))) if is_copying => {
+                (copying.share, copying.inherited.has_share) = (Some(share), true);
+            }
+            (Handover::Successor(..), M::Moved(_)) => self.seek_copy(),
+            _ => {}
+        }
+    }
+
+    pub(super) fn tick_handover(&mut self) {
+        let (me, has_state) = (self.local.me, self.keys.present().is_some());
+        let Handover::Successor(_, copying) = &mut self.handover else { return };
+        if has_state {
+            self.show_opening_to_partner();
+            if self.system.resharing.pending.is_none() {
+                self.handover = Handover::None;
+                self.regroup();
+            }
+            return;
+        }
+        let (sections, _) = self.transfer.progress().unwrap_or_default();
+        copying.inherited.sections = copying.inherited.sections.max(sections);
+        if !copying.inherited.has_share {
+            self.send(me, PeerMessage::KeyShareQuery);
+        }
+        self.seek_copy();
+    }
+
+    /// Reports to the partner that the successor's configuration has begun.
+    pub(super) fn show_opening_to_partner(&mut self) {
+        if let Some(opening) = self.transition.opening().filter(|_| self.handover.partner().is_some()) {
+            self.send(self.local.me, PeerMessage::Moved(opening.clone()));
+        }
+    }
+
+    /// The slot of the last copy, while this replica is a successor without a state.
+    pub(super) fn copied(&self) -> Option<Slot> {
+        match &self.handover {
+            Handover::Successor(_, copying) if self.keys.present().is_none() => Some(copying.fetched),
+            _ => None,
+        }
+    }
+
+    /// Asks for a later state, unless one is being fetched or stored.
+    fn seek_copy(&mut self) {
+        let (_, stored) = self.keeping.kept;
+        if let Some(copied) = self.copied().filter(|copied| *copied <= stored)
+            && self.restoring.is_none()
+            && self.transfer.progress().is_none()
+        {
+            self.transfer.want(copied.next());
+            self.seek_state();
+        }
+    }
+
+    /// Whether a fetched state is from before the configuration of this successor.
+    pub(super) fn is_copy(&self, image: &Snapshot) -> bool {
+        let (me, identity) = (self.local.me, self.secrets.identity.public());
+        self.copied().is_some()
+            && image
+                .read(&self.genesis)
+                .is_ok_and(|(system, _)| !system.configurations.current().names(me, &identity))
+    }
+
+    /// Keeps a state in memory and on disk, so that only its later changes are fetched and written.
+    pub(super) fn keep_copy(&mut self, certificate: CheckpointCertificate, image: Snapshot) {
+        if let Handover::Successor(_, copying) = &mut self.handover {
+            copying.fetched = certificate.checkpoint.slot;
+        }
+        self.transfer.continue_from(image.sections());
+        self.effects.push(Effect::Keep { certificate, image: Arc::new(image) });
+    }
+
+    pub(super) fn on_copy_kept(&mut self, slot: Slot) {
+        if let Handover::Successor(_, Copying { inherited, fetched, .. }) = &mut self.handover
+            && *fetched == slot
+        {
+            *inherited = Inherited { copies: inherited.copies + 1, slot, sections: 0, ..*inherited };
+            self.seek_copy();
+        }
+    }
+
+    /// Fetches the parts of a copy again that have changed in memory.
+    pub(super) fn on_copy_not_kept(&mut self) {
+        if let Handover::Successor(_, copying) = &mut self.handover {
+            copying.fetched = copying.inherited.slot;
+            self.transfer.begin_again(copying.fetched.next());
+        }
+    }
+}
