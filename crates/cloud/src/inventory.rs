@@ -42,6 +42,7 @@ use crate::state::revision::Behind;
 pub(crate) struct Inventory {
     pub(crate) replicas: Vec<replica_health::ReplicaHealth>,
     pub(crate) machines: Vec<Seen>,
+    pub(crate) partner: Option<Partner>,
     /// The stores of replicas that have exited, if their machines answer.
     pub(crate) stores: BTreeMap<ReplicaId, Store>,
     pub(crate) watch: problem::Watch,
@@ -54,6 +55,12 @@ pub(crate) struct Inventory {
     pub(crate) behind: Option<Behind>,
     /// Why facts are missing.
     pub(crate) errors: Vec<String>,
+}
+
+/// The facts about the second replica of a planned replacement.
+pub(crate) struct Partner {
+    pub(crate) health: replica_health::ReplicaHealth,
+    pub(crate) machine: Seen,
 }
 
 /// The facts that a round needs.

@@ -18,6 +18,7 @@ mod creation;
 pub(crate) mod crossing;
 mod deposits;
 pub(crate) mod drain;
+mod handover;
 mod links;
 mod members;
 pub(crate) mod memory;
@@ -126,12 +127,12 @@ impl Planner {
             return Plan { record: None, news: Vec::new(), steps: Vec::new(), outlook };
         }
         let mut round = Round::new(wanted, inventory, now, &mut self.memory, &self.goal);
-        let outlook = match &mut self.goal {
+        let outlook = round.follow_handover().and_then(|()| match &mut self.goal {
             Goal::Up(startup) => round.start_up(startup),
             Goal::Change(before) => round.change(before),
             Goal::Rekey => round.rekey(),
             Goal::Supervise | Goal::Zone => round.supervise(),
-        };
+        });
         round.add_deposits();
         round.into_plan(match outlook {
             Ok(()) => Ok(None),

@@ -21,6 +21,7 @@ mod differing;
 pub(crate) mod dump;
 pub(crate) mod finish;
 pub(crate) mod fuzzing;
+mod handover;
 pub(crate) mod numbered;
 mod ports;
 pub(crate) mod rehearsal;

@@ -13,6 +13,7 @@
 
 mod executor;
 mod faults;
+mod handover;
 mod homes;
 mod world;
 

@@ -24,6 +24,7 @@ mod frozen;
 mod full_disk;
 mod fuzzing;
 mod gateway;
+mod handover;
 mod homes;
 mod images;
 mod inspect;

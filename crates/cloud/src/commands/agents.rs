@@ -38,6 +38,7 @@ pub(super) async fn prepare(
                 place: place.clone(),
                 service: blueprint.name.clone(),
                 replica,
+                is_interim: false,
                 before: None,
                 port: None,
             });

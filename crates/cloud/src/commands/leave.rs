@@ -30,12 +30,13 @@ pub async fn leave(
     provider: &dyn Provider,
     time_limit: Duration,
 ) -> Result<Option<Departure>, ProviderError> {
-    let handles = record.handles();
+    let mut handles = record.handles();
     let (untouched, stopped): (Vec<ReplicaId>, Vec<ReplicaId>) =
         record.replica_ids().partition(|replica| handles[replica.index()].is_agent());
     if untouched.is_empty() {
         return Ok(None);
     }
+    handles.extend(record.partner().cloned());
     stop_local(provider, handles, time_limit).await?;
     Ok(Some(Departure { name: record.blueprint.name.clone(), stopped, untouched }))
 }

@@ -46,7 +46,8 @@ pub(super) async fn tested(
             continue;
         }
         let service = record.blueprint.name.clone();
-        let spot = Spot { place: place.clone(), service, replica: TESTER, before, port: None };
+        let spot =
+            Spot { place: place.clone(), service, replica: TESTER, is_interim: false, before, port: None };
         test(&spot, &address, provider).await?;
     }
     Ok(Some(address))

@@ -182,7 +182,16 @@ async fn remove_locked(
             endings[replica.index()] = Ending::Forced;
         }
     }
-    let left = left(&service, &record, &lost)?;
+    let mut left = left(&service, &record, &lost)?;
+    if let Some(partner) = record.partner() {
+        let stopped = stop_all(provider, std::slice::from_ref(partner), time_limit).await;
+        match partner.agent() {
+            None => drop(stopped?),
+            // A replica also ends with its agent.
+            Some(_) if provider.clear(partner, remains).await.is_ok() => {}
+            Some(away) => left.push(away.left(service.first_administrator()?)),
+        }
+    }
     for handle in &handles {
         provider.clear(handle, remains).await?;
     }

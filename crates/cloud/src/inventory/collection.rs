@@ -20,7 +20,7 @@ use smr_wire::{ReplicaId, Timestamp};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{Detail, Inventory};
+use super::{Detail, Inventory, Partner};
 use crate::inventory::deposits::Deposits;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::Watch;
@@ -149,14 +149,38 @@ impl Asking<'_> {
         let keys = [current, self.service.begun_administrator()?.map(|seed| ChannelKey::from_seed(&seed))];
         let looks =
             try_join_all(self.record.replica_ids().map(|replica| self.ask_unless_gone(replica, &keys)));
-        let (machines, (current, next)): (Vec<_>, (Vec<_>, Vec<_>)) = looks.await?.into_iter().unzip();
+        let (looks, partner) = tokio::try_join!(looks, Box::pin(self.partner(keys[0].as_ref())))?;
+        let (machines, (current, next)): (Vec<_>, (Vec<_>, Vec<_>)) = looks.into_iter().unzip();
         let accepted = |reports: &[Report]| reports.iter().flatten().filter(|report| report.is_ok()).count();
         let accept_next_key = accepted(&next);
         let reports = match &keys {
             [_, Some(_)] if accepted(&current) == 0 => Some(next),
             [key, _] => key.as_ref().map(|_| current),
         };
-        Ok(Inventory { accept_next_key, ..inventory(self, machines, reports).await? })
+        Ok(Inventory { partner, accept_next_key, ..inventory(self, machines, reports).await? })
+    }
+
+    /// Only the planner needs these facts.
+    async fn partner(&self, key: Option<&ChannelKey>) -> Result<Option<Partner>, ServiceError> {
+        let Some(handover) = self.record.handover.as_ref().filter(|_| self.gone.is_none()) else {
+            return Ok(None);
+        };
+        let (replica, record) = (handover.replica, &self.record.swapped());
+        let machine = match handover.partner.handle.agent() {
+            Some(away) if away.is_unfinished() => Seen::out_of_reach(),
+            _ => place(self.service, record, self.provider, replica).await?,
+        };
+        // Without a genesis, it accepts no connection.
+        let key = key.filter(|_| machine.has_genesis);
+        let of = |state| ReplicaHealth::new(replica, state);
+        let health = match (Asking { record, ..*self }).report(replica, &machine, key).await {
+            _ if !machine.location.runs() => of(ReplicaState::Ended { last: machine.exit_report.clone() }),
+            Some(Ok((status, vitals))) => {
+                ReplicaHealth { vitals, ..of(ReplicaState::answered(replica, status)) }
+            }
+            _ => of(ReplicaState::Down { reason: String::new(), is_away: machine.location.is_away() }),
+        };
+        Ok(Some(Partner { health, machine }))
     }
 
     async fn ask_unless_gone(

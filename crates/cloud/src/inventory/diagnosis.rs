@@ -452,6 +452,7 @@ fn problems(
         }
         let replaced = those(&|health| {
             change.replaced.contains(&health.replica)
+                || record.handover.as_ref().is_some_and(|handover| handover.replica == health.replica)
                 || joins(health) && health.replica.0 < blueprint.replicas
         });
         Problem::Changing { replicas: change.blueprint.replicas, replaced }

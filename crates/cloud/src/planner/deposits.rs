@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use super::round::Round;
-use super::step::{Action, Step};
+use super::step::{Action, PartnerAction, Step};
 use crate::inventory::deposits::quorum;
 use crate::state::deposit::Deposit;
 use crate::state::revision::Revision;
@@ -64,6 +64,7 @@ impl Step {
         matches!(
             self,
             Step::Replica(_, Action::Erase | Action::Create)
+                | Step::Partner(_, PartnerAction::Create(_) | PartnerAction::Pair(_) | PartnerAction::Erase)
                 | Step::Retire(_)
                 | Step::EraseUnrecorded(..)
                 | Step::Reconfigure { .. }

@@ -7,8 +7,7 @@
 //!     all members have the state and have erased earlier shares --> retire the ones that left --> next order
 //! ```
 //!
-//! A replaced replica stops before its successor starts. Both use the same directory and address, and the
-//! service lacks one replica anyway until the new one has the state.
+//! That replaces a member which has failed. One that works [hands over](super::handover) instead.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -33,9 +32,10 @@ use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
 use crate::state::blueprint::proofs;
 use crate::state::change::{Change, Refresh};
 use crate::state::error::DeployError;
+use crate::state::handover::Role;
 use crate::state::record::{CoreKind, Record};
 
-/// A command fails if it waits for the same reason for this time.
+/// A command fails if it waits for the same reason for this time, and no transfer makes progress.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Longest wait in each configuration for a member that hangs or erases its share: a faulty one could do that
@@ -48,6 +48,10 @@ impl Round<'_> {
     pub(super) fn change(&mut self, before: &Record) -> Planned {
         let diagnosis = self.observe();
         given_up::check_change(before, &self.record, self.replicas).map_err(DeployError::ChangeBlocked)?;
+        // An earlier command has reported the failure of an earlier successor.
+        let successor = self.successor().filter(|(it, _)| before.partner() != Some(&it.partner.handle));
+        let successor = successor.filter(|(handover, _)| handover.role == Role::Successor);
+        given_up::at_most(0, successor.map(|(_, it)| &it.health)).map_err(DeployError::ChangeBlocked)?;
         if diagnosis.watch == Watch::Left {
             self.repair(&diagnosis);
         }
@@ -56,12 +60,13 @@ impl Round<'_> {
             Err(Halt::Wait(wait)) => wait,
             planned => return planned,
         };
+        let stands = self.watch_transfers();
         match (self.lasts(Condition::Waits(wait.clone())), &wait) {
             (None, Wait::Performed) => {}
             (None, Wait::Reconfigured { stage }) => self.report(Progress::Regrouping(stage.clone())),
             (None, &Wait::Returned { replica }) => self.report(Progress::GotCore { replica }),
             (None, _) => self.report(Progress::Waiting { until: wait.clone() }),
-            (Some(after), _) if after > CHANGE_TIMEOUT => {
+            (Some(after), _) if after.min(stands) > CHANGE_TIMEOUT => {
                 let refused = self.reports().listed(|status| &status.not_reconfigured).next();
                 let why = refused.map(|why| format!(" ({why})")).unwrap_or_default();
                 return Err(DeployError::Unchanged { after, waiting: format!("{wait}{why}") }.into());
@@ -132,16 +137,23 @@ impl Round<'_> {
             return Err(Wait::Reshared.into());
         }
         self.wait_for_stragglers(&change, &present)?;
+        self.end_handover(&change, &present)?;
         self.prepare_protocol(&change)?;
         self.begin_crossing(&change)?;
-        let Some(stage) = self.next_stage(&change, &present)? else {
+        let stage = self.next_stage(&change, &present)?;
+        let Some(stage) = self.after_surplus(stage, &present)? else {
             self.erase_unrecorded(&change)?;
             self.end_crossing(&change)?;
             return self.complete(change, &present);
         };
         self.check_stage(&change, &present, &stage)?;
-        self.start_joining(&change, &stage)?;
-        self.order_members(&present, &stage)?;
+        if self.record.handover.as_ref().is_some_and(|handover| handover.role == Role::Successor) {
+            let order = self.prepare_successor(&present, &stage)?;
+            self.send_members(order, BTreeSet::new());
+        } else {
+            self.start_joining(&change, &stage)?;
+            self.order_members(&present, &stage)?;
+        }
         Err(Wait::Reconfigured { stage }.into())
     }
 
@@ -179,11 +191,11 @@ impl Round<'_> {
         let (here, wanted) = (Shape::of_voters(&present.voters), Shape::of(&change.blueprint)?);
         let vacant: BTreeSet<ReplicaId> =
             (0..here.replicas).map(ReplicaId::at).filter(|replica| !self.is_member(*replica)).collect();
-        let cut_off = Diagnosis::of(&self.record, self.inventory.watch, self.replicas.to_vec()).cut_off;
-        let failing = self.those(|health| health.part() == Part::None || cut_off.contains(&health.replica));
-        let failing = &change.replaced & &failing;
+        let failing = &change.replaced & &self.failing();
+        let begun = self.record.handover.as_ref().map(|handover| handover.replica);
+        let begun = &change.replaced & &begun.into_iter().collect();
         // The service lacks these replicas already, and cannot spare another one before they are replaced.
-        let first = [&vacant, &failing].into_iter().find(|replicas| !replicas.is_empty());
+        let first = [&vacant, &failing, &begun].into_iter().find(|replicas| !replicas.is_empty());
         let unchangeable = || DeployError::Unchangeable { name: change.blueprint.name.clone() };
         let mut planned = stages(here, wanted, first.unwrap_or(&change.replaced)).ok_or_else(unchangeable)?;
         // A group shrinks at its end, and needs the replicas that leave later until then.
@@ -212,6 +224,12 @@ impl Round<'_> {
             }
             _ => Ok(stage),
         }
+    }
+
+    /// The replicas that the service lacks.
+    pub(super) fn failing(&self) -> BTreeSet<ReplicaId> {
+        let cut_off = Diagnosis::of(&self.record, self.inventory.watch, self.replicas.to_vec()).cut_off;
+        self.those(|health| health.part() == Part::None || cut_off.contains(&health.replica))
     }
 
     /// Whether new shares are wanted, and not dealt yet.
@@ -266,7 +284,9 @@ impl Round<'_> {
             let seen = self.inventory.machines.get(replica.index());
             match seen {
                 Some(_) if change.replaced.contains(&replica) => {
-                    self.take_away(replica, Absence::Replacement)?;
+                    if stage.replaces().is_none() || !self.begin_handover(replica, change) {
+                        self.take_away(replica, Absence::Replacement)?;
+                    }
                 }
                 Some(seen) if seen.location.runs() => {
                     if let Some(file) = seen.current() {
@@ -308,31 +328,43 @@ impl Round<'_> {
 
     /// Notes the keys that a new replica has published.
     pub(super) fn note_keys(&mut self, replica: ReplicaId, public: &Public) -> Planned {
-        if self.record.needed_core() == CoreKind::Tpm && !is_certified(public) {
-            return Err(DeployError::unclear(replica, "no TPM has certified its trusted core").into());
-        }
+        self.check_core(replica, public)?;
         self.record.replicas[replica.index()].public = Some(public.clone());
         Ok(())
     }
 
+    pub(super) fn check_core(&self, replica: ReplicaId, public: &Public) -> Planned {
+        if self.record.needed_core() == CoreKind::Tpm && !is_certified(public) {
+            return Err(DeployError::unclear(replica, "no TPM has certified its trusted core").into());
+        }
+        Ok(())
+    }
+
     fn order_members(&mut self, present: &Present, stage: &Stage) -> Planned {
+        let order = self.sign_members(present, self.next_members(present, stage)?)?;
+        let joining =
+            stage.join.iter().filter(|replica| !self.inventory.machines[replica.index()].has_genesis);
+        self.send_members(order, joining.copied().collect());
+        Ok(())
+    }
+
+    /// The group after a stage, with the replicas that the record lists.
+    pub(super) fn next_members(&self, present: &Present, stage: &Stage) -> Planned<Membership> {
         let protocol = protocol_of(&stage.protocol)?;
         let other =
             Some(protocol.profile().model).filter(|model| *model != present.voters.protocol.profile().model);
         let members = (0..stage.replicas).map(|index| self.member(ReplicaId::at(index), other));
-        let next = Membership { protocol, faults: stage.faults, members: members.collect::<Result<_, _>>()? };
+        Ok(Membership { protocol, faults: stage.faults, members: members.collect::<Result<_, _>>()? })
+    }
+
+    pub(super) fn sign_members(&self, present: &Present, next: Membership) -> Planned<Reconfiguration> {
         let (signer, service) = self.signer()?;
-        let order =
-            Reconfiguration::sign(signer, service, present.configuration, present.voters.clone(), next);
-        let joining =
-            stage.join.iter().filter(|replica| !self.inventory.machines[replica.index()].has_genesis);
+        Ok(Reconfiguration::sign(signer, service, present.configuration, present.voters.clone(), next))
+    }
+
+    fn send_members(&mut self, order: Reconfiguration, joining: BTreeSet<ReplicaId>) {
         self.record.change.iter_mut().for_each(|change| change.is_ordered = true);
-        self.push(Step::Reconfigure {
-            order: Box::new(order),
-            joining: joining.copied().collect(),
-            to: self.answering(),
-        });
-        Ok(())
+        self.push(Step::Reconfigure { order: Box::new(order), joining, to: self.answering() });
     }
 
     /// A member as the order names it: with its current incarnation, or with the one on which a protocol for

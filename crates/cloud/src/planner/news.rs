@@ -103,6 +103,8 @@ pub enum Progress {
     Regrouping(Stage),
     /// A replica has restarted with a trusted core, which the next protocol needs.
     GotCore { replica: ReplicaId },
+    /// A new or lagging replica fetches a state.
+    Fetching { replica: ReplicaId, percent: u64 },
     /// The next order has to wait.
     Waiting { until: Wait },
     /// These members may still have earlier shares of the service key.

@@ -28,7 +28,7 @@ use crate::state::error::DeployError;
 const SUSPECT_AFTER: Duration = Duration::from_secs(60);
 
 /// A replica that is suspected again within this time is not replaced again: the fault is in its machine.
-const SUSPECT_AGAIN_MS: u64 = 24 * 3_600_000;
+pub(super) const SUSPECT_AGAIN_MS: u64 = 24 * 3_600_000;
 
 /// A member that lacks its share, or keeps an earlier one, gets a new share after this time.
 const REFRESH_AFTER: Duration = Duration::from_secs(60);
@@ -77,7 +77,10 @@ impl Round<'_> {
             self.tolerate(planned);
         }
         // Last, and not in the middle of other work, because their machines may not answer.
-        if self.steps.is_empty() && self.now.elapsed >= self.memory.restarts.next_erasure {
+        if self.steps.is_empty()
+            && self.record.handover.is_none()
+            && self.now.elapsed >= self.memory.restarts.next_erasure
+        {
             for away in &self.wanted.record.abandoned {
                 self.push(Step::EraseAbandoned(Box::new(away.clone())));
             }
@@ -116,6 +119,7 @@ impl Round<'_> {
             };
             self.tolerate(planned);
         }
+        self.restart_successor();
         match self.restart_cores(&[].into()) {
             Ok(Restart::Needless | Restart::Waits(_)) => self.readmit_all(diagnosis),
             planned => self.tolerate(planned.map(drop)),

@@ -44,6 +44,14 @@ pub(super) enum Condition {
     Dissents(ReplicaId),
     LacksShares,
     Votes(ReplicaId),
+    SuccessorExited,
+    SuccessorFails,
+    /// The successor has got this far.
+    Inherited(smr_replica::Inherited),
+    /// All transfers together have this many sections.
+    Fetched(u64),
+    /// The transfer to a replica has reached this percentage.
+    Reported(ReplicaId, u64),
 }
 
 /// Ends the planning of a round before the goal is reached. The steps so far are performed.
@@ -172,6 +180,24 @@ impl<'a> Round<'a> {
             self.note_vote(status);
         }
         Diagnosis::of(&self.record, self.inventory.watch, self.replicas.to_vec())
+    }
+
+    /// Reports the progress of transfers. Returns for how long none has made any.
+    pub(super) fn watch_transfers(&mut self) -> Duration {
+        let (partner, mut sections) = (self.inventory.partner.as_ref().map(|partner| &partner.health), 0);
+        for health in self.replicas.iter().chain(partner) {
+            let Some((done, all)) = health.status().and_then(|status| status.fetched) else { continue };
+            // A successor follows its leaver for as long as it waits.
+            if health.vitals.inherited.is_enough(smr_wire::Slot(u64::MAX)) {
+                continue;
+            }
+            sections += u64::from(done);
+            let (replica, percent) = (health.replica, u64::from(done) * 10 / u64::from(all.max(1)) * 10);
+            if self.lasts(Condition::Reported(replica, percent)).is_none() && percent > 0 {
+                self.report(super::news::Progress::Fetching { replica, percent });
+            }
+        }
+        self.lasts(Condition::Fetched(sections)).unwrap_or_default()
     }
 
     /// Names the links that stay down.

@@ -95,6 +95,7 @@ impl Progress {
         Progress::GotCore { replica } => {
             format!("replica {replica} has restarted, with a trusted core in a process of its own")
         }
+        Progress::Fetching { replica, percent } => format!("{percent} % of the state fetched for replica {replica}"),
         Progress::Waiting { until } => format!("waiting until {until}"),
         Progress::Unerased { name, replicas } => format!(
             "warning: these replicas may keep earlier shares of the service key: {}. Type `smrcloud refresh {name}` when all work",

@@ -188,7 +188,8 @@ impl Round<'_> {
     pub(super) fn wait_in_time(&mut self, wait: Wait, up: &Startup) -> Planned {
         self.watch_links();
         let after = up.options.timeout + up.reading;
-        if !self.outlasts(Condition::Waits(wait.clone()), after) {
+        let fetches = self.watch_transfers() < after;
+        if !self.outlasts(Condition::Waits(wait.clone()), after) || fetches {
             return Err(wait.into());
         }
         let waiting =

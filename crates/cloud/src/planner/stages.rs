@@ -64,6 +64,11 @@ impl Stage {
         }
     }
 
+    /// The member that gets a successor, if no other one joins or leaves.
+    pub fn replaces(&self) -> Option<ReplicaId> {
+        self.join.first().copied().filter(|_| self.join.len() == 1 && self.join == self.leave)
+    }
+
     pub(super) fn of(order: &Reconfiguration) -> Stage {
         Stage::between(&order.before, &order.next.voters())
     }

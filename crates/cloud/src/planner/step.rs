@@ -8,7 +8,7 @@ use std::time::Duration;
 use smr_node::operator;
 use smr_plan::{Blueprint, Place};
 use smr_replica::witness::Accepted;
-use smr_replica::{Genesis, Order, ReadmissionCertificate, Reconfiguration};
+use smr_replica::{Genesis, Order, Pairing, ReadmissionCertificate, Reconfiguration};
 use smr_wire::{ReplicaId, Slot};
 
 use crate::provider::Away;
@@ -17,10 +17,12 @@ use crate::state::builds::{Builds, Runs};
 use crate::state::deposit::Deposit;
 use crate::state::disks::Disk;
 use crate::state::error::NotConfigured;
+use crate::state::handover::Successor;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Step {
     Replica(ReplicaId, Action),
+    Partner(ReplicaId, PartnerAction),
     /// Sends an order for the log. One replica that receives it is enough, and later reports show its effect.
     Send {
         what: &'static str,
@@ -113,6 +115,18 @@ pub(crate) enum Action {
     ReportExit,
 }
 
+/// A step for the second replica of a planned replacement.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum PartnerAction {
+    /// Starts a successor. If there is no room for it, the change notes that.
+    Create(Successor),
+    Start,
+    /// Gives the successor the genesis and the order, and links it to the leaver.
+    Pair(Box<(Reconfiguration, Pairing)>),
+    /// Stops it, removes its keys and store, and ends the handover.
+    Erase,
+}
+
 /// What a step has found out.
 #[derive(Debug)]
 pub(crate) enum Outcome {
@@ -142,6 +156,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Step::Replica(replica, action) => return write!(f, "{} replica {replica}", action.verb()),
+            Step::Partner(replica, action) => return write!(f, "{} replica {replica}", action.verb()),
             Step::Send { what, .. } | Step::RestartCores { what, .. } => return write!(f, "order {what}"),
             Step::Reconfigure { .. } => "order the next members",
             Step::Configure(_) => "send the clients and settings",
@@ -166,6 +181,18 @@ impl fmt::Display for Step {
             Step::AddKey => "send the next key to the agents",
             Step::ReplaceKey => "replace the administrator's key",
         })
+    }
+}
+
+impl PartnerAction {
+    fn verb(&self) -> &'static str {
+        match self {
+            PartnerAction::Create(Successor::Final) => "create the successor of",
+            PartnerAction::Create(Successor::Interim) => "create an interim successor of",
+            PartnerAction::Start => "start the successor of",
+            PartnerAction::Pair(_) => "link the successor to",
+            PartnerAction::Erase => "stop and erase the surplus",
+        }
     }
 }
 

@@ -23,6 +23,10 @@ pub enum Wait {
     CaughtUp {
         replica: ReplicaId,
     },
+    /// The successor of a member has yet to get its state and its share.
+    Copied {
+        replica: ReplicaId,
+    },
     /// A replica has restarted with a trusted core.
     Returned {
         replica: ReplicaId,
@@ -62,6 +66,7 @@ impl fmt::Display for Wait {
             Wait::CaughtUp { replica } | Wait::Returned { replica } => {
                 write!(f, "replica {replica} has caught up with the others")
             }
+            Wait::Copied { replica } => write!(f, "the successor of replica {replica} has its state"),
             Wait::Readdressed { replica } => write!(f, "replica {replica} listens at its new address"),
             Wait::OthersWork { away } => {
                 write!(

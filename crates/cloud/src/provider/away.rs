@@ -21,6 +21,9 @@ pub struct Away {
     pub(crate) place: Place,
     pub(super) service: ServiceName,
     pub(crate) replica: ReplicaId,
+    /// See [`Spot::is_interim`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_interim: bool,
     /// Its own host name. `None`: the address of its place leads to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) host: Option<Host>,
@@ -81,6 +84,11 @@ impl Away {
         Away { service: successor.clone(), predecessor, ..self.clone() }
     }
 
+    /// See [`Spot::unfinished`].
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.port == 0
+    }
+
     pub(crate) fn is_inherited(&self) -> bool {
         self.predecessor.is_some()
     }
@@ -128,7 +136,8 @@ impl Away {
     pub(super) fn new_agent(&self, administrator: PublicKey) -> NewAgent {
         let own = || Predecessor { service: self.service.clone(), first: administrator };
         let Predecessor { service, first } = self.predecessor.clone().unwrap_or_else(own);
-        NewAgent { service, replica: self.replica, first, administrator, port: self.port, token: None }
+        let Away { replica, is_interim, port, .. } = *self;
+        NewAgent { service, replica, is_interim, first, administrator, port, token: None }
     }
 
     pub(super) fn failed(&self, error: AgentError) -> ProviderError {
@@ -151,6 +160,8 @@ pub struct Spot {
     pub place: Place,
     pub service: ServiceName,
     pub replica: ReplicaId,
+    /// Whether it stands in during a replacement. Its agent then has another name, so that both can run.
+    pub is_interim: bool,
     /// The handle of its last start.
     pub before: Option<Handle>,
     /// The port at which clients know its predecessor at this place.
@@ -164,12 +175,13 @@ impl Spot {
     }
 
     pub(super) fn away(&self) -> Away {
-        let Spot { place, service, replica, .. } = self.clone();
+        let Spot { place, service, replica, is_interim, .. } = self.clone();
         let (agent, image) = (PublicKey([0; 32]), place.image.clone());
         Away {
             place,
             service,
             replica,
+            is_interim,
             host: None,
             port: 0,
             agent,

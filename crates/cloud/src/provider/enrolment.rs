@@ -48,6 +48,7 @@ pub(super) async fn begin(
         let agent = NewAgent {
             service: spot.service.clone(),
             replica: spot.replica,
+            is_interim: spot.is_interim,
             first,
             administrator: administrator.public(),
             port,

@@ -229,6 +229,11 @@ pub(crate) fn no_process() -> Handle {
     Handle::Process { pid: 0, began: 0, boot: String::new(), dir: None }
 }
 
+/// The same for one that is about to start in `dir`.
+pub(crate) fn unstarted_in(dir: PathBuf) -> Handle {
+    Handle::Process { pid: 0, began: 0, boot: String::new(), dir: Some(dir) }
+}
+
 /// Whether the process of this handle runs and is visible from here.
 pub(crate) fn is_seen(handle: &Handle) -> bool {
     let Handle::Process { pid, began, boot: then, .. } = handle else { return false };

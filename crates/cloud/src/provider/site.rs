@@ -25,6 +25,7 @@ pub(super) enum Site {
 pub(super) struct NewAgent {
     pub(super) service: ServiceName,
     pub(super) replica: ReplicaId,
+    pub(super) is_interim: bool,
     /// The key of the administrator that the genesis names.
     pub(super) first: PublicKey,
     pub(super) administrator: PublicKey,
@@ -38,7 +39,12 @@ impl NewAgent {
     /// Names the agent where services of several users run.
     pub(super) fn name(&self) -> String {
         let administrator = self.first.to_string();
-        format!("smrcloud-{}-{}-{}", self.service, self.replica, &administrator[..8])
+        format!("smrcloud-{}-{}-{}", self.service, self.number(), &administrator[..8])
+    }
+
+    /// Distinguishes the agents of one service.
+    pub(super) fn number(&self) -> String {
+        format!("{}{}", self.replica, if self.is_interim { "i" } else { "" })
     }
 }
 

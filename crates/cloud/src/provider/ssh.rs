@@ -126,7 +126,7 @@ impl Machine {
     }
 
     pub(super) async fn has_service(&self, service: &ServiceName) -> Result<bool, ProviderError> {
-        let script = format!("ls {AGENTS} | grep -qx 'smrcloud-{service}-[0-9][0-9]*-[^-]*'");
+        let script = format!("ls {AGENTS} | grep -qx 'smrcloud-{service}-[0-9][0-9]*i*-[^-]*'");
         Ok(self.run(&script).await?.status.success())
     }
 

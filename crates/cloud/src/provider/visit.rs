@@ -29,7 +29,8 @@ impl Visit {
         // The limits are those of one replica, and the whole machine is measured.
         let place = Place { cores: None, memory_bytes: None, ..place.clone() };
         let service = ServiceName::new("calibration").expect("a valid name");
-        let spot = Spot { place, service, replica: ReplicaId(0), before: None, port: None };
+        let spot =
+            Spot { place, service, replica: ReplicaId(0), is_interim: false, before: None, port: None };
         let key = ChannelKey::from_seed(&seed).public();
         Ok(Visit { provider: Places::new(Seed(seed)), key, spot, agent: None })
     }

@@ -114,6 +114,7 @@ impl Executor for Administrator<'_> {
                     return Ok(Outcome::DiskGivenUp(disk));
                 }
             }
+            Step::Partner(replica, action) => self.act_on_partner(record, *replica, action).await?,
             Step::Send { order, to, .. } => self.send(record, order.clone(), to).await?,
             Step::RestartCores { order, to, .. } => self.send_directly(record, order.clone(), to).await?,
             Step::Reconfigure { order, joining, to } => {
@@ -232,12 +233,7 @@ impl<'a> Administrator<'a> {
                 self.last_exit(record, replica).await?;
                 self.check(record, replica).await
             }
-            Action::CheckCreate => {
-                let mut placed = record.clone();
-                placed.place(replica);
-                self.check(&placed, replica).await?;
-                self.check_move(record, &placed, replica).await
-            }
+            Action::CheckCreate => self.check_create(record, replica).await.map(drop),
             Action::Stop => Ok(stop_all(provider, &[handle().clone()], STOP_TIMEOUT).await.map(drop)?),
             Action::Erase => self.erase(record, replica).await,
             Action::AcceptCopy => {
@@ -308,35 +304,51 @@ impl<'a> Administrator<'a> {
         order: &Reconfiguration,
         joining: &BTreeSet<ReplicaId>,
     ) -> Result<(), DeployError> {
-        let (service, key) = (self.service, self.service.administrator()?.public());
-        let genesis = service.genesis().ok_or_else(|| DeployError::Stale { name: service.name().clone() })?;
-        let administrator = Some(key).filter(|key| *key != genesis.administrator);
-        let beginning =
-            Beginning { order: Some(Box::new(order.clone())), administrator, ..beginning(record, &genesis) };
         for replica in joining {
-            let begin = Request::Begin(Box::new(beginning.clone()));
+            let begin = Request::Begin(Box::new(self.joining(record, order)?));
             self.provider.request(&record.replicas[replica.index()].handle, begin).await?;
         }
-        members::write(&service.path(), order)?;
-        Ok(administrator::write_later(&service.path(), &genesis, &key)?)
+        let (dir, key, genesis) =
+            (self.service.path(), self.service.administrator()?.public(), self.genesis()?);
+        members::write(&dir, order)?;
+        Ok(administrator::write_later(&dir, &genesis, &key)?)
+    }
+
+    /// What a replica needs that joins with `order`.
+    pub(super) fn joining(&self, record: &Record, order: &Reconfiguration) -> Result<Beginning, DeployError> {
+        let (key, genesis) = (self.service.administrator()?.public(), self.genesis()?);
+        let administrator = Some(key).filter(|key| *key != genesis.administrator);
+        Ok(Beginning { order: Some(Box::new(order.clone())), administrator, ..beginning(record, &genesis) })
+    }
+
+    fn genesis(&self) -> Result<Genesis, DeployError> {
+        self.service.genesis().ok_or_else(|| DeployError::Stale { name: self.service.name().clone() })
+    }
+
+    async fn erase(&self, record: &mut Record, replica: ReplicaId) -> Result<(), DeployError> {
+        let handle = record.replicas[replica.index()].handle.clone();
+        self.stop_for_good(record, &handle).await?;
+        Ok(self.service.put_replica_aside(replica.index(), &handle)?)
     }
 
     /// At a place that is out of reach a replica may continue to run, so the record keeps it as abandoned. On
     /// this machine it has to exit, because its successor uses the same directory.
-    async fn erase(&self, record: &mut Record, replica: ReplicaId) -> Result<(), DeployError> {
-        let handle = record.replicas[replica.index()].handle.clone();
+    pub(super) async fn stop_for_good(
+        &self,
+        record: &mut Record,
+        handle: &Handle,
+    ) -> Result<(), DeployError> {
         match handle.agent() {
-            Some(away) if self.provider.look(&handle).await?.location.is_away() => {
+            Some(away) if self.provider.look(handle).await?.location.is_away() => {
                 record.abandoned.retain(|other| other.agent != away.agent);
                 record.abandoned.push(away.clone());
-                self.service.keep(record)?;
+                Ok(self.service.keep(record)?)
             }
             _ => {
-                stop_all(self.provider, std::slice::from_ref(&handle), STOP_TIMEOUT).await?;
-                self.provider.clear(&handle, Remains::Nothing).await?;
+                stop_all(self.provider, std::slice::from_ref(handle), STOP_TIMEOUT).await?;
+                Ok(self.provider.clear(handle, Remains::Nothing).await?)
             }
         }
-        Ok(self.service.put_replica_aside(replica.index(), &handle)?)
     }
 
     /// Two processes with the same keys would contradict each other's votes.
@@ -359,9 +371,9 @@ impl<'a> Administrator<'a> {
     async fn add_key(&self, record: &Record) -> Result<(), DeployError> {
         let (current, next) =
             (self.service.administrator()?, ChannelKey::from_seed(&*self.service.next_administrator()?));
-        for kept in &record.replicas {
+        for handle in &record.handles_with_successor() {
             // The last one signs the files of supervisors.
-            self.provider.obey(&kept.handle, &current, &[next.public(), current.public()]).await?;
+            self.provider.obey(handle, &current, &[next.public(), current.public()]).await?;
         }
         Ok(())
     }
@@ -370,8 +382,8 @@ impl<'a> Administrator<'a> {
         let seed = self.service.next_administrator()?;
         let next = ChannelKey::from_seed(&seed);
         // First, so that a repeated command finds out whether an agent still accepts the old key.
-        for kept in &record.replicas {
-            self.provider.obey(&kept.handle, &next, &[next.public()]).await?;
+        for handle in &record.handles_with_successor() {
+            self.provider.obey(handle, &next, &[next.public()]).await?;
         }
         administrator::write(&self.service.path(), &next.public())?;
         Ok(self.service.succeed_administrator(&seed)?)

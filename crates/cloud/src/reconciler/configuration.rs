@@ -89,7 +89,8 @@ impl Administrator<'_> {
 
     /// Has a replica at a place of this machine follow the limits of that place without a restart.
     fn state_limits(&self, record: &Record, replica: ReplicaId) -> Result<(), DeployError> {
-        let (blueprint, dir) = (&record.blueprint, self.service.replica(replica.index()));
+        let blueprint = &record.blueprint;
+        let dir = self.service.dir_of(replica.index(), &record.replicas[replica.index()]);
         if let Some(place) =
             blueprint.place_of(replica.index()).filter(|_| !is_away(blueprint, replica) && dir.exists())
         {

@@ -70,7 +70,7 @@ pub(crate) fn unrecorded(record: &Record) -> Vec<Handle> {
 pub(super) fn unrecorded_at(record: &Record, replica: ReplicaId, place: Option<&Place>) -> Option<Handle> {
     let place = place.filter(|place| place.kind != PlaceKind::Here)?.clone();
     let service = record.blueprint.name.clone();
-    Some(Spot { place, service, replica, before: None, port: None }.unfinished())
+    Some(Spot { place, service, replica, is_interim: false, before: None, port: None }.unfinished())
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use super::administrator::Administrator;
 use crate::provider::enrolment::{PORT_TIMEOUT, ports};
 use crate::provider::{ProviderError, any};
 use crate::state::endpoints::{is_in_range, is_open, port_for, split};
+use crate::state::handover::Successor;
 use crate::state::record::Record;
 
 const POLL: Duration = Duration::from_millis(20);
@@ -25,10 +26,12 @@ impl Administrator<'_> {
         &mut self,
         record: &Record,
         replica: ReplicaId,
+        successor: Successor,
     ) -> Result<u16, ProviderError> {
         let (place, host) = (record.blueprint.place_of(replica.index()), self.options.host);
         // Other replicas may be down, or may not listen yet.
-        let others = record.replica_ids().filter(|other| *other != replica);
+        let others =
+            record.replica_ids().filter(|other| *other != replica || successor == Successor::Interim);
         let port_of = |other| match record.identity(other) {
             Some(_) => Some(split(record.endpoint(other)?)?.1),
             None => self.ports.get(&other).copied(),
@@ -37,7 +40,8 @@ impl Administrator<'_> {
             .filter(|other| !record.replicas[other.index()].handle.is_agent())
             .filter_map(port_of)
             .collect();
-        let known = record.endpoint(replica).and_then(|endpoint| port_for(endpoint, place));
+        let known = record.endpoint(replica).filter(|_| successor == Successor::Final);
+        let known = known.and_then(|endpoint| port_for(endpoint, place));
         let is_free = |port| !taken.contains(&port) && TcpListener::bind(listen(host, place, port).0).is_ok();
         let port = match (known.filter(|port| !taken.contains(port)), place.filter(|it| it.ports.is_some())) {
             (Some(port), _) if becomes_free(listen(host, place, port).0, PORT_TIMEOUT).await => port,

@@ -22,6 +22,7 @@ use crate::provider::machine::Request;
 use crate::provider::{Handle, Launch, Remains, Spot, ssh};
 use crate::state::endpoints::{port_for, split};
 use crate::state::error::DeployError;
+use crate::state::handover::Successor;
 use crate::state::local::local;
 use crate::state::programs::Programs;
 use crate::state::record::{CoreKind, Record, ReplicaRecord};
@@ -32,16 +33,29 @@ impl Administrator<'_> {
     pub(super) async fn start(&mut self, record: &mut Record, replica: ReplicaId) -> Result<(), DeployError> {
         let ended = self.last_exit(record, replica).await?;
         self.deliver(record, replica).await?;
-        let kept = &record.replicas[replica.index()];
-        let port = kept.public.as_ref().and_then(|public| split(&public.address)).map_or(0, |(_, port)| port);
-        let launch = self.launch(record, replica, port, Some(kept), ended.as_ref())?;
-        let handle = self.provider.start(&launch).await?;
+        let handle = self.start_again(record, replica, ended.as_ref()).await?;
         record.replicas[replica.index()].restarted(handle.clone(), ended);
         // An agent may have resumed its replica already, with the previous clients and settings.
         if !handle.is_agent() {
             record.unconfigured.remove(&replica);
         }
         self.note_start(record, replica, handle).await
+    }
+
+    /// Starts the next process of a replica that has `ended` so. The caller records it.
+    pub(super) async fn start_again(
+        &self,
+        record: &Record,
+        replica: ReplicaId,
+        ended: Option<&ExitReport>,
+    ) -> Result<Handle, DeployError> {
+        let kept = &record.replicas[replica.index()];
+        let port = kept.public.as_ref().and_then(|public| split(&public.address)).map_or(0, |(_, port)| port);
+        let dir = self.service.dir_of(replica.index(), kept);
+        Ok(self
+            .provider
+            .start(&Launch { dir, ..self.launch(record, replica, port, Some(kept), ended)? })
+            .await?)
     }
 
     /// Why the process of a replica has exited. Fails if its directory is lost: it would make new keys.
@@ -73,13 +87,7 @@ impl Administrator<'_> {
         let mut placed = record.clone();
         placed.place(replica);
         let spot = spot(&placed, replica.index(), None);
-        // An interrupted start may have left something there.
-        if let Some(spot) = spot.as_ref().filter(|_| record.change.is_some()) {
-            self.provider.clear(&spot.unfinished(), Remains::Nothing).await?;
-        }
-        self.budget_for(&placed, replica.index()).await?;
-        let port = if spot.is_none() { self.new_port(&placed, replica).await? } else { 0 };
-        let handle = self.provider.start(&self.launch(&placed, replica, port, None, None)?).await?;
+        let handle = self.start_new(&placed, replica, Successor::Final, spot).await?;
         let left = record.blueprint.place_of(replica.index()).cloned();
         *record = placed;
         record.created(replica, handle.clone());
@@ -89,6 +97,27 @@ impl Administrator<'_> {
         let left = left.filter(|left| record.blueprint.spread.get(replica.index()) != Some(&left.name));
         let _ = self.write_budgets(&record.blueprint, record.replicas.len(), &left).await;
         Ok(())
+    }
+
+    /// Starts the first process of a replica at its place in `placed`. The caller records it.
+    pub(super) async fn start_new(
+        &mut self,
+        placed: &Record,
+        replica: ReplicaId,
+        successor: Successor,
+        spot: Option<Spot>,
+    ) -> Result<Handle, DeployError> {
+        // An interrupted start may have left something there.
+        if let Some(spot) = spot.as_ref().filter(|_| placed.change.is_some()) {
+            self.provider.clear(&spot.unfinished(), Remains::Nothing).await?;
+        }
+        self.budget_for(placed, replica.index()).await?;
+        let port = if spot.is_none() { self.new_port(placed, replica, successor).await? } else { 0 };
+        let mut launch = Launch { spot, ..self.launch(placed, replica, port, None, None)? };
+        if successor == Successor::Interim {
+            launch.dir = self.service.interim(replica.index());
+        }
+        Ok(self.provider.start(&launch).await?)
     }
 
     /// A place that does not answer must not hold up the change, so the record forgets it in any case.
@@ -126,8 +155,21 @@ impl Administrator<'_> {
         Ok(())
     }
 
+    /// Checks that a new replica with this number can start. Returns the record with its place.
+    pub(super) async fn check_create(
+        &self,
+        record: &Record,
+        replica: ReplicaId,
+    ) -> Result<Record, DeployError> {
+        let mut placed = record.clone();
+        placed.place(replica);
+        self.check(&placed, replica).await?;
+        self.check_move(record, &placed, replica).await?;
+        Ok(placed)
+    }
+
     /// Checks that the application runs on the machine to which a replica moves in `placed`.
-    pub(super) async fn check_move(
+    async fn check_move(
         &self,
         record: &Record,
         placed: &Record,
@@ -153,6 +195,11 @@ impl Administrator<'_> {
         handle: Handle,
     ) -> Result<(), DeployError> {
         record.replicas[replica.index()].core = Some(record.needed_core());
+        self.keep_started(record, handle).await
+    }
+
+    /// Stores the record that names a new process, which may then outlive this one.
+    pub(super) async fn keep_started(&mut self, record: &Record, handle: Handle) -> Result<(), DeployError> {
         if let Err(error) = self.service.keep(record) {
             self.provider.request(&handle, Request::Kill).await?;
             return Err(error.into());
@@ -206,6 +253,7 @@ pub(crate) fn spot(record: &Record, replica: usize, before: Option<&ReplicaRecor
         place: place.clone(),
         service: record.blueprint.name.clone(),
         replica: ReplicaId::at(replica),
+        is_interim: before.is_some_and(ReplicaRecord::is_interim),
         before: before.map(|before| before.handle.clone()),
         port: record.endpoint(ReplicaId::at(replica)).and_then(|endpoint| port_for(endpoint, Some(place))),
     })

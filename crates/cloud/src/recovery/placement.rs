@@ -87,10 +87,12 @@ pub(super) fn record(
         stopped: true,
         refused: None,
         rejuvenation: None,
+        handover: None,
         ..old.clone()
     };
     for (index, replica) in record.replicas.iter_mut().enumerate() {
-        let moved = |public: Public| Public { address: address(blueprint, index, &public.address), ..public };
+        let known = old.endpoint(ReplicaId::at(index)).unwrap_or_default();
+        let moved = |public: Public| Public { address: address(blueprint, index, known), ..public };
         *replica =
             ReplicaRecord { public: replica.public.take().map(moved), ..ReplicaRecord::new(no_process()) };
     }

@@ -395,12 +395,13 @@ impl Examined {
 
     /// What stays of the old replicas. Under the old key, a replica replaces its own files.
     fn left(&self) -> Vec<Left> {
-        let left = |(index, handle): (usize, &Handle)| {
+        let left = |handle: &Handle| {
             let Handle::Agent(away) = handle else { return None };
-            let is_same = self.blueprint.place_of(index).is_some_and(|place| place.kind == away.place.kind);
+            let place = self.blueprint.place_of(away.replica.index());
+            let is_same = !away.is_interim && place.is_some_and(|place| place.kind == away.place.kind);
             (self.report.key == Key::New || !is_same).then(|| away.left(self.genesis.administrator))
         };
-        self.record.handles().iter().enumerate().filter_map(left).collect()
+        self.record.handles().iter().chain(self.record.partner()).filter_map(left).collect()
     }
 
     async fn under_old_key(

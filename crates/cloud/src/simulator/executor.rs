@@ -32,6 +32,8 @@ use crate::state::record::Record;
 use crate::state::record_store::{Lock, RecordStore};
 use crate::state::service::ServiceError;
 
+pub(super) const UNREACHABLE: &str = "a replica at a place cannot reach one on the loopback address";
+
 /// The world as one planner sees it.
 #[derive(Clone)]
 pub(super) struct Model {
@@ -128,57 +130,21 @@ impl Executor for Model {
     }
 
     async fn observe(&self, record: &Record, detail: Detail) -> Result<Inventory, DeployError> {
-        let (world, mut inventory) = (self.world(), Inventory { watch: Watch::Kept, ..Inventory::default() });
+        let (mut world, mut inventory) =
+            (self.world(), Inventory { watch: Watch::Kept, ..Inventory::default() });
         self.faults.set(world.faults);
         for replica in record.replica_ids() {
-            let Some(machine) =
-                world.machines.get(replica.index()).filter(|_| world.is_known(replica, record))
-            else {
-                let state = ReplicaState::Down { reason: String::new(), is_away: true };
-                inventory.replicas.push(ReplicaHealth::new(replica, state));
-                inventory.machines.push(Seen::out_of_reach());
-                continue;
-            };
-            let key = machine.public.incarnation;
-            let file = PublicFile {
-                replica: machine.public.clone(),
-                incarnations: Some(Incarnations { core: key, store: key }),
-                pid: machine.pid,
-                metrics: None,
-                begins: Version::LATEST,
-            };
-            let seen = match machine.is_cut_off {
-                true => Seen::out_of_reach(),
-                false => Seen {
-                    location: if machine.runs { Location::Here } else { Location::Ended },
-                    public: machine.has_directory.then_some(file),
-                    is_current: true,
-                    process: world.has_agents.then(|| machine.process()),
-                    has_genesis: machine.has_genesis,
-                    ..Seen::out_of_reach()
-                },
-            };
-            let state = match world.status(replica).filter(|_| detail != Detail::Stores) {
-                Some(mut status) => {
-                    // A liar that hides its lost trusted core during a replacement makes a rescue necessary.
-                    let may_lie = world.liars.contains(&replica)
-                        && (world.votes(replica.index()) || !counts_on_cores(&record.blueprint));
-                    world.lie.iter().filter(|_| may_lie).for_each(|lie| lie(&mut status));
-                    ReplicaState::answered(replica, status)
-                }
-                None if seen.location.runs() => {
-                    ReplicaState::Down { reason: String::new(), is_away: machine.is_cut_off }
-                }
-                None => ReplicaState::Ended { last: exit_report(record, replica, &seen) },
-            };
+            let (health, seen) = world.look(replica, record, detail);
             if !seen.location.runs() && detail != Detail::Reports {
+                let machine = &world.machines[replica.index()];
                 let (is_copy, finished) =
                     (machine.has_directory.then_some(false), machine.has_finished.then_some(Slot(0)));
                 inventory.stores.insert(replica, Store { is_copy, finished, bytes: 0 });
             }
-            inventory.replicas.push(ReplicaHealth::new(replica, state));
+            inventory.replicas.push(health);
             inventory.machines.push(seen);
         }
+        inventory.partner = world.look_at_partner(record, detail);
         inventory.deposits = world.deposits(record);
         inventory.behind = inventory.find_behind(record, world.last_order.as_deref());
         assert!(
@@ -200,11 +166,56 @@ impl Executor for Model {
     }
 }
 
-fn out_of_reach() -> DeployError {
+pub(super) fn out_of_reach() -> DeployError {
     ProviderError::NotHere.into()
 }
 
 impl World {
+    pub(super) fn look(&self, replica: ReplicaId, record: &Record, detail: Detail) -> (ReplicaHealth, Seen) {
+        let Some(machine) = self.machines.get(replica.index()).filter(|_| self.is_known(replica, record))
+        else {
+            let state = ReplicaState::Down { reason: String::new(), is_away: true };
+            return (ReplicaHealth::new(replica, state), Seen::out_of_reach());
+        };
+        let key = machine.public.incarnation;
+        let file = PublicFile {
+            replica: machine.public.clone(),
+            incarnations: Some(Incarnations { core: key, store: key }),
+            pid: machine.pid,
+            metrics: None,
+            begins: Version::LATEST,
+        };
+        let seen = match machine.is_cut_off {
+            true => Seen::out_of_reach(),
+            false => Seen {
+                location: if machine.runs { Location::Here } else { Location::Ended },
+                public: machine.has_directory.then_some(file),
+                is_current: true,
+                process: self.has_agents.then(|| machine.process()),
+                has_genesis: machine.has_genesis,
+                ..Seen::out_of_reach()
+            },
+        };
+        let state = match self.status(replica).filter(|_| detail != Detail::Stores) {
+            Some(mut status) => {
+                // A liar that hides its lost trusted core during a replacement makes a rescue necessary.
+                let may_lie = self.liars.contains(&replica)
+                    && (self.votes(replica.index()) || !counts_on_cores(&record.blueprint));
+                self.lie.iter().filter(|_| may_lie).for_each(|lie| lie(&mut status));
+                ReplicaState::answered(replica, status)
+            }
+            None if seen.location.runs() => {
+                ReplicaState::Down { reason: String::new(), is_away: machine.is_cut_off }
+            }
+            None => ReplicaState::Ended { last: exit_report(record, replica, &seen) },
+        };
+        let mut health = ReplicaHealth::new(replica, state);
+        if health.status().is_some() {
+            (health.vitals.pairing, health.vitals.inherited) = machine.handover();
+        }
+        (health, seen)
+    }
+
     /// `is_informed`: no fault has occurred since the planner observed.
     fn perform(
         &mut self,
@@ -221,6 +232,7 @@ impl World {
             Step::Deposit { deposit, needed } => self.deposit(deposit, *needed)?,
             Step::Replica(replica, _) if !self.is_known(*replica, record) => return Err(out_of_reach()),
             Step::Replica(replica, action) => self.act(*replica, action, record, is_informed)?,
+            Step::Partner(replica, action) => self.act_on_partner(*replica, action, record, is_informed)?,
             Step::Send { order, to, .. } => {
                 self.check_order(order, record);
                 self.receive(Proposal::Order(order.clone()), to);
@@ -359,17 +371,7 @@ impl World {
                 let handle = self.create(replica);
                 record.place(replica);
                 self.listen(replica, &record.blueprint);
-                let mut members = (0..self.machines.len()).filter(|other| self.votes(*other));
-                let has_remote =
-                    (0..self.machines.len()).any(|other| is_away(&record.blueprint, ReplicaId::at(other)));
-                let is_new_closed =
-                    record.blueprint.place_of(index).is_none_or(|it| it.address.is_loopback());
-                assert!(
-                    !(is_informed
-                        && has_remote
-                        && (is_new_closed || members.any(|other| self.is_closed(other)))),
-                    "a replica at a place cannot reach one on the loopback address"
-                );
+                assert!(!is_informed || self.can_all_meet(replica, record), "{UNREACHABLE}");
                 record.created(replica, handle);
                 record.unconfigured.remove(&replica);
             }
@@ -396,6 +398,15 @@ impl World {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether a new replica and the members reach each other.
+    pub(super) fn can_all_meet(&self, new: ReplicaId, placed: &Record) -> bool {
+        let mut members = (0..self.machines.len()).filter(|other| self.votes(*other));
+        let has_remote =
+            (0..self.machines.len()).any(|other| is_away(&placed.blueprint, ReplicaId::at(other)));
+        let is_new_closed = placed.blueprint.place_of(new.index()).is_none_or(|it| it.address.is_loopback());
+        !(has_remote && (is_new_closed || members.any(|other| self.is_closed(other))))
     }
 
     /// The administrator signs nothing that only a liar has reported.

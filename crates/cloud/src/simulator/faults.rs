@@ -90,7 +90,10 @@ impl World {
             || self.runs.before.is_some()
             || self.machines.iter().any(|machine| machine.has_finished);
         let may_lose_disk = is_whole && !(may_stop_cores && counts_on_cores(&self.record.blueprint));
-        let machine = &mut self.machines[index];
+        let machine = match &mut self.partner {
+            Some((number, partner)) if *number == index && self.random.below(2) == 0 => partner,
+            _ => &mut self.machines[index],
+        };
         match fault {
             0 | 1 if may_crash => machine.runs = false,
             2 if may_crash => self.machines.iter_mut().for_each(|machine| machine.runs = false),
@@ -116,6 +119,7 @@ impl World {
     fn reconnect(&mut self) {
         self.machines
             .iter_mut()
+            .chain(self.partner.as_mut().map(|(_, machine)| machine))
             .for_each(|machine| (machine.is_cut_off, machine.is_isolated) = (false, false));
     }
 

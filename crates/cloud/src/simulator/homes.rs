@@ -30,6 +30,11 @@ impl World {
 
     /// Shows the files of this machine from now on.
     pub(super) fn enter(&mut self, home: usize) {
+        self.show_files(home);
+        self.align();
+    }
+
+    fn show_files(&mut self, home: usize) {
         let Some(Home { record, runs, last_order, lock }) = self.homes[home].take() else { return };
         self.homes[self.home] = Some(Home {
             record: std::mem::replace(&mut self.record, record),

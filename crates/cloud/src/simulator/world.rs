@@ -55,6 +55,8 @@ pub(super) struct World {
     pub(super) last_order: Option<Box<Reconfiguration>>,
     /// By replica number.
     pub(super) machines: Vec<Machine>,
+    /// The second machine with a number, during a planned replacement.
+    pub(super) partner: Option<(usize, Machine)>,
     /// Numbers of replicas whose place can start none at the moment.
     pub(super) broken_places: BTreeSet<ReplicaId>,
     pub(super) log: Log,
@@ -79,7 +81,7 @@ pub(super) struct Log {
     pub(super) voters: Voters,
     incarnations: Vec<PublicKey>,
     epoch: Epoch,
-    version: Version,
+    pub(super) version: Version,
     pub(super) agreed: AgreedSettings,
     pub(super) rights: Rights,
     scheduling: Scheduling,
@@ -110,6 +112,9 @@ pub(super) struct Machine {
     pub(super) has_finished: bool,
     pub(super) is_endless: bool,
     pub(super) deposit: Option<Arc<Deposit>>,
+    pub(super) pairing: Option<smr_replica::Pairing>,
+    /// Whether it has copied the state and the share of its leaver.
+    pub(super) has_inherited: bool,
 }
 
 /// The groups between which a run changes, and how many machines lie in it.
@@ -197,6 +202,7 @@ impl World {
             runs: Runs::only(builds.clone()),
             last_order: None,
             machines: Vec::new(),
+            partner: None,
             broken_places: BTreeSet::new(),
             first: voters.clone(),
             log: Log {
@@ -252,6 +258,8 @@ impl World {
             has_finished: false,
             is_endless: false,
             deposit: None,
+            pairing: None,
+            has_inherited: false,
         };
         self.machines.resize(self.machines.len().max(replica.index() + 1), machine.clone());
         self.machines[replica.index()] = machine;
@@ -263,6 +271,7 @@ impl World {
         assert!(!machine.runs, "replica {replica} is started twice");
         assert!(machine.has_directory, "replica {replica} is started without its keys");
         (machine.runs, machine.has_finished, machine.is_endless) = (true, false, false);
+        (machine.pairing, machine.has_inherited) = (None, false);
         (machine.pid, machine.program) =
             (machine.pid + 1, self.runs.program.of_replica(replica.index()).digest);
         if counts_on_cores(&self.record.blueprint) {
@@ -286,7 +295,7 @@ impl World {
 
     /// Whether a machine is a member according to the log, and takes part in it.
     pub(super) fn votes(&self, index: usize) -> bool {
-        self.machines.get(index).is_some_and(|machine| {
+        self.with_number(index).any(|machine| {
             machine.runs
                 && machine.has_peers()
                 && machine.known.is_some()
@@ -315,12 +324,16 @@ impl World {
             self.log.apply(proposal);
             // The quorum that has decided it knows it.
             for machine in self.machines.iter_mut().filter(|machine| machine.runs && machine.has_peers()) {
-                if machine.known.as_ref().is_some_and(|known| known.configuration == configuration) {
+                if machine.known.as_ref().is_some_and(|known| known.configuration == configuration)
+                    && self.log.voters.keys.contains(&machine.public.identity)
+                {
                     machine.known = Some(self.log.clone());
                 }
             }
         }
-        for (index, machine) in self.machines.iter_mut().enumerate() {
+        self.tick_handover();
+        let partner = self.partner.as_mut().map(|(index, machine)| (*index, machine));
+        for (index, machine) in self.machines.iter_mut().enumerate().chain(partner) {
             let is_named = self.log.voters.keys.get(index) == Some(&machine.public.identity);
             if machine.runs
                 && machine.has_genesis
@@ -421,6 +434,11 @@ impl World {
         };
         let differences = [
             (record.change.is_some(), "the change has not ended"),
+            (record.handover.is_some(), "a surplus replica is left"),
+            (
+                record.replicas.iter().any(crate::state::record::ReplicaRecord::is_interim),
+                "an interim replica is left",
+            ),
             (record.voters().as_ref() != Some(&log.voters), "the record has other members than the log"),
             (!(0..self.machines.len()).all(works), "a replica does not work"),
             (
@@ -462,7 +480,7 @@ impl Machine {
         self.runs && self.has_genesis && !self.is_cut_off
     }
 
-    fn has_peers(&self) -> bool {
+    pub(super) fn has_peers(&self) -> bool {
         !self.is_cut_off && !self.is_isolated
     }
 

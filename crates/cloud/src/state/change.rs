@@ -31,6 +31,9 @@ pub struct Change {
     /// Further replicas that may have been started, but are not in the record, each with its place.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unrecorded: BTreeMap<ReplicaId, Option<Place>>,
+    /// Replicas beside which no successor could start, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub crowded: BTreeMap<ReplicaId, String>,
     /// Whether the members deal new shares in the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh: Option<Refresh>,
@@ -50,6 +53,7 @@ impl Change {
             repairs_here: false,
             is_ordered: false,
             unrecorded: BTreeMap::new(),
+            crowded: BTreeMap::new(),
             refresh: None,
             waits: None,
         }

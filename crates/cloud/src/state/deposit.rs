@@ -68,7 +68,7 @@ fn lasting(record: &Record) -> Record {
     let mut record = Record { stopped: false, refused: None, watcher: None, ..record.clone() };
     record.unconfigured.clear();
     record.lacks_addresses.clear();
-    for kept in &mut record.replicas {
+    for (_, kept) in record.all_mut() {
         kept.handle.forget_process();
         *kept = ReplicaRecord { restarts: 0, ended: None, again_at: None, readmitted: None, ..kept.clone() };
     }

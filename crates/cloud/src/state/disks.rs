@@ -1,4 +1,4 @@
-//! Replicas on disks of their own: the operator has replaced their directories by links.
+//! The disk of each replica, which its successors keep. Its directory may be a link or a mount point.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -9,8 +9,11 @@ use smr_node::files::FileError;
 use smr_node::serve::GENESIS_FILE;
 use smr_wire::ReplicaId;
 
-use super::record::Record;
+use super::mounts::is_mount_point;
+use super::record::{Record, ReplicaRecord};
 use super::service::{ServiceDir, ServiceError, entries, remove_tree};
+
+const INTERIM: &str = "interim";
 
 /// The names in the directory of a replica. A link may lead to a directory that has other files, too.
 const OWN_NAMES: &[&str] = &[
@@ -33,6 +36,7 @@ const OWN_NAMES: &[&str] = &[
     GENESIS_FILE,
     "identity.seed",
     "initial.state",
+    INTERIM,
     "last-word.json",
     "lock",
     "members.bin",
@@ -55,6 +59,24 @@ pub struct Disk {
 }
 
 impl ServiceDir {
+    /// The directory of an interim replica. It is on the disk of the one for which it stands in.
+    pub(crate) fn interim(&self, index: usize) -> PathBuf {
+        self.replica(index).join(INTERIM)
+    }
+
+    pub(crate) fn dir_of(&self, index: usize, kept: &ReplicaRecord) -> PathBuf {
+        if kept.is_interim() { self.interim(index) } else { self.replica(index) }
+    }
+
+    pub(crate) fn erase_interim(&self, index: usize) -> Result<(), ServiceError> {
+        remove_tree(&self.interim(index))
+    }
+
+    /// Deletes the files of the replica for which an interim one stands in.
+    pub(crate) fn erase_beside_interim(&self, index: usize) -> Result<(), ServiceError> {
+        remove_own(&self.replica(index), |path| !path.ends_with(INTERIM))
+    }
+
     pub(crate) fn disk(&self, replica: ReplicaId) -> Option<Disk> {
         let link = self.replica(replica.index());
         Some(Disk { replica, dir: link.parent()?.join(fs::read_link(&link).ok()?) })
@@ -79,10 +101,15 @@ impl Disk {
 
 /// Deletes the files of a replica, so that its successor has their space.
 pub(super) fn empty(dir: &Path) -> Result<(), ServiceError> {
-    let mut paths = entries(dir)?;
+    remove_own(dir, |_| true)
+}
+
+fn remove_own(dir: &Path, which: impl Fn(&Path) -> bool) -> Result<(), ServiceError> {
+    let (mut paths, is_shared) = (entries(dir)?, dir.is_symlink() || is_mount_point(dir));
+    paths.retain(|path| !is_shared || path.file_name().and_then(OsStr::to_str).is_some_and(is_own));
     // Without its genesis, a replica counts as erased if this is interrupted.
     paths.sort_by_key(|path| !path.ends_with(GENESIS_FILE));
-    for path in paths.iter().filter(|path| path.file_name().and_then(OsStr::to_str).is_some_and(is_own)) {
+    for path in paths.iter().filter(|path| which(path)) {
         if path.is_dir() {
             remove_tree(path)?;
         } else {

@@ -67,9 +67,11 @@ impl fmt::Display for OldEndpoints {
 impl Record {
     /// Where clients know the last replica with this number, also after it was erased.
     pub(crate) fn endpoint(&self, replica: ReplicaId) -> Option<&str> {
-        let published = self.replicas.get(replica.index()).and_then(|kept| kept.public.as_ref());
+        let kept = self.replicas.get(replica.index());
+        let published =
+            kept.and_then(|kept| kept.interim_for.as_ref().or(Some(&kept.public.as_ref()?.address)));
         let described = || self.descriptor.as_ref()?.endpoints.get(replica.index());
-        published.map(|public| &public.address).or_else(described).map(String::as_str)
+        published.or_else(described).map(String::as_str)
     }
 }
 

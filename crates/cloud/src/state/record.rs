@@ -13,6 +13,7 @@ use crate::provider::machine::Seen;
 use crate::provider::{Away, Handle};
 use crate::state::blueprint::needed_core;
 use crate::state::change::{Change, Rejuvenation};
+use crate::state::handover::Handover;
 use crate::state::refusal::Refusal;
 use crate::state::revision::Revision;
 
@@ -54,6 +55,9 @@ pub struct Record {
     /// The group that the service is being brought to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
+    /// The planned replacement that this change has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<Handover>,
     /// Places that get no replicas, although the description names them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub drained: BTreeSet<PlaceName>,
@@ -108,6 +112,9 @@ pub struct ReplicaRecord {
     /// The trusted core of its process. Earlier releases do not note it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub core: Option<CoreKind>,
+    /// Set for an interim replica: the address of its predecessor, which its own successor takes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interim_for: Option<String>,
 }
 
 /// How the trusted core of a replica is protected. Each kind has what the previous one has.
@@ -132,7 +139,12 @@ impl ReplicaRecord {
             again_at: None,
             readmitted: None,
             core: None,
+            interim_for: None,
         }
+    }
+
+    pub(crate) fn is_interim(&self) -> bool {
+        self.interim_for.is_some()
     }
 
     pub(crate) fn restarted(&mut self, handle: Handle, ended: Option<ExitReport>) {
@@ -158,6 +170,7 @@ impl Record {
             suspected: BTreeMap::new(),
             refreshed: None,
             change: None,
+            handover: None,
             drained: BTreeSet::new(),
             rejuvenation: None,
             has_other_checkpoints: false,
@@ -175,7 +188,13 @@ impl Record {
     /// Marks the record as a copy, whose processes belong to the original service.
     pub(crate) fn disown_processes(&mut self) {
         self.watcher = None;
-        self.replicas.iter_mut().for_each(|replica| replica.handle.disown());
+        self.all_mut().for_each(|(_, replica)| replica.handle.disown());
+    }
+
+    /// All replicas and a partner, each with its index.
+    pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = (usize, &mut ReplicaRecord)> {
+        let partner = self.handover.as_mut().map(|it| (it.replica.index(), &mut it.partner));
+        self.replicas.iter_mut().enumerate().chain(partner)
     }
 
     /// The members, as their certificates are checked. `None` before they have published their keys.
@@ -224,27 +243,40 @@ impl Record {
             }
         }
         if let Some((endpoints, descriptor)) = self.addresses().zip(self.descriptor.as_mut()) {
-            descriptor.endpoints = endpoints;
+            let lasting =
+                |(address, kept): (String, &ReplicaRecord)| kept.interim_for.clone().unwrap_or(address);
+            descriptor.endpoints = endpoints.into_iter().zip(&self.replicas).map(lasting).collect();
         }
     }
 
     /// Takes the place of a new replica from the wanted blueprint.
     pub(crate) fn place(&mut self, replica: ReplicaId) {
-        let (Some(change), here) = (&self.change, &mut self.blueprint) else { return };
+        if let Some(place) = self.next_place(replica) {
+            self.put_at(replica, &place);
+        }
+    }
+
+    /// The place of a new replica with this number. `None` without a change, or without places.
+    pub(crate) fn next_place(&self, replica: ReplicaId) -> Option<Place> {
+        let (change, here) = (self.change.as_ref()?, &self.blueprint);
         // While replicas move between this machine and others, its place has an address that they reach.
         let own = here.places.iter().filter(|place| change.crosses && place.kind == PlaceKind::Here);
         let own = own.min_by_key(|place| place.address.is_loopback());
-        let wanted = match (change.blueprint.place_of(replica.index()), own) {
+        Some(match (change.blueprint.place_of(replica.index()), own) {
             (_, Some(own)) if change.repairs_here => own.clone(),
             (Some(wanted), Some(own)) if wanted.kind == PlaceKind::Here && wanted.address.is_loopback() => {
                 Place { address: own.address.clone(), ..wanted.clone() }
             }
             (Some(wanted), _) => wanted.clone(),
             (None, Some(own)) if change.blueprint.places.is_empty() => own.clone(),
-            (None, _) => return,
-        };
+            (None, _) => return None,
+        })
+    }
+
+    pub(super) fn put_at(&mut self, replica: ReplicaId, wanted: &Place) {
+        let here = &mut self.blueprint;
         match here.places.iter_mut().find(|place| place.name == wanted.name) {
-            Some(known) => known.clone_from(&wanted),
+            Some(known) => known.clone_from(wanted),
             None => here.places.push(wanted.clone()),
         }
         match here.spread.get_mut(replica.index()) {
@@ -263,16 +295,22 @@ impl Record {
         if let Some(change) = &mut self.change {
             change.replaced.remove(&replica);
             change.unrecorded.remove(&replica);
+            change.crowded.remove(&replica);
         }
-        // The new agent has taken the name, and so the directory, of an abandoned one at its place.
-        let kind = handle.agent().map(|away| &away.place.kind);
-        self.abandoned.retain(|away| {
-            away.replica != replica || !kind.is_some_and(|kind| kind.shares_agents_with(&away.place.kind))
-        });
+        self.forget_namesake(&handle);
         match self.replicas.get_mut(replica.index()) {
             Some(kept) => *kept = ReplicaRecord::new(handle),
             None => self.replicas.push(ReplicaRecord::new(handle)),
         }
+    }
+
+    /// A new agent has taken the name, and so the directory, of an abandoned one at its place.
+    pub(super) fn forget_namesake(&mut self, handle: &Handle) {
+        let Some(new) = handle.agent() else { return };
+        self.abandoned.retain(|away| {
+            (away.replica, away.is_interim) != (new.replica, new.is_interim)
+                || !new.place.kind.shares_agents_with(&away.place.kind)
+        });
     }
 
     /// Forgets all replicas but the first `count`.

@@ -1,15 +1,18 @@
 //! The one interface to the stored record of a service, and its implementation as a file.
 
 use std::any::Any;
+use std::path::PathBuf;
 
 use serde::Deserialize;
 use smr_node::files::{self, Secrecy};
 use smr_node::rewritten;
+use smr_node::serve::GENESIS_FILE;
 
 use super::record::{RECORD_VERSION, Record};
 use super::service::{ServiceDir, ServiceError, entries};
 use crate::provider::Handle;
 use crate::provider::process::works_elsewhere;
+use crate::state::mounts::has_mount_point;
 
 const RECORD_FILE: &str = "service.json";
 const RECORD_BYTES_MAX: usize = 4 << 20;
@@ -43,7 +46,10 @@ impl RecordStore for ServiceDir {
         let path = self.path().join(RECORD_FILE);
         let Some(bytes) = rewritten::read(&path, RECORD_BYTES_MAX, Secrecy::Secret)? else {
             // The record is written before the first replica starts.
-            let has_begun = !entries(&self.path().join("replicas"))?.is_empty() || self.descriptor().exists();
+            // Mount points outlast the erasure of a service.
+            let is_used = |dir: &PathBuf| !has_mount_point(dir) || dir.join(GENESIS_FILE).exists();
+            let has_begun =
+                entries(&self.path().join("replicas"))?.iter().any(is_used) || self.descriptor().exists();
             return if has_begun { Err(ServiceError::Unrecorded { path }) } else { Ok(None) };
         };
         let damaged = |error: String| ServiceError::Damaged { path: path.clone(), error };
@@ -56,13 +62,13 @@ impl RecordStore for ServiceDir {
             serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
         // The files of replicas name addresses to dial and keys to readmit.
         (0..record.replicas.len()).try_for_each(|index| files::check_writers(&self.replica(index)))?;
-        let mut kept = record.replicas.iter().enumerate();
-        if kept.any(|(index, kept)| works_elsewhere(&kept.handle, &self.replica(index))) {
+        if record.all_mut().any(|(index, kept)| works_elsewhere(&kept.handle, &self.dir_of(index, kept))) {
             record.disown_processes();
         }
-        for (index, kept) in record.replicas.iter_mut().enumerate() {
+        for (index, kept) in record.all_mut() {
+            let own = self.dir_of(index, kept);
             if let Handle::Process { dir, .. } = &mut kept.handle {
-                *dir = Some(self.replica(index));
+                *dir = Some(own);
             }
         }
         Ok(Some(record))

@@ -12,6 +12,7 @@
 //!                      cores-0.json ..  the processor limit and the core-seconds of each container
 //!                      observations.json  outages and recent work, if the service has promises
 //!                      replicas/0..     a directory for each replica, which only the replica changes
+//!                        interim/       that of a replica which stands in during a replacement
 //!                      replaced/0..     those of replaced replicas, until the change of members has ended
 //!   HOME/rescued/NAME/1..               what rescues have kept: the files before, the report
 //!   HOME/prometheus/NAME.json           where Prometheus finds the metrics of the service
@@ -41,7 +42,7 @@ use crate::provider::Handle;
 use crate::provider::{AdministratorKeys, ProviderError};
 use crate::state::record::Record;
 use crate::state::revision::{Behind, Revision};
-use crate::state::{privacy, programs};
+use crate::state::{mounts, privacy, programs};
 
 /// In the directory of a rescue: the files of the old service.
 pub(crate) const RESCUE_BEFORE: &str = "before";
@@ -303,13 +304,16 @@ impl ServiceDir {
 
     /// Moves the directory of a replica that was replaced aside, where it stays until the change has ended.
     /// A link to another disk stays for its successor, unless that disk is missing or broken, or the
-    /// service is a copy. A replica under an agent has no files there.
+    /// service is a copy. So does a mount point. A replica under an agent has no files there.
     pub(crate) fn put_replica_aside(&self, index: usize, erased: &Handle) -> Result<(), ServiceError> {
         let (path, aside) = (self.replica(index), self.aside().join(index.to_string()));
         if path.is_symlink() {
             let stays = erased.is_agent()
                 || !erased.is_disowned() && path.is_dir() && super::disks::empty(&path).is_ok();
             return if stays { Ok(()) } else { remove_tree(&path) };
+        }
+        if mounts::has_mount_point(&path) {
+            return super::disks::empty(&path);
         }
         // An interrupted change may have left a replica that never joined. Then the older one counts.
         if aside.exists() || !path.exists() {
@@ -391,15 +395,15 @@ pub(crate) fn entries(path: &Path) -> Result<Vec<PathBuf>, FileError> {
 const ERASURES_MAX: usize = 16;
 
 /// Deletes a directory with everything in it, if there is one. A supervisor that is about to end may still
-/// write a file there meanwhile.
+/// write a file there meanwhile. Mount points stay, empty.
 pub(crate) fn remove_tree(path: &Path) -> Result<(), ServiceError> {
     let is_refilled = |removed: &io::Result<()>| matches!(removed, Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty);
-    let mut removed = fs::remove_dir_all(path);
+    let mut removed = mounts::remove_around(path);
     for _ in 1..ERASURES_MAX {
         if !is_refilled(&removed) {
             break;
         }
-        removed = fs::remove_dir_all(path);
+        removed = mounts::remove_around(path);
     }
     match removed {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::io(path, error).into()),

@@ -58,6 +58,8 @@ pub(super) fn of_plan(plan: &ChangePlan) -> String {
             plan.faults.min(stage.faults).saturating_sub(u16::try_from(stage.join.len()).unwrap_or(1));
         let cost = if stage.join.is_empty() {
             format!("meanwhile {meanwhile} may fail")
+        } else if stage.replaces().is_some() {
+            "if the old replica works, it stays until the new one votes".to_owned()
         } else {
             format!("until the new ones have the state, {meanwhile} may fail")
         };

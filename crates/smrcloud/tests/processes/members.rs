@@ -158,7 +158,7 @@ async fn a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_one_bef
     let advice = || deployed.status()["group"]["advice"].to_string();
     until("`status` names the command", || advice().contains("smrcloud refresh kv")).await;
     succeeds(&deployed, &["replace", "kv", "3"]);
-    assert!(all_have(4), "one resharing for replica 0, and one for the new member: {}", deployed.status());
+    assert!(all_have(5), "one resharing for replica 0, and two for the new member: {}", deployed.status());
     assert_eq!(advice(), "[]");
     clients.answered(ENOUGH).await;
     clients.judge().await;

@@ -302,7 +302,7 @@ fn a_replica_in_memory_comes_back_as_long_as_enough_others_have_the_state() {
 fn the_supervisor_tries_to_erase_an_abandoned_replica_after_each_pause() {
     let place = crate::planner::drain::tests::at_places(blueprint("kv", 1), "abc").places.remove(0);
     let (service, replica) = (blueprint("kv", 1).name, ReplicaId(2));
-    let handle = Spot { place, service, replica, before: None, port: None }.unfinished();
+    let handle = Spot { place, service, replica, is_interim: false, before: None, port: None }.unfinished();
     let away = handle.agent().unwrap().clone();
     let record = Record { abandoned: vec![away.clone()], ..Record::new(blueprint("kv", 1)) };
     let (mut planner, step) = (Planner::new(Goal::Supervise), Step::EraseAbandoned(Box::new(away)));

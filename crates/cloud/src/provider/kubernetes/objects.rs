@@ -35,7 +35,12 @@ const GRACE_SECONDS: u32 = 15;
 
 /// The name of all objects of a replica. It does not depend on the place, so clients find its successor.
 pub(in crate::provider) fn name(agent: &NewAgent) -> String {
-    format!("{:.SERVICE_CHARS_MAX$}-{}-{:.8}", agent.service.as_str(), agent.replica, agent.first.to_string())
+    format!(
+        "{:.SERVICE_CHARS_MAX$}-{}-{:.8}",
+        agent.service.as_str(),
+        agent.number(),
+        agent.first.to_string()
+    )
 }
 
 /// The name of a service's budget, and the value of its [`GROUP_LABEL`].
@@ -114,7 +119,7 @@ impl Objects<'_> {
             // Only the planner knows whether the service can spare this replica.
             "updateStrategy": { "type": "OnDelete" },
             "template": {
-                "metadata": { "labels": self.labels(), "annotations": { TEMPLATE: template_digest(self.place) } },
+                "metadata": { "labels": self.pod_labels(), "annotations": { TEMPLATE: template_digest(self.place) } },
                 "spec": self.pod(),
             },
         });
@@ -134,7 +139,13 @@ impl Objects<'_> {
             pod["nodeSelector"][Cluster::ZONE_KEY] = json!(zone);
         }
         // Two replicas on one node would fail together, and could block its drain for ever.
-        let others = json!({ "matchLabels": { GROUP_LABEL: group(&self.agent.service, self.agent.first) } });
+        let group = group(&self.agent.service, self.agent.first);
+        let mut others = json!({ "matchLabels": { GROUP_LABEL: group } });
+        if self.agent.is_interim {
+            let replaced = name(&NewAgent { is_interim: false, ..self.agent.clone() });
+            others["matchExpressions"] =
+                json!([{ "key": AGENT_LABEL, "operator": "NotIn", "values": [replaced] }]);
+        }
         let apart = json!([{ "labelSelector": others, "topologyKey": "kubernetes.io/hostname" }]);
         pod["affinity"] =
             json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": apart } });
@@ -143,6 +154,16 @@ impl Objects<'_> {
 
     fn metadata(&self) -> Value {
         json!({ "name": name(self.agent), "labels": self.labels() })
+    }
+
+    /// An interim pod may share a node with the replica for which it stands in, whose pod avoids all of the
+    /// group. Nor must the budget count both.
+    fn pod_labels(&self) -> Value {
+        let mut labels = self.labels();
+        if let Some(labels) = labels.as_object_mut().filter(|_| self.agent.is_interim) {
+            labels.remove(GROUP_LABEL);
+        }
+        labels
     }
 
     fn labels(&self) -> Value {
@@ -250,7 +271,15 @@ mod tests {
         let (place, key) = (parse_places(&text, "p").unwrap().remove(0), PublicKey([0xab; 32]));
         let (service, replica) =
             (ServiceName::new(&format!("{}-", "a".repeat(39))).unwrap(), ReplicaId(u16::MAX));
-        let agent = NewAgent { service, replica, first: key, administrator: key, port: 30_003, token: None };
+        let agent = NewAgent {
+            service,
+            replica,
+            is_interim: false,
+            first: key,
+            administrator: key,
+            port: 30_003,
+            token: None,
+        };
         check(&Objects { place: &place, cluster: place.cluster().unwrap(), agent: &agent });
     }
 

@@ -55,7 +55,7 @@ impl Directories {
         let (mut woken, mut failed) = (Vec::new(), None);
         for (replica, kept) in record.replica_ids().zip(&record.replicas) {
             let Some(away) = kept.handle.agent() else {
-                all.push(service.replica(replica.index()));
+                all.push(service.dir_of(replica.index(), kept));
                 continue;
             };
             let dir = fetched.0.join(replica.to_string());

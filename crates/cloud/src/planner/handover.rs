@@ -1,0 +1,231 @@
+//! Replaces a member that works, and gives up no good copy meanwhile.
+//!
+//! ```text
+//!   create the successor --> pair it with the leaver, from which it copies the state and the share
+//!   order the next members --> f+1 report them: the record names the successor
+//!   the successor votes, and has its own share --> erase the leaver
+//! ```
+//!
+//! At the same place this happens twice; see [`Successor::Interim`]. A member that has failed or is suspected
+//! is erased first, and so is one whose place has no room for a second replica.
+
+use std::time::Duration;
+
+use smr_replica::{Pairing, Reconfiguration, Version};
+use smr_wire::ReplicaId;
+use smr_wire::client::FaultModel;
+
+use super::news::{News, Progress};
+use super::repair::SUSPECT_AGAIN_MS;
+use super::round::{Condition, Planned, Round};
+use super::stages::{Shape, Stage};
+use super::step::{PartnerAction, Step};
+use super::wait::Wait;
+use super::wish::moved;
+use crate::inventory::Partner;
+use crate::inventory::present::Present;
+use crate::inventory::replica_health::Part;
+use crate::state::change::Change;
+use crate::state::endpoints::{is_local, port_for};
+use crate::state::handover::{Handover, Role, Successor};
+
+/// A replica of the pair is given up if it fails for this time, or makes no progress.
+const OVERDUE_AFTER: Duration = Duration::from_secs(60);
+
+/// Each restart of a successor lengthens the pause before the next one by this.
+const RESTART_PAUSE: Duration = Duration::from_secs(5);
+
+/// The store of a successor has up to two snapshots.
+const SNAPSHOTS_STORED: u64 = 2;
+
+impl<'a> Round<'a> {
+    /// Names the successor in the record once it is a member. The round ends then, because its inventory has
+    /// the leaver under that number.
+    pub(super) fn follow_handover(&mut self) -> Planned {
+        let Some((handover, partner)) = self.successor() else { return Ok(()) };
+        let (replica, mut swapped, mut replicas) =
+            (handover.replica, self.record.swapped(), self.replicas.to_vec());
+        replicas[replica.index()] = partner.health.clone();
+        let has_joined = |present: Present| {
+            present
+                .voters
+                .keys
+                .get(replica.index())
+                .is_some_and(|key| swapped.identity(replica) == Some(*key))
+        };
+        // The pair has one vote in this.
+        let groups =
+            [&replicas[..], self.replicas].map(|reports| Present::of(reports, &self.record.blueprint));
+        if !groups.into_iter().flatten().any(has_joined) {
+            return Ok(());
+        }
+        swapped.handover.iter_mut().for_each(|handover| handover.role = Role::Leaver);
+        if let Some(change) = &mut swapped.change {
+            change.replaced.remove(&replica);
+            // The wish may have changed since the order.
+            change.replaced.extend(moved(&swapped.blueprint, &change.blueprint).get(&replica));
+        }
+        swapped.unconfigured.insert(replica);
+        self.record = swapped;
+        self.push(Step::SendAddresses);
+        self.push(Step::Configure([replica].into()));
+        Err(Wait::Performed.into())
+    }
+
+    /// Restarts a successor that has exited. It may be a member already, and the others may need it.
+    pub(super) fn restart_successor(&mut self) {
+        let Some((handover, Partner { health, machine })) = self.successor() else { return };
+        let pause = RESTART_PAUSE * handover.partner.restarts;
+        if health.has_ended() && machine.has_genesis && self.outlasts(Condition::SuccessorExited, pause) {
+            self.push(Step::Partner(handover.replica, PartnerAction::Start));
+        }
+    }
+
+    /// Erases a leaver once its successor counts. An interim successor is then due itself.
+    pub(super) fn end_handover(&mut self, change: &Change, present: &Present) -> Planned {
+        if let Some(Handover { replica, role: Role::Leaver, .. }) = self.record.handover {
+            let successor = &self.replicas[replica.index()];
+            let counts = successor.part() == Part::Full
+                && successor.status().is_some_and(|status| status.share && status.epoch >= present.epoch);
+            if !counts && !self.outlasts(Condition::SuccessorFails, OVERDUE_AFTER) {
+                return Err(Wait::CaughtUp { replica }.into());
+            }
+            if change.distrusts && self.inventory.partner.iter().any(|it| it.machine.location.is_away()) {
+                return Err(Wait::Reachable { replica }.into());
+            }
+            return self.erase_partner(replica);
+        }
+        let mut replaced = change.replaced.clone();
+        replaced.extend(self.record.replica_ids().filter(|it| self.record.replicas[it.index()].is_interim()));
+        if replaced == change.replaced {
+            return Ok(());
+        }
+        self.record.change = Some(Change { replaced, ..change.clone() });
+        Err(Wait::Performed.into())
+    }
+
+    /// The next stage, unless a successor has to be erased first. An order that names it must be void by then.
+    pub(super) fn after_surplus(
+        &mut self,
+        stage: Option<Stage>,
+        present: &Present,
+    ) -> Planned<Option<Stage>> {
+        let Some((handover, Partner { health, machine })) = self.successor() else { return Ok(stage) };
+        let is_wanted = stage.as_ref().and_then(Stage::replaces) == Some(handover.replica)
+            && handover.place == self.record.next_place(handover.replica);
+        let is_lost = handover.partner.public.is_some() && health.has_ended() && !machine.has_genesis;
+        let fails = health.status().is_none_or(|status| status.halted.is_some())
+            && self.outlasts(Condition::SuccessorFails, OVERDUE_AFTER);
+        if handover.role == Role::Successor && is_wanted && !is_lost && !fails {
+            return Ok(stage);
+        }
+        self.record.handover.iter_mut().for_each(|handover| handover.role = Role::Surplus);
+        if handover.signed_for >= Some(present.configuration) {
+            return Ok(Some(Stage::refresh(Shape::of_voters(&present.voters))));
+        }
+        self.erase_partner(handover.replica)
+    }
+
+    /// Creates the successor of a member that can hand over to it. Returns whether it does.
+    pub(super) fn begin_handover(&mut self, replica: ReplicaId, change: &Change) -> bool {
+        let suspected = self.record.suspected.get(&replica);
+        let is_good = self.is_member(replica)
+            && self.can_hand_over(replica)
+            && suspected.is_none_or(|at| self.now.clock.since(*at) >= SUSPECT_AGAIN_MS);
+        if !is_good || !self.reports().confirm(|status| status.version >= Version::V0_4_0) {
+            return false;
+        }
+        if let Some(why) = change.crowded.get(&replica).map(String::as_str).or(self.lack_of_room(replica)) {
+            let text = format!(
+                "replica {replica} stops before its successor starts, so the service survives one failure \
+                 less meanwhile. There is no room for both: {why}"
+            );
+            self.report(News::Failed(text.clone()));
+            self.report(Progress::Warning { text });
+            return false;
+        }
+        self.push(Step::Partner(replica, PartnerAction::Create(self.kind_of_successor(replica))));
+        true
+    }
+
+    /// Prepares the successor in the record. Returns the order for it, once it is ready.
+    pub(super) fn prepare_successor(&mut self, present: &Present, stage: &Stage) -> Planned<Reconfiguration> {
+        let (handover, Partner { health, machine }) = self.successor().ok_or(Wait::Performed)?;
+        let replica = handover.replica;
+        let file = machine.current().filter(|_| !health.has_ended()).ok_or(Wait::Published { replica })?;
+        // A later incarnation is readmitted as that of any member.
+        let mut public = handover.partner.public.clone().unwrap_or_else(|| file.replica.clone());
+        public.address.clone_from(&file.replica.address);
+        self.check_core(replica, &public)?;
+        let mut next = self.next_members(present, stage)?;
+        let leaver = std::mem::replace(&mut next.members[replica.index()], public.clone().member()).contact();
+        let (configuration, successor) = (present.configuration, next.members[replica.index()].contact());
+        let (order, pairing) =
+            (self.sign_members(present, next)?, Pairing { configuration, leaver, successor });
+        if let Some(handover) = &mut self.record.handover {
+            (handover.partner.public, handover.signed_for) = (Some(public), Some(configuration));
+        }
+        if self.wanted.last_order.as_deref() == Some(&order) {
+            return Ok(order);
+        }
+        let [is_paired, is_leaver_paired] = [health, &self.replicas[replica.index()]]
+            .map(|health| health.vitals.pairing.as_ref() == Some(&pairing));
+        let (inherited, stable) = (health.vitals.inherited, self.reports().reached(|status| status.stable));
+        // A leaver that cannot lie makes no progress for another reason, such as a firewall.
+        let may_fail =
+            present.voters.protocol.profile().model != FaultModel::Crash || !self.can_hand_over(replica);
+        let is_overdue =
+            is_paired && may_fail && self.outlasts(Condition::Inherited(inherited), OVERDUE_AFTER);
+        if is_overdue || is_paired && stable.is_some_and(|stable| inherited.is_enough(stable)) {
+            return Ok(order);
+        }
+        if !(is_paired && is_leaver_paired) {
+            self.push(Step::Partner(replica, PartnerAction::Pair(Box::new((order, pairing)))));
+        }
+        Err(Wait::Copied { replica }.into())
+    }
+
+    /// The partner, unless it is a leaver.
+    pub(super) fn successor(&self) -> Option<(&'a Handover, &'a Partner)> {
+        let handover = self.wanted.record.handover.as_ref().filter(|handover| handover.role != Role::Leaver);
+        handover.zip(self.inventory.partner.as_ref())
+    }
+
+    fn erase_partner<T>(&mut self, replica: ReplicaId) -> Planned<T> {
+        self.push(Step::Partner(replica, PartnerAction::Erase));
+        Err(Wait::Performed.into())
+    }
+
+    fn can_hand_over(&self, replica: ReplicaId) -> bool {
+        !self.failing().contains(&replica)
+            && self.replicas[replica.index()].status().is_some_and(|it| it.share)
+    }
+
+    fn kind_of_successor(&self, replica: ReplicaId) -> Successor {
+        let (from, to) = (self.record.blueprint.place_of(replica.index()), self.record.next_place(replica));
+        let collides = is_local(from) && is_local(to.as_ref())
+            || from.zip(to.as_ref()).is_some_and(|(from, to)| from.kind.shares_agents_with(&to.kind))
+            || self.record.endpoint(replica).and_then(|endpoint| port_for(endpoint, to.as_ref())).is_some();
+        let is_interim = self.record.replicas[replica.index()].is_interim();
+        if collides && !is_interim { Successor::Interim } else { Successor::Final }
+    }
+
+    /// What the machine of a member lacks for a successor beside it.
+    fn lack_of_room(&self, replica: ReplicaId) -> Option<&'static str> {
+        let place = self.record.blueprint.place_of(replica.index());
+        // Each pod has its own volume, and the cluster decides whether a node has room.
+        if place != self.record.next_place(replica).as_ref() || place.is_some_and(|it| it.cluster().is_some())
+        {
+            return None;
+        }
+        let state_bytes = self.reports().reached(|status| status.state_bytes).flatten()?;
+        if self.inventory.machines[replica.index()].free_bytes / SNAPSHOTS_STORED < state_bytes {
+            return Some("its disk has less free space than twice the state");
+        }
+        let memory = self.replicas[replica.index()].status()?.memory?;
+        // The successor gets a limit of its own.
+        let is_of_machine = place.and_then(|it| it.memory_bytes).is_none_or(|own| memory.limit_bytes < own);
+        (is_of_machine && memory.limit_bytes / 2 < memory.used_bytes)
+            .then_some("its machine has too little free memory")
+    }
+}
