@@ -15,6 +15,7 @@ pub(crate) mod measuring;
 pub(crate) mod memory;
 pub(crate) mod mistakes;
 mod outliers;
+mod past_outages;
 pub(crate) mod present;
 pub mod problem;
 pub mod promises;

@@ -5,6 +5,7 @@ pub mod command_times;
 mod failures;
 pub mod memory;
 pub mod slot_times;
+pub(crate) mod stalls;
 pub(crate) mod waits;
 
 use std::collections::BTreeMap;

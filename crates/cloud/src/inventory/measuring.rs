@@ -10,6 +10,7 @@ use smr_plan::units::{MINUTE_MS, SECOND_MS};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use crate::inventory::diagnosis::{Diagnosis, statuses};
+use crate::inventory::past_outages;
 use crate::inventory::problem::Verdict;
 use crate::inventory::reports::Reports;
 use crate::state::observations::{Observations, Work};
@@ -49,7 +50,10 @@ impl Measuring {
             self.outage_ms = if is_outage { self.outage_ms + elapsed_ms - at_ms } else { 0 };
             self.observations.note_time(now, elapsed_ms - at_ms, self.outage_ms);
         } else {
-            self.outage_ms = 0;
+            self.outage_ms = look.map_or(0, |_| past_outages::note(&mut self.observations, diagnosis, now));
+        }
+        if look.is_some() {
+            self.observations.note_seen(now);
         }
         self.observations.extend_gap(now, self.observations.ms_since_look(now));
         match (look, self.decided) {

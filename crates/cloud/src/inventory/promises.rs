@@ -80,9 +80,11 @@ impl fmt::Display for Remedy {
 }
 
 impl Promise {
-    /// The promises of a service, with the notes that its supervisors have stored.
+    /// The promises of a service, with the notes that its supervisors have stored, and the outages since.
     pub fn read(service: &ServiceDir, record: &Record, diagnosis: &Diagnosis) -> Vec<Promise> {
-        let (backups, observations) = (BackupStatus::read(service, record), Observations::read(service));
+        let (backups, mut observations) = (BackupStatus::read(service, record), Observations::read(service));
+        observations.are_left = diagnosis.watch == super::problem::Watch::Left;
+        super::past_outages::note(&mut observations, diagnosis, clock());
         Evidence { record, diagnosis, backups: backups.as_ref(), observations: &observations, now: clock() }
             .promises()
     }

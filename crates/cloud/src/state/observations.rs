@@ -23,6 +23,11 @@ pub(crate) struct Observations {
     /// The first look of any supervisor.
     first: Option<Timestamp>,
     last: Option<Timestamp>,
+    /// The last look that reached the service.
+    seen: Option<Timestamp>,
+    /// Whether no supervisor continues the notes, however recent they are.
+    #[serde(skip)]
+    pub(crate) are_left: bool,
     /// The time before the last look in which no look saw the service serve. Release 0.3.0 stored none.
     gap_ms: Option<u64>,
     /// In the order of their first notes, because the clock may jump.
@@ -69,6 +74,14 @@ impl Observations {
     pub(crate) fn note_look(&mut self, now: Timestamp, work: Vec<Work>) {
         self.first.get_or_insert(now);
         (self.last, self.work) = (Some(now), work);
+    }
+
+    pub(crate) fn note_seen(&mut self, now: Timestamp) {
+        self.seen = Some(now);
+    }
+
+    pub(crate) fn ms_since_seen(&self, now: Timestamp) -> u64 {
+        self.seen.map_or(0, |seen| now.since(seen))
     }
 
     /// Notes the `ms` before `now`. An outage has lasted for `outage_ms` at their end; 0 if there is none.
@@ -145,7 +158,7 @@ impl Observations {
 
     /// The last look, if it is recent.
     fn current(&self, now: Timestamp) -> Option<Timestamp> {
-        self.last.filter(|last| last.0.abs_diff(now.0) <= CURRENT_MS)
+        self.last.filter(|last| !self.are_left && last.0.abs_diff(now.0) <= CURRENT_MS)
     }
 }
 

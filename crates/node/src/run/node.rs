@@ -40,6 +40,7 @@ use crate::dir::addresses::Addresses;
 use crate::dir::identity::Identity;
 use crate::dir::local::Local;
 use crate::dir::public_file::PublicFile;
+use crate::metrics::stalls::Stalls;
 use crate::metrics::waits::{ExecutionWait, TimerDelay};
 use crate::net::channel::Acceptor;
 use crate::net::limits::Limits;
@@ -169,6 +170,7 @@ impl Node {
             silence: Silence::default(),
             timer_delay: TimerDelay::default(),
             execution_wait: ExecutionWait::default(),
+            stalls: Stalls::default(),
             replica,
             peers: Peers::dial(&runtime, identity.channel()),
             execution,

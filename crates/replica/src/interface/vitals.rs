@@ -73,6 +73,16 @@ pub struct Vitals {
     /// The planned replacement in which the replica takes part.
     pub pairing: Option<Pairing>,
     pub inherited: Inherited,
+    /// The last ones of this process, the oldest first.
+    pub stalls: Vec<Stall>,
+}
+
+/// A time in which a replica could not serve. It counts back from the report, so clocks need not agree.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Stall {
+    pub began_ms_ago: u64,
+    /// 0 if it still lasts.
+    pub ended_ms_ago: u64,
 }
 
 impl Vitals {

@@ -21,6 +21,7 @@ use crate::alarm::Ended;
 use crate::clock::clock;
 use crate::dir::identity::change_keys;
 use crate::metrics::RefusalKind;
+use crate::metrics::stalls::{Serving, Stalls};
 use crate::metrics::waits::{ExecutionWait, TimerDelay};
 use crate::net::inbox::Waiting;
 use crate::run::allocator;
@@ -64,6 +65,7 @@ pub(super) struct EventLoop {
     pub(super) silence: Silence,
     pub(super) timer_delay: TimerDelay,
     pub(super) execution_wait: ExecutionWait,
+    pub(super) stalls: Stalls,
     pub(super) peers: Peers,
     pub(super) execution: Execution,
     pub(super) jobs: Jobs,
@@ -264,6 +266,15 @@ impl EventLoop {
         }
     }
 
+    fn serving(&self) -> Serving {
+        let status = self.replica.status();
+        let linked = 1 + self.runtime.metrics.peers().iter().filter(|peer| peer.connected).count();
+        if linked < status.voters.quorum() || status.finished.is_some() || status.unreleased {
+            return Serving::Unable;
+        }
+        if status.waiting > 0 { Serving::Waits(status.decided) } else { Serving::Idle }
+    }
+
     fn vitals(&self) -> Vitals {
         let (now, disk) = (Instant::now(), self.disk.as_ref());
         Vitals {
@@ -271,6 +282,7 @@ impl EventLoop {
             checkpoint_write_ms: disk.map_or(0, |disk| disk.checkpoint_wait.ms(now)),
             timer_delay_ms: self.timer_delay.ms(),
             execution_wait_ms: self.execution_wait.ms(),
+            stalls: self.stalls.report(now),
             timers: self.execution.host().timers().into(),
             streams: self
                 .execution
@@ -497,7 +509,11 @@ impl EventLoop {
             }
             Effect::Parked { connection, about } => self.runtime.clients.parked(connection, about),
             Effect::Arm { timer, after_ms } => {
-                self.timers.arm(timer, Instant::now(), Duration::from_millis(after_ms));
+                let (now, after) = (Instant::now(), Duration::from_millis(after_ms));
+                self.timers.arm(timer, now, after);
+                if timer == smr_replica::Timer::Repeat {
+                    self.stalls.look(now, self.serving(), after);
+                }
             }
             Effect::Disarm(timer) => self.timers.disarm(timer),
             // Without a disk, nothing waits for these effects.
