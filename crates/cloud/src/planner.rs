@@ -37,6 +37,7 @@ mod settings;
 pub(crate) mod stages;
 pub(crate) mod startup;
 pub(crate) mod step;
+mod transfers;
 pub(crate) mod wait;
 pub(crate) mod wish;
 
@@ -189,7 +190,8 @@ impl Planner {
             }
             (Goal::Supervise | Goal::Zone, _) => Some(News::Failed(error.to_string())),
             // A later round, or the next command, repeats these.
-            (_, Step::Replica(_, Action::Readmit(_))) | (Goal::Up(_), Step::ReplaceKey) => None,
+            (_, Step::Replica(_, Action::Readmit(_)))
+            | (Goal::Up(_), Step::ReplaceKey | Step::Partner(..)) => None,
             (Goal::Change(_), step) if self.memory.repairs.contains(step) => None,
             (_, Step::Replica(replica, Action::Wake)) => {
                 Some(Progress::NotStarted { replica: replica.index(), why: error.to_string() }.into())

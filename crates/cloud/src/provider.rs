@@ -364,6 +364,9 @@ pub enum ProviderError {
     Agent { place: PlaceName, error: AgentError },
     #[error("the place `{place}`: {why}")]
     Site { place: PlaceName, why: String },
+    /// No node of a cluster takes a pod.
+    #[error("the place `{place}`: {why}")]
+    Unplaced { place: PlaceName, why: String },
     #[error("the place `{place}`: {error}")]
     Cluster { place: PlaceName, error: kubernetes::KubectlError },
     #[error(transparent)]

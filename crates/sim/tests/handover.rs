@@ -27,7 +27,7 @@ const MOMENTS: [Moment; 4] = [
     |world, victim| world.status(victim).epoch > Epoch(1),
 ];
 
-fn survives(protocol: ProtocolName, moment: usize, seed: u64) {
+fn survives(protocol: ProtocolName, moment: usize, seed: u64, after_loss: fn(&mut World)) {
     let what = format!("{protocol}, moment {moment}, seed {seed}");
     let calm = Setting::calm(protocol);
     // A machine with a disk and a trusted core would return.
@@ -35,8 +35,8 @@ fn survives(protocol: ProtocolName, moment: usize, seed: u64) {
     let setting = Setting { durable, clients: 2, commands: 80, pause_us_max: 60_000, ..calm };
     let mut world = World::new(setting, seed, Trace::off());
     run_until(&mut world, &what, |world| world.clients().answered() > 20);
-    let (size, key) = (world.size(), world.replica(0).group_key().unwrap().1.service_key);
-    let (leaver, victim) = [(0, 1), (2, 0), (1, 2)][usize::try_from(seed % 3).unwrap()];
+    let (size, key) = (world.size(), world.replica(0).group_key().expect("it serves").1.service_key);
+    let (leaver, victim) = [(0, 1), (2, 0), (1, 2)][usize::try_from(seed % 3).expect("small")];
     let mut seats = vec![Seat::Present; size];
     seats[leaver] = Seat::New;
     world.plan_replacements();
@@ -46,9 +46,10 @@ fn survives(protocol: ProtocolName, moment: usize, seed: u64) {
     run_until(&mut world, &what, |world| MOMENTS[moment](world, victim));
     world.schedule(world.now_us(), Fault::Kill(victim));
     assert!(!world.clients().are_done(), "{what}: the load has ended too early");
+    after_loss(&mut world);
     run_until(&mut world, &what, |world| world.is_as_wanted() && world.clients().are_done());
     run_until(&mut world, &what, |world| world.replica(size).known_replicas().partner.is_none());
-    let (epoch, now) = world.replica(size).group_key().unwrap();
+    let (epoch, now) = world.replica(size).group_key().expect("it serves");
     assert_eq!((epoch, now.service_key, world.status(size).share), (Epoch(2), key, true), "{what}");
     assert_eq!(world.clients().unknown(), 0, "{what}");
     linear::check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{what}: {why}"));
@@ -57,7 +58,7 @@ fn survives(protocol: ProtocolName, moment: usize, seed: u64) {
 fn all_survive(seeds: u64) {
     for protocol in [ProtocolName::Paxos, ProtocolName::Pbft, ProtocolName::Minbft, ProtocolName::Ebawa] {
         for moment in 0..MOMENTS.len() {
-            (0..seeds).for_each(|seed| survives(protocol, moment, seed + moment as u64));
+            (0..seeds).for_each(|seed| survives(protocol, moment, seed + moment as u64, |_| {}));
         }
     }
 }
@@ -72,4 +73,15 @@ fn writes_and_the_service_key_survive_the_loss_of_another_machine_during_a_hando
 #[ignore = "takes minutes; .ci/full runs it"]
 fn extended_handovers_survive_the_loss_of_another_machine() {
     all_survive(12);
+}
+
+#[test]
+fn a_successor_that_restarts_cannot_deal_until_it_has_the_share_of_its_leaver_again() {
+    survives(ProtocolName::Paxos, 1, 0, |world| {
+        let pairing = world.replica(3).vitals(world.clock()).pairing.unwrap();
+        world.schedule(world.now_us(), Fault::Crash(3, 100_000));
+        world.run(world.now_us() + 5_000_000, u64::MAX).unwrap();
+        assert!(world.status(3).reshares && !world.status(3).share, "{:?}", world.status(3));
+        world.pair(3, pairing);
+    });
 }

@@ -64,7 +64,10 @@ impl Step {
         matches!(
             self,
             Step::Replica(_, Action::Erase | Action::Create)
-                | Step::Partner(_, PartnerAction::Create(_) | PartnerAction::Pair(_) | PartnerAction::Erase)
+                | Step::Partner(
+                    _,
+                    PartnerAction::Create(_) | PartnerAction::Pair(_, Some(_)) | PartnerAction::Erase
+                )
                 | Step::Retire(_)
                 | Step::EraseUnrecorded(..)
                 | Step::Reconfigure { .. }

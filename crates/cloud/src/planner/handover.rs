@@ -6,14 +6,15 @@
 //!   the successor votes, and has its own share --> erase the leaver
 //! ```
 //!
-//! At the same place this happens twice; see [`Successor::Interim`]. A member that has failed or is suspected
+//! At the same place this happens twice, through an interim replica. A member that has failed or is suspected
 //! is erased first, and so is one whose place has no room for a second replica.
+
+mod room;
 
 use std::time::Duration;
 
 use smr_replica::{Pairing, Reconfiguration, Version};
 use smr_wire::ReplicaId;
-use smr_wire::client::FaultModel;
 
 use super::news::{News, Progress};
 use super::repair::SUSPECT_AGAIN_MS;
@@ -26,17 +27,15 @@ use crate::inventory::Partner;
 use crate::inventory::present::Present;
 use crate::inventory::replica_health::Part;
 use crate::state::change::Change;
-use crate::state::endpoints::{is_local, port_for};
-use crate::state::handover::{Handover, Role, Successor};
+use crate::state::handover::{Handover, Role};
+use crate::state::record::ReplicaRecord;
+use room::lack_by_exit;
 
 /// A replica of the pair is given up if it fails for this time, or makes no progress.
 const OVERDUE_AFTER: Duration = Duration::from_secs(60);
 
-/// Each restart of a successor lengthens the pause before the next one by this.
+/// Each restart of a partner lengthens the pause before the next one by this.
 const RESTART_PAUSE: Duration = Duration::from_secs(5);
-
-/// The store of a successor has up to two snapshots.
-const SNAPSHOTS_STORED: u64 = 2;
 
 impl<'a> Round<'a> {
     /// Names the successor in the record once it is a member. The round ends then, because its inventory has
@@ -59,7 +58,10 @@ impl<'a> Round<'a> {
         if !groups.into_iter().flatten().any(has_joined) {
             return Ok(());
         }
-        swapped.handover.iter_mut().for_each(|handover| handover.role = Role::Leaver);
+        if let Some(Handover { role, place, partner, .. }) = &mut swapped.handover {
+            let left = self.record.blueprint.place_of(replica.index()).cloned();
+            (*role, *place, partner.restarts) = (Role::Leaver, left, 0);
+        }
         if let Some(change) = &mut swapped.change {
             change.replaced.remove(&replica);
             // The wish may have changed since the order.
@@ -72,12 +74,38 @@ impl<'a> Round<'a> {
         Err(Wait::Performed.into())
     }
 
-    /// Restarts a successor that has exited. It may be a member already, and the others may need it.
-    pub(super) fn restart_successor(&mut self) {
-        let Some((handover, Partner { health, machine })) = self.successor() else { return };
+    /// Needs no quorum, because the others may need the successor's vote, or the leaver's share.
+    pub(super) fn repair_handover(&mut self) {
+        let Some((handover, partner)) = self.partner() else { return };
         let pause = RESTART_PAUSE * handover.partner.restarts;
-        if health.has_ended() && machine.has_genesis && self.outlasts(Condition::SuccessorExited, pause) {
+        if partner.health.has_ended() && self.outlasts(Condition::PartnerExited, pause) {
+            self.start_partner();
+        }
+        self.pair_again();
+    }
+
+    /// Starts the partner if it has exited.
+    pub(super) fn start_partner(&mut self) {
+        let has_exited = |partner: &Partner| partner.health.has_ended() && partner.machine.has_genesis;
+        if let Some((handover, _)) = self.partner().filter(|(_, partner)| has_exited(partner)) {
             self.push(Step::Partner(handover.replica, PartnerAction::Start));
+        }
+    }
+
+    /// Links a new member to its leaver again. It has lost that one's share if it has restarted.
+    pub(super) fn pair_again(&mut self) {
+        let Some((handover, leaver)) = self.partner().filter(|(it, _)| it.role == Role::Leaver) else {
+            return;
+        };
+        let (replica, member) = (handover.replica, &self.replicas[handover.replica.index()]);
+        let contact = |kept: &ReplicaRecord| Some(kept.public.clone()?.member().contact());
+        if member.status().is_some_and(|status| status.reshares && !status.share)
+            && let Some(configuration) = leaver.health.status().map(|status| status.configuration)
+            && let Some(leaver) = contact(&handover.partner)
+            && let Some(successor) = contact(&self.record.replicas[replica.index()])
+        {
+            let pairing = Box::new(Pairing { configuration, leaver, successor });
+            self.push(Step::Partner(replica, PartnerAction::Pair(pairing, None)));
         }
     }
 
@@ -92,6 +120,11 @@ impl<'a> Round<'a> {
             }
             if change.distrusts && self.inventory.partner.iter().any(|it| it.machine.location.is_away()) {
                 return Err(Wait::Reachable { replica }.into());
+            }
+            if !counts {
+                self.warn(format!(
+                    "the new replica {replica} does not work; the old one is no member, and is erased"
+                ));
             }
             return self.erase_partner(replica);
         }
@@ -116,7 +149,11 @@ impl<'a> Round<'a> {
         let is_lost = handover.partner.public.is_some() && health.has_ended() && !machine.has_genesis;
         let fails = health.status().is_none_or(|status| status.halted.is_some())
             && self.outlasts(Condition::SuccessorFails, OVERDUE_AFTER);
-        if handover.role == Role::Successor && is_wanted && !is_lost && !fails {
+        let lack = lack_by_exit(handover, machine).filter(|_| self.stays_on_machine(handover.replica));
+        if let Some((change, why)) = self.record.change.as_mut().zip(lack) {
+            change.crowded.insert(handover.replica, why.to_owned());
+        }
+        if handover.role == Role::Successor && is_wanted && !is_lost && !fails && lack.is_none() {
             return Ok(stage);
         }
         self.record.handover.iter_mut().for_each(|handover| handover.role = Role::Surplus);
@@ -130,7 +167,8 @@ impl<'a> Round<'a> {
     pub(super) fn begin_handover(&mut self, replica: ReplicaId, change: &Change) -> bool {
         let suspected = self.record.suspected.get(&replica);
         let is_good = self.is_member(replica)
-            && self.can_hand_over(replica)
+            && !self.failing().contains(&replica)
+            && self.replicas[replica.index()].status().is_some_and(|status| status.share)
             && suspected.is_none_or(|at| self.now.clock.since(*at) >= SUSPECT_AGAIN_MS);
         if !is_good || !self.reports().confirm(|status| status.version >= Version::V0_4_0) {
             return false;
@@ -140,8 +178,7 @@ impl<'a> Round<'a> {
                 "replica {replica} stops before its successor starts, so the service survives one failure \
                  less meanwhile. There is no room for both: {why}"
             );
-            self.report(News::Failed(text.clone()));
-            self.report(Progress::Warning { text });
+            self.warn(text);
             return false;
         }
         self.push(Step::Partner(replica, PartnerAction::Create(self.kind_of_successor(replica))));
@@ -171,61 +208,40 @@ impl<'a> Round<'a> {
         let [is_paired, is_leaver_paired] = [health, &self.replicas[replica.index()]]
             .map(|health| health.vitals.pairing.as_ref() == Some(&pairing));
         let (inherited, stable) = (health.vitals.inherited, self.reports().reached(|status| status.stable));
-        // A leaver that cannot lie makes no progress for another reason, such as a firewall.
-        let may_fail =
-            present.voters.protocol.profile().model != FaultModel::Crash || !self.can_hand_over(replica);
-        let is_overdue =
-            is_paired && may_fail && self.outlasts(Condition::Inherited(inherited), OVERDUE_AFTER);
-        if is_overdue || is_paired && stable.is_some_and(|stable| inherited.is_enough(stable)) {
+        if is_paired && stable.is_some_and(|stable| inherited.is_enough(stable)) {
+            return Ok(order);
+        }
+        if is_paired && self.outlasts(Condition::Inherited(inherited.progress()), OVERDUE_AFTER) {
+            self.warn(format!(
+                "replica {replica} at {} sends too little to its successor at {}, and is replaced without its \
+                 help. The service survives one failure less meanwhile",
+                pairing.leaver.address, pairing.successor.address
+            ));
             return Ok(order);
         }
         if !(is_paired && is_leaver_paired) {
-            self.push(Step::Partner(replica, PartnerAction::Pair(Box::new((order, pairing)))));
+            self.push(Step::Partner(replica, PartnerAction::Pair(Box::new(pairing), Some(Box::new(order)))));
         }
         Err(Wait::Copied { replica }.into())
     }
 
     /// The partner, unless it is a leaver.
     pub(super) fn successor(&self) -> Option<(&'a Handover, &'a Partner)> {
-        let handover = self.wanted.record.handover.as_ref().filter(|handover| handover.role != Role::Leaver);
-        handover.zip(self.inventory.partner.as_ref())
+        self.partner().filter(|(handover, _)| handover.role != Role::Leaver)
+    }
+
+    fn partner(&self) -> Option<(&'a Handover, &'a Partner)> {
+        self.wanted.record.handover.as_ref().zip(self.inventory.partner.as_ref())
+    }
+
+    /// For the user of a command, or for the log of a supervisor.
+    fn warn(&mut self, text: String) {
+        self.report(News::Failed(text.clone()));
+        self.report(Progress::Warning { text });
     }
 
     fn erase_partner<T>(&mut self, replica: ReplicaId) -> Planned<T> {
         self.push(Step::Partner(replica, PartnerAction::Erase));
         Err(Wait::Performed.into())
-    }
-
-    fn can_hand_over(&self, replica: ReplicaId) -> bool {
-        !self.failing().contains(&replica)
-            && self.replicas[replica.index()].status().is_some_and(|it| it.share)
-    }
-
-    fn kind_of_successor(&self, replica: ReplicaId) -> Successor {
-        let (from, to) = (self.record.blueprint.place_of(replica.index()), self.record.next_place(replica));
-        let collides = is_local(from) && is_local(to.as_ref())
-            || from.zip(to.as_ref()).is_some_and(|(from, to)| from.kind.shares_agents_with(&to.kind))
-            || self.record.endpoint(replica).and_then(|endpoint| port_for(endpoint, to.as_ref())).is_some();
-        let is_interim = self.record.replicas[replica.index()].is_interim();
-        if collides && !is_interim { Successor::Interim } else { Successor::Final }
-    }
-
-    /// What the machine of a member lacks for a successor beside it.
-    fn lack_of_room(&self, replica: ReplicaId) -> Option<&'static str> {
-        let place = self.record.blueprint.place_of(replica.index());
-        // Each pod has its own volume, and the cluster decides whether a node has room.
-        if place != self.record.next_place(replica).as_ref() || place.is_some_and(|it| it.cluster().is_some())
-        {
-            return None;
-        }
-        let state_bytes = self.reports().reached(|status| status.state_bytes).flatten()?;
-        if self.inventory.machines[replica.index()].free_bytes / SNAPSHOTS_STORED < state_bytes {
-            return Some("its disk has less free space than twice the state");
-        }
-        let memory = self.replicas[replica.index()].status()?.memory?;
-        // The successor gets a limit of its own.
-        let is_of_machine = place.and_then(|it| it.memory_bytes).is_none_or(|own| memory.limit_bytes < own);
-        (is_of_machine && memory.limit_bytes / 2 < memory.used_bytes)
-            .then_some("its machine has too little free memory")
     }
 }

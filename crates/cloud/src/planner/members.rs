@@ -60,7 +60,7 @@ impl Round<'_> {
             Err(Halt::Wait(wait)) => wait,
             planned => return planned,
         };
-        let stands = self.watch_transfers();
+        let stands = self.watch_transfers(&wait);
         match (self.lasts(Condition::Waits(wait.clone())), &wait) {
             (None, Wait::Performed) => {}
             (None, Wait::Reconfigured { stage }) => self.report(Progress::Regrouping(stage.clone())),

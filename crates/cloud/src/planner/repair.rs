@@ -119,7 +119,7 @@ impl Round<'_> {
             };
             self.tolerate(planned);
         }
-        self.restart_successor();
+        self.repair_handover();
         match self.restart_cores(&[].into()) {
             Ok(Restart::Needless | Restart::Waits(_)) => self.readmit_all(diagnosis),
             planned => self.tolerate(planned.map(drop)),

@@ -11,6 +11,7 @@ use super::links::LinkWatch;
 use super::news::News;
 use super::repair::Restarts;
 use super::step::{Action, Step};
+use super::transfers::Transfers;
 use super::wait::Wait;
 use super::{Goal, Now, Plan};
 use crate::inventory::Inventory;
@@ -29,6 +30,7 @@ pub(super) struct Memory {
     conditions: Vec<(Condition, Duration)>,
     pub(super) restarts: Restarts,
     pub(super) links: LinkWatch,
+    pub(super) transfers: Transfers,
     /// The steps of the last plan that a change does not depend on.
     pub(super) repairs: Vec<Step>,
 }
@@ -44,14 +46,10 @@ pub(super) enum Condition {
     Dissents(ReplicaId),
     LacksShares,
     Votes(ReplicaId),
-    SuccessorExited,
+    PartnerExited,
     SuccessorFails,
     /// The successor has got this far.
-    Inherited(smr_replica::Inherited),
-    /// All transfers together have this many sections.
-    Fetched(u64),
-    /// The transfer to a replica has reached this percentage.
-    Reported(ReplicaId, u64),
+    Inherited((u32, u32)),
 }
 
 /// Ends the planning of a round before the goal is reached. The steps so far are performed.
@@ -180,24 +178,6 @@ impl<'a> Round<'a> {
             self.note_vote(status);
         }
         Diagnosis::of(&self.record, self.inventory.watch, self.replicas.to_vec())
-    }
-
-    /// Reports the progress of transfers. Returns for how long none has made any.
-    pub(super) fn watch_transfers(&mut self) -> Duration {
-        let (partner, mut sections) = (self.inventory.partner.as_ref().map(|partner| &partner.health), 0);
-        for health in self.replicas.iter().chain(partner) {
-            let Some((done, all)) = health.status().and_then(|status| status.fetched) else { continue };
-            // A successor follows its leaver for as long as it waits.
-            if health.vitals.inherited.is_enough(smr_wire::Slot(u64::MAX)) {
-                continue;
-            }
-            sections += u64::from(done);
-            let (replica, percent) = (health.replica, u64::from(done) * 10 / u64::from(all.max(1)) * 10);
-            if self.lasts(Condition::Reported(replica, percent)).is_none() && percent > 0 {
-                self.report(super::news::Progress::Fetching { replica, percent });
-            }
-        }
-        self.lasts(Condition::Fetched(sections)).unwrap_or_default()
     }
 
     /// Names the links that stay down.

@@ -55,6 +55,7 @@ impl Round<'_> {
         {
             self.act(replica, Action::Start);
         }
+        self.start_partner();
         up.enter(Phase::Serve)
     }
 
@@ -62,6 +63,7 @@ impl Round<'_> {
     pub(super) fn serve(&mut self, up: &mut Startup) -> Planned {
         up.fallback = self.fallback_to_previous();
         let diagnosis = self.observe();
+        self.pair_again();
         if self.follow_cancellation() {
             self.note_return(&DeployError::Cancelled, up);
             return Err(Wait::Performed.into());
@@ -188,7 +190,7 @@ impl Round<'_> {
     pub(super) fn wait_in_time(&mut self, wait: Wait, up: &Startup) -> Planned {
         self.watch_links();
         let after = up.options.timeout + up.reading;
-        let fetches = self.watch_transfers() < after;
+        let fetches = self.watch_transfers(&wait) < after;
         if !self.outlasts(Condition::Waits(wait.clone()), after) || fetches {
             return Err(wait.into());
         }

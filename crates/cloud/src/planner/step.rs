@@ -121,8 +121,8 @@ pub(crate) enum PartnerAction {
     /// Starts a successor. If there is no room for it, the change notes that.
     Create(Successor),
     Start,
-    /// Gives the successor the genesis and the order, and links it to the leaver.
-    Pair(Box<(Reconfiguration, Pairing)>),
+    /// Links it to the member. A successor gets the genesis and its order first.
+    Pair(Box<Pairing>, Option<Box<Reconfiguration>>),
     /// Stops it, removes its keys and store, and ends the handover.
     Erase,
 }
@@ -189,8 +189,8 @@ impl PartnerAction {
         match self {
             PartnerAction::Create(Successor::Final) => "create the successor of",
             PartnerAction::Create(Successor::Interim) => "create an interim successor of",
-            PartnerAction::Start => "start the successor of",
-            PartnerAction::Pair(_) => "link the successor to",
+            PartnerAction::Start => "start the second",
+            PartnerAction::Pair(..) => "link the successor to",
             PartnerAction::Erase => "stop and erase the surplus",
         }
     }

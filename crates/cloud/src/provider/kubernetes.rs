@@ -62,6 +62,11 @@ pub(super) fn own_host(place: &Place, agent: &NewAgent) -> Option<Host> {
     place.is_cluster_internal().then(|| Host::Name(format!("{}.{}", name(agent), place.address)))
 }
 
+/// Whether a pod did not start because no node takes it, or because of a quota.
+pub(crate) fn lacks_room(error: &ProviderError) -> bool {
+    matches!(error, ProviderError::Unplaced { .. }) || error.to_string().contains("exceeded quota")
+}
+
 impl Pods {
     pub(super) fn new(place: &Place, cluster: &Cluster) -> Pods {
         Pods { place: place.clone(), cluster: cluster.clone(), kubectl: Kubectl::of(cluster) }
@@ -82,7 +87,11 @@ impl Pods {
             Ok(true) => self
                 .await_pod(
                     &name(agent),
-                    if agent.token.is_some() { Waiter::Patient } else { Waiter::Hurried },
+                    if agent.token.is_some() && !agent.is_interim {
+                        Waiter::Patient
+                    } else {
+                        Waiter::Hurried
+                    },
                 )
                 .await
                 .map(|_| true),
@@ -180,6 +189,7 @@ impl Pods {
             // An interrupted deployment may have left them. Nothing is lost, because no record knows them.
             self.delete_pod(agent, Remains::Nothing).await?;
             self.kubectl.create(&[objects.secret(token), objects.claim()]).await?;
+            budget::protect_interim(&self.kubectl, agent).await?;
         } else if self.find(agent).await?.is_stuck(&template_digest(&self.place)) {
             self.delete_pod(agent, Remains::Data).await?;
         }

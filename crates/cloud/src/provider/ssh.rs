@@ -64,8 +64,8 @@ const KEEPS_SCOPES: &str = "! needs_own_systemd || lingers";
 const ASK_NAME: &str = "dir=$PWD/bin/try.$$; trap \"rm -rf \\\"\\$dir\\\"\" EXIT; mkdir -p \"$dir\"; cat >\"$dir/pack\"; \
                         chmod 700 \"$dir/pack\"; \"$dir/pack\" name \"$dir\"";
 
-/// Deletes the directory of an agent, which is the current one.
-const ERASE: &str = "cd ..; rm -rf \"$OLDPWD\"";
+/// Deletes the directory of an agent, which is the current one. Mount points stay, without files.
+const ERASE: &str = "cd ..; rm -rf \"$OLDPWD\" || [ -z \"$(find \"$OLDPWD\" -name lost+found -prune -o ! -type d -print 2>&1)\" ]";
 
 /// Follows [`ERASE`]. The last agent takes the programs with it.
 const ERASE_PROGRAMS: &str =

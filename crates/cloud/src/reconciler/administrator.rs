@@ -371,7 +371,7 @@ impl<'a> Administrator<'a> {
     async fn add_key(&self, record: &Record) -> Result<(), DeployError> {
         let (current, next) =
             (self.service.administrator()?, ChannelKey::from_seed(&*self.service.next_administrator()?));
-        for handle in &record.handles_with_successor() {
+        for handle in &record.handles_with_partner() {
             // The last one signs the files of supervisors.
             self.provider.obey(handle, &current, &[next.public(), current.public()]).await?;
         }
@@ -382,7 +382,7 @@ impl<'a> Administrator<'a> {
         let seed = self.service.next_administrator()?;
         let next = ChannelKey::from_seed(&seed);
         // First, so that a repeated command finds out whether an agent still accepts the old key.
-        for handle in &record.handles_with_successor() {
+        for handle in &record.handles_with_partner() {
             self.provider.obey(handle, &next, &[next.public()]).await?;
         }
         administrator::write(&self.service.path(), &next.public())?;

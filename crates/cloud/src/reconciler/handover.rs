@@ -10,7 +10,7 @@ use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::planner::step::PartnerAction;
 use crate::provider::machine::Request;
 use crate::provider::process::unstarted_in;
-use crate::provider::{Handle, ProviderError, Remains, Spot};
+use crate::provider::{Handle, ProviderError, Remains, Spot, kubernetes};
 use crate::state::error::DeployError;
 use crate::state::handover::Successor;
 use crate::state::record::Record;
@@ -27,10 +27,12 @@ impl Administrator<'_> {
             PartnerAction::Create(successor) => self.create_successor(record, replica, *successor).await,
             PartnerAction::Start => {
                 let handle = self.start_again(&record.swapped(), replica, None).await?;
-                record.successor_started(handle.clone());
+                record.partner_started(handle.clone());
                 self.keep_started(record, handle).await
             }
-            PartnerAction::Pair(pair) => self.pair(record, replica, &pair.0, &pair.1).await,
+            PartnerAction::Pair(pairing, order) => {
+                self.pair(record, replica, order.as_deref(), pairing).await
+            }
             PartnerAction::Erase => self.erase_partner(record, replica).await,
         }
     }
@@ -67,12 +69,12 @@ impl Administrator<'_> {
         });
         match self.start_new(&placed, replica, successor, spot).await {
             Ok(handle) => {
-                record.successor_started(handle.clone());
+                record.partner_started(handle.clone());
                 self.keep_started(record, handle).await
             }
-            // A cluster has many ways to refuse a further pod.
             Err(DeployError::Provider(error))
-                if stays_in_cluster || is_beside && matches!(error, ProviderError::NoPorts { .. }) =>
+                if stays_in_cluster && kubernetes::lacks_room(&error)
+                    || is_beside && matches!(error, ProviderError::NoPorts { .. }) =>
             {
                 record.change.iter_mut().for_each(|it| it.crowded.extend([(replica, error.to_string())]));
                 Ok(self.service.keep(record)?)
@@ -86,16 +88,18 @@ impl Administrator<'_> {
         &self,
         record: &Record,
         replica: ReplicaId,
-        order: &Reconfiguration,
+        order: Option<&Reconfiguration>,
         pairing: &Pairing,
     ) -> Result<(), DeployError> {
         let swapped = record.swapped();
         let successor = &swapped.replicas[replica.index()].handle;
-        if !self.provider.look(successor).await?.has_genesis {
+        if let Some(order) = order
+            && !self.provider.look(successor).await?.has_genesis
+        {
             self.provider.request(successor, Request::Begin(Box::new(self.joining(record, order)?))).await?;
         }
         // The leaver would offer the order to the log.
-        for (record, order) in [(record, None), (&swapped, Some(Order::from(order.clone())))] {
+        for (record, order) in [(record, None), (&swapped, order.cloned().map(Order::from))] {
             let pairing = pairing.clone();
             let pair = move |mut client: Client| async move {
                 if let Some(order) = order {
@@ -124,7 +128,7 @@ impl Administrator<'_> {
                 let _ = self.write_budgets(&record.blueprint, record.replicas.len(), [&away.place]).await;
             }
             handle if record.replicas[index].handle.is_agent() => {
-                self.service.put_replica_aside(index, handle)?
+                self.service.put_replica_aside(index, handle)?;
             }
             Handle::Process { .. } if partner.is_interim() => self.service.erase_interim(index)?,
             Handle::Process { .. } => self.service.erase_beside_interim(index)?,

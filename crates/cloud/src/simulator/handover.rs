@@ -81,7 +81,7 @@ impl World {
                 }
                 assert!(!is_informed || self.can_all_meet(replica, &record.swapped()), "{UNREACHABLE}");
                 self.partner = Some((index, self.machines[index].clone()));
-                record.successor_started(self.create(replica));
+                record.partner_started(self.create(replica));
                 self.listen(replica, &record.swapped().blueprint);
                 self.swap();
             }
@@ -91,13 +91,13 @@ impl World {
                     (!machine.runs && !machine.is_cut_off).then(|| world.start(replica))
                 };
                 let handle = self.at_partner(record, start).flatten().ok_or_else(out_of_reach)?;
-                record.successor_started(handle);
+                record.partner_started(handle);
             }
-            PartnerAction::Pair(pair) => {
+            PartnerAction::Pair(pairing, _) => {
                 let (_, successor) = self.partner.as_mut().ok_or_else(out_of_reach)?;
                 successor.has_genesis |= !successor.is_cut_off;
                 for machine in [successor, &mut self.machines[index]].into_iter().filter(|it| it.answers()) {
-                    machine.pairing = Some(pair.1.clone());
+                    machine.pairing = Some((**pairing).clone());
                 }
             }
             PartnerAction::Erase => {

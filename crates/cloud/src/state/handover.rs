@@ -14,7 +14,7 @@ pub struct Handover {
     pub(crate) replica: ReplicaId,
     pub(crate) partner: ReplicaRecord,
     pub(crate) role: Role,
-    /// Of the successor. `None` in a service without places.
+    /// Of the partner. `None` in a service without places.
     pub(crate) place: Option<Place>,
     /// The last configuration for which an order names the successor. The log may accept that order until
     /// the configuration ends.
@@ -33,10 +33,10 @@ pub(crate) enum Role {
 }
 
 impl Record {
-    /// The handles of all replicas that are members, or may become one.
-    pub(crate) fn handles_with_successor(&self) -> Vec<Handle> {
-        let successor = self.handover.iter().filter(|it| it.role != Role::Leaver && it.signed_for.is_some());
-        self.handles().into_iter().chain(successor.map(|it| it.partner.handle.clone())).collect()
+    /// The handles of all replicas, and that of a partner whose start has succeeded.
+    pub(crate) fn handles_with_partner(&self) -> Vec<Handle> {
+        let partner = self.partner().filter(|handle| handle.agent().is_none_or(|away| !away.is_unfinished()));
+        self.handles().into_iter().chain(partner.cloned()).collect()
     }
 
     pub(crate) fn partner(&self) -> Option<&Handle> {
@@ -64,8 +64,8 @@ impl Record {
         self.handover = Some(Handover { replica, partner, role: Role::Surplus, place, signed_for: None });
     }
 
-    /// Notes a process of the successor.
-    pub(crate) fn successor_started(&mut self, handle: Handle) {
+    /// Notes a process of the partner.
+    pub(crate) fn partner_started(&mut self, handle: Handle) {
         self.forget_namesake(&handle);
         let core = Some(self.needed_core());
         let Some(Handover { partner, role, .. }) = &mut self.handover else { return };

@@ -12,8 +12,8 @@ pub struct Pairing {
     pub successor: Contact,
 }
 
-/// What a successor has received from its leaver. The value only rises, whatever the leaver sends.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+/// What a successor has received from its leaver.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Inherited {
     pub has_share: bool,
     /// Number of snapshots that it has stored.
@@ -29,6 +29,12 @@ pub struct Inherited {
 const COPIES_MAX: u32 = 3;
 
 impl Inherited {
+    /// The useful copies, and the sections of the next one. It only rises, and not for ever, whatever the
+    /// leaver sends.
+    pub fn progress(&self) -> (u32, u32) {
+        (self.copies, self.sections).min((COPIES_MAX, 0))
+    }
+
     /// Whether the successor can take over soon after a barrier. `stable` is the last checkpoint.
     pub fn is_enough(&self, stable: Slot) -> bool {
         self.has_share && (self.slot >= stable || self.copies >= COPIES_MAX)

@@ -83,10 +83,10 @@ impl Replica {
         let is_current = pairing.configuration == self.local.group.configuration;
         self.handover = match std::mem::take(&mut self.handover) {
             _ if own == Some(pairing.leaver.key) && is_current => Handover::Leaver(pairing),
-            before if own != Some(pairing.successor.key) || self.keys.present().is_some() => before,
-            Handover::Successor(_, mut copying) => {
+            before if own != Some(pairing.successor.key) || !self.makes_shares() => before,
+            Handover::Successor(before, mut copying) => {
                 // The members may have new shares by now.
-                copying.inherited.has_share = false;
+                copying.inherited.has_share &= before.configuration == pairing.configuration;
                 Handover::Successor(pairing, copying)
             }
             Handover::None | Handover::Leaver(_) => Handover::Successor(pairing, Copying::default()),
@@ -99,7 +99,8 @@ impl Replica {
     pub(super) fn on_partner(&mut self, incoming: Incoming) {
         use PeerMessage as M;
         let Incoming::Peer(message) = incoming else { return };
-        let ((me, message), is_copying) = (message.into_parts(), self.copied().is_some());
+        let (me, message) = message.into_parts();
+        let knows_end = self.system.configurations.barrier().is_some() || self.is_at_the_end();
         match (&mut self.handover, message) {
             (Handover::Leaver(_), M::KeyShareQuery) => {
                 if let Some(share) = self.keys.present().and_then(|held| held.share.clone()) {
@@ -107,7 +108,9 @@ impl Replica {
                 }
             }
             // The others have closed their links before this replica had their last votes.
-            (Handover::Leaver(pairing), M::Moved(_)) if self.halted.is_none() => {
+            (Handover::Leaver(pairing), M::Moved(opening))
+                if knows_end && opening.checkpoint.slot >= self.system.slot && self.halted.is_none() =>
+            {
                 let next = pairing.configuration.next();
                 self.halt(Halt::Left(next));
             }
@@ -122,8 +125,9 @@ impl Replica {
                 Handover::Successor(..),
                 message @ (M::StateOffer(_) | M::Leaves { .. } | M::Lists { .. } | M::Chunks { .. }),
             ) => self.on_peer(me, message),
-            (Handover::Successor(_, copying), M::KeyShare(PresentShare(share))) if is_copying => {
+            (Handover::Successor(_, copying), M::KeyShare(PresentShare(share))) => {
                 (copying.share, copying.inherited.has_share) = (Some(share), true);
+                self.inherit_late();
             }
             (Handover::Successor(..), M::Moved(_)) => self.seek_copy(),
             _ => {}
@@ -131,22 +135,19 @@ impl Replica {
     }
 
     pub(super) fn tick_handover(&mut self) {
-        let (me, has_state) = (self.local.me, self.keys.present().is_some());
+        let me = self.local.me;
         let Handover::Successor(_, copying) = &mut self.handover else { return };
-        if has_state {
-            self.show_opening_to_partner();
-            if self.system.resharing.pending.is_none() {
-                self.handover = Handover::None;
-                self.regroup();
-            }
-            return;
-        }
         let (sections, _) = self.transfer.progress().unwrap_or_default();
         copying.inherited.sections = copying.inherited.sections.max(sections);
         if !copying.inherited.has_share {
             self.send(me, PeerMessage::KeyShareQuery);
         }
         self.seek_copy();
+        self.show_opening_to_partner();
+        if !self.makes_shares() {
+            self.handover = Handover::None;
+            self.regroup();
+        }
     }
 
     /// Reports to the partner that the successor's configuration has begun.

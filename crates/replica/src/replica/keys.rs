@@ -76,6 +76,16 @@ impl Replica {
         self.certify_endpoints();
     }
 
+    /// Takes the share of the leaver, if it arrives after the state.
+    pub(super) fn inherit_late(&mut self) {
+        let Some(held) = self.keys.0.last_mut() else { return };
+        if let Some(share) = self.handover.take_share(self.local.me.0, &held.key) {
+            held.share = Some(share);
+            self.certify_endpoints();
+            self.speak(false);
+        }
+    }
+
     /// Whether this replica has the share that signs the block of `slot`, for checks.
     pub fn has_share_for(&self, slot: Slot) -> bool {
         self.keys.of(Statement::Block(slot)).is_some_and(|held| held.share.is_some())

@@ -176,7 +176,7 @@ impl World {
         match fault {
             // While the members change, the service survives one failure less.
             Fault::Kill(_) if self.wanted.is_some() && !self.hands_over => {
-                self.schedule(self.now_us + 200_000, fault)
+                self.schedule(self.now_us + 200_000, fault);
             }
             Fault::Cut(island) => self.network.cut(island),
             Fault::Reconnect => self.network.reconnect_one(),

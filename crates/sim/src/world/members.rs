@@ -215,6 +215,11 @@ impl World {
         self.hands_over = true;
     }
 
+    /// The administrator links a machine to its partner.
+    pub fn pair(&mut self, machine: usize, pairing: Pairing) {
+        self.plan(self.now_us, SimEvent::Event { machine, event: Event::Paired(Box::new(pairing)) });
+    }
+
     /// Pairs the members that `order` replaces with their successors. Returns whether these are ready.
     fn prepare_successors(&mut self, before: &Membership, order: &Reconfiguration) -> bool {
         let (stable, mut are_ready) = (self.status(self.foremost()).stable, true);
@@ -230,11 +235,10 @@ impl World {
             let vitals = [leaver, successor].map(|machine| self.replica(machine).vitals(self.clock()));
             are_ready &= vitals[1].inherited.is_enough(stable);
             if vitals.iter().any(|vitals| vitals.pairing.as_ref() != Some(&pairing)) {
-                let paired = || Event::Paired(Box::new(pairing.clone()));
-                let ordered = Event::Order(order.clone().into());
-                for (machine, event) in [(leaver, paired()), (successor, ordered), (successor, paired())] {
-                    self.plan(self.now_us, SimEvent::Event { machine, event });
-                }
+                let event = Event::Order(order.clone().into());
+                self.plan(self.now_us, SimEvent::Event { machine: successor, event });
+                self.pair(leaver, pairing.clone());
+                self.pair(successor, pairing);
                 are_ready = false;
             }
         }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use smr_crypto::PublicKey;
 use smr_plan::{Blueprint, Cluster, Place};
 
-use super::objects::{GROUP_LABEL, group, group_labels};
+use super::objects::{AGENT_LABEL, GROUP_LABEL, group, group_labels, name};
 use super::{Kubectl, KubectlError};
 use crate::provider::ProviderError;
 use crate::provider::site::NewAgent;
@@ -29,8 +29,21 @@ pub(crate) async fn write(
     written.map_err(|error| ProviderError::Cluster { place: place.name.clone(), error })
 }
 
-/// The last replica of a service in a namespace takes the budget with it.
+/// The budget of the service does not cover an interim pod. So that pod gets one which allows no eviction.
+pub(super) async fn protect_interim(kubectl: &Kubectl, agent: &NewAgent) -> Result<(), KubectlError> {
+    if !agent.is_interim {
+        return Ok(());
+    }
+    let mut own = budget(&name(agent), 1, &group_labels(&agent.service, agent.first));
+    own["spec"]["selector"]["matchLabels"] = json!({ AGENT_LABEL: name(agent) });
+    kubectl.apply(&own).await
+}
+
+/// The last replica of a service in a namespace takes the budget with it, and an interim one its own.
 pub(super) async fn delete_if_unused(kubectl: &Kubectl, agent: &NewAgent) -> Result<(), KubectlError> {
+    if agent.is_interim {
+        delete(kubectl, &name(agent)).await?;
+    }
     let name = group(&agent.service, agent.first);
     let claims = kubectl.list("persistentvolumeclaims", &format!("{GROUP_LABEL}={name}")).await?;
     if claims.is_empty() { delete(kubectl, &name).await } else { Ok(()) }

@@ -65,6 +65,7 @@ impl Pods {
             let looked = self.look_at_pod(owner).await;
             let (name, pod) =
                 looked.unwrap_or_else(|error| (owner.to_owned(), Pod::Fails(format!("is unknown: {error}"))));
+            let is_unplaced = matches!(pod, Pod::Unplaced(_));
             let (why, timeout) = match pod {
                 Pod::Runs => return Ok(name),
                 Pod::Unplaced(why) if waiter == Waiter::Hurried || is_supervising() => {
@@ -78,7 +79,11 @@ impl Pods {
             };
             let why = format!("the pod {name} {}{}", one_line(&why), self.needs(&why));
             if began.elapsed() > START_TIMEOUT || hopeful.elapsed() > timeout {
-                return Err(ProviderError::Site { place: self.place.name.clone(), why });
+                let place = self.place.name.clone();
+                return Err(match is_unplaced {
+                    true => ProviderError::Unplaced { place, why },
+                    false => ProviderError::Site { place, why },
+                });
             }
             if began.elapsed() > QUIET && reported != why {
                 if ON_WAIT.try_with(|on_wait| on_wait(&why)).is_err() {
