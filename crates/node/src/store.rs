@@ -48,7 +48,7 @@ pub fn waits_for_disk(pid: u32) -> bool {
         .any(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(&waits)))
 }
 
-/// Size of a replica's store in bytes. The replica reads all of it at its start. 0 if the size is unknown.
+/// Size of a replica's store in bytes. A start reads at most that much. 0 if the size is unknown.
 #[must_use]
 pub fn stored_bytes(dir: &Path) -> u64 {
     let files = fs::read_dir(dir.join(STORE_DIR)).into_iter().flatten();
@@ -59,7 +59,8 @@ pub fn stored_bytes(dir: &Path) -> u64 {
 #[must_use]
 pub fn newest_slot(dir: &Path) -> Option<Slot> {
     let files = Files::beside_its_user(&dir.join(STORE_DIR)).ok()?;
-    Some(Slot(smr_store::newest_checkpoint(files).ok()??.slot))
+    let found = smr_store::checkpoints(files.clone()).ok()?;
+    Some(Slot(found.iter().find(|found| found.verify(&files).is_ok())?.slot))
 }
 
 /// Whether the store was copied, or put back from a backup, since the replica last used it. Later promises

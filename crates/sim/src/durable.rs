@@ -252,9 +252,7 @@ impl Durable {
         let read = |bytes: &Vec<u8>| smr_wire::decode(bytes, bytes.len()).expect("it was written here");
         let records = found.records.iter().map(read).collect();
         let state = |kept: &smr_store::FoundCheckpoint| {
-            let read = |index| kept.chunk(opened.store.disk(), index).expect("it was verified");
-            let chunk = |index| Chunk::new(read(index));
-            Snapshot::of_kept(&kept.header, (0..kept.chunks()).map(chunk).collect(), genesis)
+            Snapshot::of_kept(&kept.header, found.chunks.into_iter().map(Chunk::new).collect(), genesis)
                 .expect("it was certified")
         };
         let checkpoint = found.checkpoints.first().map(state);

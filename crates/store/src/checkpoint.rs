@@ -16,8 +16,13 @@
 //! base is written in full.
 //!
 //! # Bounds
-//! `plan` abandons files with few live chunks. A chain has at most twice the bytes of its state, and three
-//! times while its next checkpoint is written.
+//! `plan` abandons files with few live chunks. The dead bytes of a chain never exceed the bytes of its state,
+//! nor a fifth of them if the state is large. While the next checkpoint is written, its new files add at
+//! most the bytes of the state.
+//!
+//! # Verification
+//! Opening a store reads the chunks of the newest intact checkpoint only. The writer verifies the older ones
+//! before it builds on them, or earlier on request ([`CheckpointWriter::verify_older`]).
 //!
 //! Each checkpoint also verifies one file of its chain, in turn. If the file is damaged, its live chunks are
 //! written again ([`Kept::repaired`]). So damage is found within two passes over the files of a chain, even
@@ -40,6 +45,8 @@
 mod chunk_file;
 mod plan;
 mod table;
+
+use std::collections::BTreeMap;
 
 use crate::config::StoreConfig;
 use crate::disk::Disk;
@@ -111,6 +118,8 @@ pub struct CheckpointWriter<D> {
     owner: [u8; 32],
     /// Usable checkpoints, by slot.
     kept: Vec<Standing>,
+    /// Those of `kept` whose chunks were not read since the store was opened.
+    unverified: Vec<FoundCheckpoint>,
 }
 
 /// A checkpoint on the disk, with the numbers of the files that it refers to.
@@ -137,9 +146,19 @@ impl<D: Disk> CheckpointWriter<D> {
         config: StoreConfig,
         owner: [u8; 32],
         mut kept: Vec<Standing>,
+        unverified: Vec<FoundCheckpoint>,
     ) -> CheckpointWriter<D> {
         kept.sort_unstable_by_key(|standing| standing.slot);
-        CheckpointWriter { disk, config, owner, kept }
+        CheckpointWriter { disk, config, owner, kept, unverified }
+    }
+
+    /// Verifies the checkpoints that the opening of the store did not read, unless that is done. Returns the
+    /// damaged ones by slot. No checkpoint builds on them, and they are removed when the next one is kept.
+    pub fn verify_older(&mut self) -> BTreeMap<u64, Damage> {
+        let damage = |older: FoundCheckpoint| Some((older.slot, older.verify(&self.disk).err()?));
+        let damaged: BTreeMap<u64, Damage> = self.unverified.drain(..).filter_map(damage).collect();
+        self.kept.retain(|standing| !damaged.contains_key(&standing.slot));
+        damaged
     }
 
     /// Makes the checkpoint after `slot` durable. Then deletes old checkpoints, down to the
@@ -150,6 +169,7 @@ impl<D: Disk> CheckpointWriter<D> {
     /// the log are not changed then.
     pub fn keep(&mut self, slot: u64, header: &[u8], chunks: &dyn Chunks) -> Result<Kept, StoreError> {
         self.check(header, chunks)?;
+        let older = self.verify_older().into_values().next();
         self.remove_leftovers()?;
         let mut base = self.base(slot)?;
         let mut plan = self.plan(&mut base, chunks)?;
@@ -171,7 +191,7 @@ impl<D: Disk> CheckpointWriter<D> {
         self.kept.drain(..self.kept.len().saturating_sub(stay));
         self.remove_others()?;
         let prune_to = (self.kept.len() >= stay).then(|| self.kept[0].slot);
-        Ok(Kept { slot, prune_to, written_bytes, repaired: base.damage.or(damage) })
+        Ok(Kept { slot, prune_to, written_bytes, repaired: older.or(base.damage).or(damage) })
     }
 
     fn check(&self, header: &[u8], chunks: &dyn Chunks) -> Result<(), StoreError> {
@@ -236,10 +256,8 @@ impl<D: Disk> CheckpointWriter<D> {
         let Some((place, file)) = next.or(needed.iter().max_by_key(|(_, file)| file.number)) else {
             return (0, None);
         };
-        let read = chunk_file::read_index(&self.disk, self.owner, file).and_then(|index| {
-            let spots: Vec<_> = index.iter().map(|entry| entry.spot).collect();
-            chunk_file::verify(&self.disk, file.number, &spots, |_| true)
-        });
+        let all: Vec<_> = (0..file.chunks as usize).map(|index| (index, ())).collect();
+        let read = chunk_file::read_chunks(&self.disk, self.owner, file, &all, |(), _| {});
         if read.is_err() {
             plan.leave(|left| left == *place);
         }

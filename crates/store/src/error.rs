@@ -69,7 +69,7 @@ pub enum StoreError {
     /// The log has the largest allowed number of segments.
     #[error("the log has {segments_max} segments and may have no more: checkpoints do not keep up with it")]
     LogTooLong { segments_max: usize },
-    /// A checkpoint was damaged since the store was opened.
+    /// The chunks of a checkpoint are damaged.
     #[error("{0}")]
     Damaged(Damage),
 }

@@ -11,7 +11,7 @@
 //! - [`store`]: append, sync, prune; `recovery`: opens a store and detects loss;
 //! - `segment`, `record`, `sheet`: the format of the log's files, and the proof that they are complete;
 //! - [`checkpoint`]: incremental checkpoints, written in the background and
-//!   verified when the store is opened;
+//!   verified as they are read;
 //! - [`error`]: torn tails, damage, and advice.
 //!
 //! # Torn tail or damage
@@ -62,6 +62,6 @@ pub use checkpoint::{CheckpointWriter, ChunkName, Chunks, FoundCheckpoint, Kept}
 pub use config::StoreConfig;
 pub use disk::{Disk, FileEntry};
 pub use error::{Damage, Fault, OpenError, StoreError, Torn};
-pub use recovery::{Salvaged, is_damaged, last_record, newest_checkpoint, salvage};
+pub use recovery::{Salvaged, checkpoints, is_damaged, last_record, salvage};
 pub use segment::make_spare;
 pub use store::{Found, Store};

@@ -60,7 +60,8 @@ fn open<D: Disk>(
     let files = segment::list(&disk)?.into_iter().map(|file| (file.name, file.bytes)).collect();
     let mut opening = Opening { disk, config, owner, files };
     let owned = opening.check_owner()?;
-    let (found_checkpoints, skipped) = opening.find_checkpoints()?;
+    let (mut found_checkpoints, mut skipped) = opening.find_checkpoints()?;
+    let chunks = read_newest(&opening.disk, &mut found_checkpoints, &mut skipped);
     let (headers, log) = opening.read_log(found_checkpoints.first().map_or(0, |newest| newest.slot))?;
     let Some((newest, last)) = headers.last().zip(log.last()) else {
         if !begins || owned || opening.files.keys().any(|name| names::checkpoint_slot(name).is_some()) {
@@ -102,11 +103,28 @@ fn open<D: Disk>(
         next: last.next,
         pruned,
         checkpoints: checkpoints.iter().map(FoundCheckpoint::standing).collect(),
+        unverified: checkpoints.iter().skip(1).cloned().collect(),
     };
     let lost = log.iter().flat_map(|segment| segment.lost.clone()).collect();
     let records =
         log.into_iter().flat_map(|segment| segment.records).filter_map(|(_, record)| record).collect();
-    Ok((recovered.into(), Found { checkpoints, skipped, records, lost, pruned, torn }))
+    Ok((recovered.into(), Found { checkpoints, chunks, skipped, records, lost, pruned, torn }))
+}
+
+/// The chunks of the first intact checkpoint. Those before it are removed, and their damage is noted.
+fn read_newest<D: Disk>(
+    disk: &D,
+    found: &mut Vec<FoundCheckpoint>,
+    skipped: &mut Vec<Damage>,
+) -> Vec<Vec<u8>> {
+    while let Some(newest) = found.first() {
+        match newest.read(disk) {
+            Ok(chunks) => return chunks,
+            Err(damage) => skipped.push(damage),
+        }
+        found.remove(0);
+    }
+    Vec::new()
 }
 
 /// The sequence of the last record on `disk`. Reads the newest segment only, and changes nothing.
@@ -120,19 +138,13 @@ pub fn last_record<D: Disk>(disk: D) -> Result<u64, OpenError> {
     Ok(opening.read_segment(&newest, None, u64::MAX)?.next - 1)
 }
 
-/// The newest intact checkpoint on `disk`. Changes nothing, so the store may be in use. Then an error may
-/// mean that the checkpoint was replaced meanwhile.
+/// The checkpoints on `disk` with intact tables, newest first. Changes nothing, so the store may be in use.
+/// Then damage may mean that a checkpoint was replaced meanwhile.
 ///
 /// # Errors
 /// There is no store, or the disk fails.
-pub fn newest_checkpoint<D: Disk>(disk: D) -> Result<Option<FoundCheckpoint>, OpenError> {
-    let opening = reading(disk)?;
-    for slot in opening.files.keys().rev().filter_map(|name| names::checkpoint_slot(name)) {
-        if let Ok(found) = checkpoint::find(&opening.disk, &opening.config, opening.owner, slot)? {
-            return Ok(Some(found));
-        }
-    }
-    Ok(None)
+pub fn checkpoints<D: Disk>(disk: D) -> Result<Vec<FoundCheckpoint>, OpenError> {
+    Ok(reading(disk)?.find_checkpoints()?.0)
 }
 
 /// Whether the log on `disk` is damaged, so that no checkpoint lets the store open. Reads all segments, and
@@ -282,7 +294,7 @@ impl<D: Disk> Opening<D> {
         Err(OpenError::Damaged(Damage::new(&file, 0, Fault::Missing)))
     }
 
-    /// All intact checkpoints, newest first, and the damage of the others.
+    /// All checkpoints with intact tables, newest first, and the damage of the others.
     fn find_checkpoints(&self) -> Result<(Vec<FoundCheckpoint>, Vec<Damage>), OpenError> {
         let (mut whole, mut skipped) = (Vec::new(), Vec::new());
         let slots: Vec<u64> = self.files.keys().filter_map(|name| names::checkpoint_slot(name)).collect();
@@ -322,9 +334,11 @@ impl<D: Disk> Opening<D> {
             next: 1,
             pruned: 0,
             checkpoints: Vec::new(),
+            unverified: Vec::new(),
         };
         let found = Found {
             checkpoints: Vec::new(),
+            chunks: Vec::new(),
             skipped: Vec::new(),
             records: Vec::new(),
             lost: Vec::new(),

@@ -32,6 +32,8 @@ pub struct Store<D> {
     pruned: u64,
     /// Checkpoints that were found when the store was opened.
     checkpoints: Vec<Standing>,
+    /// Those of them whose chunks were not read.
+    unverified: Vec<FoundCheckpoint>,
     /// The first failure.
     stopped: Option<String>,
 }
@@ -39,8 +41,11 @@ pub struct Store<D> {
 /// The content of a store when it is opened.
 #[derive(Debug)]
 pub struct Found {
-    /// Intact checkpoints to which the log reaches back, newest first.
+    /// Checkpoints to which the log reaches back, newest first. The first is intact. Of the others, only the
+    /// tables were read; see [`CheckpointWriter::verify_older`].
     pub checkpoints: Vec<FoundCheckpoint>,
+    /// The chunks of the first checkpoint.
+    pub chunks: Vec<Vec<u8>>,
     /// Damage of other checkpoints. It is harmless as long as one is intact.
     pub skipped: Vec<Damage>,
     /// The remaining records in order, including the `head` records of [`Store::prune`].
@@ -148,12 +153,19 @@ impl<D: Disk> Store<D> {
     /// and it is removed when the next one is kept.
     pub fn reject(&mut self, slot: u64) {
         self.checkpoints.retain(|standing| standing.slot != slot);
+        self.unverified.retain(|found| found.slot != slot);
     }
 
     /// Creates a writer of checkpoints with a handle of its own to the same directory.
     /// Only one may be used at a time.
     pub fn checkpoint_writer(&self, disk: D) -> CheckpointWriter<D> {
-        CheckpointWriter::new(disk, self.config.clone(), self.owner, self.checkpoints.clone())
+        CheckpointWriter::new(
+            disk,
+            self.config.clone(),
+            self.owner,
+            self.checkpoints.clone(),
+            self.unverified.clone(),
+        )
     }
 
     /// Syncs all records, and also the marker that proves it.
@@ -304,11 +316,13 @@ pub(crate) struct Recovered<D> {
     pub(crate) next: u64,
     pub(crate) pruned: u64,
     pub(crate) checkpoints: Vec<Standing>,
+    pub(crate) unverified: Vec<FoundCheckpoint>,
 }
 
 impl<D> From<Recovered<D>> for Store<D> {
     fn from(recovered: Recovered<D>) -> Store<D> {
-        let Recovered { disk, config, owner, full, current, next, pruned, checkpoints } = recovered;
+        let Recovered { disk, config, owner, full, current, next, pruned, checkpoints, unverified } =
+            recovered;
         Store {
             disk,
             config,
@@ -321,6 +335,7 @@ impl<D> From<Recovered<D>> for Store<D> {
             unmarked: None,
             pruned,
             checkpoints,
+            unverified,
             stopped: None,
         }
     }

@@ -36,9 +36,14 @@ fn state(numbers: impl IntoIterator<Item = u64>) -> State {
     numbers.into_iter().map(chunk).collect()
 }
 
+/// Older checkpoints that the writer finds damaged count as skipped.
 fn open(disk: &Memory) -> (CheckpointWriter<Memory>, Found) {
-    let (store, found) = Store::open(disk.clone(), config(), &OWNER).unwrap();
-    (store.checkpoint_writer(disk.clone()), found)
+    let (store, mut found) = Store::open(disk.clone(), config(), &OWNER).unwrap();
+    let mut writer = store.checkpoint_writer(disk.clone());
+    let damaged = writer.verify_older();
+    found.checkpoints.retain(|checkpoint| !damaged.contains_key(&checkpoint.slot));
+    found.skipped.extend(damaged.into_values());
+    (writer, found)
 }
 
 /// An empty disk and its writer.
@@ -69,7 +74,7 @@ fn damage(disk: &Memory, name: &str) {
 fn assert_is(found: &Found, disk: &Memory, at: usize, slot: u64, state: &State) {
     let kept = &found.checkpoints[at];
     assert_eq!((kept.slot, kept.header.as_slice()), (slot, &slot.to_le_bytes()[..]));
-    let read: Vec<Vec<u8>> = (0..kept.chunks()).map(|index| kept.chunk(disk, index).unwrap()).collect();
+    let read = kept.read(disk).unwrap();
     assert!(read.iter().eq(state.iter().map(|(_, bytes)| bytes)), "the state of slot {slot} is another one");
 }
 
@@ -107,6 +112,32 @@ fn a_checkpoint_costs_what_is_new_since_the_one_before_the_last() {
     assert_is(&found, &disk, 0, 6, &grown);
     assert_is(&found, &disk, 1, 5, &back);
     assert_eq!(keep(&mut writer, 7, &grown).written_bytes, bytes(2), "another life builds on it as well");
+}
+
+#[test]
+fn opening_reads_the_state_once() {
+    let (disk, mut writer) = begin();
+    keep(&mut writer, 1, &state(0..500));
+    keep(&mut writer, 2, &state(1..501));
+    let before = disk.read_bytes();
+    let (_, found) = Store::open(disk.clone(), config(), &OWNER).unwrap();
+    assert!(found.chunks.into_iter().eq((1..501).map(|number| chunk(number).1)));
+    let read = disk.read_bytes() - before;
+    assert!(read < 550 * CHUNK_BYTES, "{read} bytes");
+}
+
+#[test]
+fn the_first_checkpoint_after_a_start_inherits_no_damage_from_the_older_one() {
+    let (disk, mut writer) = begin();
+    let whole = state(0..100);
+    keep(&mut writer, 1, &whole);
+    keep(&mut writer, 2, &whole);
+    let damaged = names(&disk, "ck-").remove(0);
+    damage(&disk, &damaged);
+    let (store, _) = Store::open(disk.clone(), config(), &OWNER).unwrap();
+    let kept = store.checkpoint_writer(disk.clone()).keep(3, &3_u64.to_le_bytes(), &whole).unwrap();
+    assert_eq!(kept.repaired.unwrap().file, damaged);
+    assert_share_nothing(&disk, (3, &whole), (2, &whole));
 }
 
 #[test]

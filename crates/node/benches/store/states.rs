@@ -83,14 +83,12 @@ pub(crate) fn measure(directory: &Path) {
     let (took, (store, found)) = timed(|| open(&path));
     assert_eq!((found.checkpoints.len(), found.skipped.len()), (2, 0));
     println!(
-        "opened, both verified: {:.0} ms, {:.2} of two read by hand",
+        "opened, the newest read: {:.0} ms, {:.2} of one read by hand",
         took.as_secs_f64() * 1e3,
-        took.as_secs_f64() / (2.0 * read.as_secs_f64())
+        took.as_secs_f64() / read.as_secs_f64()
     );
-    let newest = &found.checkpoints[0];
-    let (took, ()) =
-        timed(|| (0..newest.chunks()).for_each(|index| drop(newest.chunk(store.disk(), index).unwrap())));
-    println!("its chunks one by one: {}", speed(took));
+    let (took, ()) = timed(|| found.checkpoints[1].verify(store.disk()).unwrap());
+    println!("the older one verified: {}", speed(took));
 }
 
 struct State {

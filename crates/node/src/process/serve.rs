@@ -312,8 +312,8 @@ impl Provisioned {
             local.settings.clear();
         }
         let has_checkpoint = disk.as_ref().is_some_and(|opened| opened.found.checkpoint.is_some());
-        let initial = match initial_state::read(&self.dir, &genesis) {
-            _ if has_checkpoint => Vec::new(),
+        let initial = if has_checkpoint { Ok(Vec::new()) } else { initial_state::read(&self.dir, &genesis) };
+        let initial = match initial {
             // A replica that was restored from a later backup has no such file. It fetches the state.
             Err(FileError::Io { error, .. }) if returns && error.kind() == io::ErrorKind::NotFound => {
                 Vec::new()

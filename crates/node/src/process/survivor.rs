@@ -69,8 +69,8 @@ impl Survivor {
     pub fn state(&self, slot: Slot, genesis: &Genesis) -> Result<(CheckpointCertificate, Snapshot), String> {
         let found = self.checkpoints.iter().find(|found| found.slot == slot.0);
         let found = found.ok_or_else(|| format!("there is no checkpoint after slot {slot}"))?;
-        let chunks = (0..found.chunks()).map(|index| found.chunk(&self.files, index).map(Chunk::new));
-        let chunks = chunks.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
+        let chunks = found.read(&self.files).map_err(|damage| damage.to_string())?;
+        let chunks = chunks.into_iter().map(Chunk::new).collect();
         Snapshot::of_kept(&found.header, chunks, genesis).map_err(|error| error.to_string())
     }
 }

@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use rustix::buffer::spare_capacity;
 use rustix::fs::{AtFlags, renameat, statat};
+use rustix::io::{pread, retry_on_intr};
 use smr_crypto::Digest;
 use smr_store::{Disk, FileEntry, is_damaged, last_record};
 
@@ -248,8 +250,14 @@ impl Disk for Files {
         let file = File::open(self.path(name))?;
         let length = file.metadata()?.len().saturating_sub(offset);
         let length = usize::try_from(length).unwrap_or(usize::MAX).min(bytes_max);
-        let mut bytes = vec![0; length];
-        file.read_exact_at(&mut bytes, offset)?;
+        let mut bytes = Vec::with_capacity(length);
+        // Unlike `read_exact_at`, this need not fill the buffer with zeros first.
+        while bytes.len() < length {
+            let at = offset + bytes.len() as u64;
+            if retry_on_intr(|| pread(&file, spare_capacity(&mut bytes), at))? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
         Ok(bytes)
     }
 
@@ -350,13 +358,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("store");
         let expected = filled(&path);
-        let (store, found) = open(&path).unwrap();
+        let (_, found) = open(&path).unwrap();
         assert!(found.torn.is_none() && found.skipped.is_empty());
         assert!(expected.ends_with(&found.records), "{} records", found.records.len());
         assert!(found.records.len() >= 18, "{} records", found.records.len());
         assert_eq!(found.checkpoints.iter().map(|found| found.slot).collect::<Vec<_>>(), [8, 4]);
         assert_eq!(found.checkpoints[0].header, b"eight");
-        assert_eq!(found.checkpoints[0].chunk(store.disk(), 1).unwrap(), b"two");
+        assert_eq!(found.chunks[1], b"two");
         for file in fs::read_dir(&path).unwrap() {
             assert_eq!(file.unwrap().metadata().unwrap().mode() & 0o777, 0o600);
         }

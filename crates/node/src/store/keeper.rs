@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use super::files::Files;
+use super::recovery::note_older;
 use super::writer::{Report, Writer};
 use crate::alarm::{Alarm, Ended};
 use crate::dir::damages::Damages;
@@ -46,6 +47,7 @@ impl Keeper {
                 }
                 results.put(Event::Kept(Slot(kept.slot)));
             }
+            Report::NotKept { error: StoreError::Damaged(damage), .. } => note_older(&replica, &damage),
             Report::Pruned(_) => {}
             Report::NotKept { slot, error: error @ StoreError::Unsound { .. } } => {
                 results.put(Event::NotKept { slot: Slot(slot), why: error.to_string() });

@@ -6,7 +6,7 @@ use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::snapshot::NoState;
 use smr_replica::{Genesis, Snapshot};
-use smr_store::newest_checkpoint;
+use smr_store::{StoreError, checkpoints};
 
 use super::STORE_DIR;
 use super::files::Files;
@@ -40,9 +40,15 @@ fn read(
     dir: &Path,
     genesis: &Genesis,
 ) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
-    let Some(found) = newest_checkpoint(files.clone())? else { return Ok(None) };
-    let chunks = (0..found.chunks()).map(|index| found.chunk(files, index).map(Chunk::new));
-    match Snapshot::of_kept(&found.header, chunks.collect::<Result<_, _>>()?, genesis) {
+    let mut damaged = None;
+    let intact = checkpoints(files.clone())?.into_iter().find_map(|found| {
+        let chunks = found.read(files).map_err(|damage| damaged = Some(damage)).ok()?;
+        Some((found.header, chunks))
+    });
+    let Some((header, chunks)) = intact else {
+        return damaged.map_or(Ok(None), |damage| Err(StoreError::Damaged(damage).into()));
+    };
+    match Snapshot::of_kept(&header, chunks.into_iter().map(Chunk::new).collect(), genesis) {
         Ok(state) => Ok(Some(state)),
         Err(NoState::Foreign(error)) => Err(DiskError::Foreign { dir: dir.to_owned(), error }),
         Err(NoState::Changed) => Err(DiskError::States(dir.to_owned())),

@@ -12,7 +12,7 @@ use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::snapshot::NoState;
 use smr_replica::{Found, Genesis, Snapshot};
-use smr_store::{Disk as _, FoundCheckpoint, OpenError, Store, StoreConfig, StoreError};
+use smr_store::{Damage, Disk as _, FoundCheckpoint, OpenError, Store, StoreConfig, StoreError};
 use smr_wire::ReplicaId;
 use tracing::{info, warn};
 
@@ -204,7 +204,7 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
     let foreign = |error: String| DiskError::Foreign { dir: dir.clone(), error };
     let records = found.records.iter().map(|bytes| smr_wire::decode::<Written>(bytes, bytes.len()));
     let records = records.collect::<Result<Vec<_>, _>>().map_err(|error| foreign(error.to_string()))?;
-    let checkpoint = newest_state(&mut store, &found.checkpoints, &dir, genesis)?;
+    let checkpoint = newest_state(&mut store, &found.checkpoints, found.chunks, &dir, genesis)?;
     info!(
         records = records.len(),
         state = checkpoint.as_ref().map_or(0, |(certificate, _)| certificate.checkpoint.slot.0),
@@ -248,19 +248,25 @@ type State = (CheckpointCertificate, Snapshot);
 
 /// The newest snapshot that matches its certificate. Memory may have failed before a snapshot was written.
 /// The store keeps an older snapshot, with the log from there on. Later checkpoints reuse nothing of a
-/// rejected one.
+/// rejected one. `chunks` are those of the first checkpoint.
 fn newest_state(
     store: &mut Store<Files>,
     found: &[FoundCheckpoint],
+    chunks: Vec<Vec<u8>>,
     dir: &Path,
     genesis: &Genesis,
 ) -> Result<Option<State>, DiskError> {
-    let mut wrong = Vec::new();
+    let (mut wrong, mut first) = (Vec::new(), Some(chunks));
     for checkpoint in found {
-        // The store verified the checksums when it was opened.
-        let chunks =
-            (0..checkpoint.chunks()).map(|index| checkpoint.chunk(store.disk(), index).map(Chunk::new));
-        match Snapshot::of_kept(&checkpoint.header, chunks.collect::<Result<_, _>>()?, genesis) {
+        let chunks = match first.take().map_or_else(|| checkpoint.read(store.disk()), Ok) {
+            Ok(chunks) => chunks.into_iter().map(Chunk::new).collect(),
+            Err(damage) => {
+                note_older(store.disk().parent(), &damage);
+                store.reject(checkpoint.slot);
+                continue;
+            }
+        };
+        match Snapshot::of_kept(&checkpoint.header, chunks, genesis) {
             Ok(state) => return Ok(Some(state)),
             Err(error) => {
                 warn!(slot = checkpoint.slot, %error, "a checkpoint on disk is not used");
@@ -276,6 +282,12 @@ fn newest_state(
         }
     }
     if wrong.is_empty() { Ok(None) } else { Err(DiskError::States(dir.to_owned())) }
+}
+
+/// Reports damage to a checkpoint other than the newest one of the replica in `dir`.
+pub(super) fn note_older(dir: &Path, damage: &Damage) {
+    warn!(%damage, "an older checkpoint on disk is damaged; the next one replaces it");
+    Damages::note(dir, damage);
 }
 
 #[cfg(test)]

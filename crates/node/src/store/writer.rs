@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   append, prune -> queue -> [log]    everything in the queue -> one sync -> Durable(ticket)
-//!   keep          -> queue -> [chores] a checkpoint -> Kept; a spare segment
+//!   keep          -> queue -> [chores] a checkpoint -> Kept; a spare segment; older checkpoints verified
 //! ```
 //!
 //! The next group gathers during a sync. So groups grow with load, and a lone record is written at once.
@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -38,6 +38,10 @@ const LINGER: Duration = Duration::from_millis(5);
 /// is put back can pass for the newest log only if it was taken this shortly before a crash.
 const MARK_EVERY: Duration = Duration::from_millis(20);
 
+/// The chores thread verifies the older checkpoints once it has been idle for so long, or before it writes
+/// the first new one. At once, that would compete with the start for the disk.
+const VERIFY_AFTER: Duration = Duration::from_secs(30);
+
 /// Progress of the threads. The reports of each thread are in order.
 #[derive(Debug)]
 pub enum Report {
@@ -47,7 +51,8 @@ pub enum Report {
     /// Records up to this slot may be deleted, and the new head of the log is durable.
     Pruned(u64),
     Kept(Kept),
-    /// A checkpoint was not written. Older ones stay, and the log continues.
+    /// A checkpoint was not written. With [`StoreError::Damaged`], an older one was found damaged, and is not
+    /// used any more. The others stay, and the log continues.
     NotKept {
         slot: u64,
         error: StoreError,
@@ -97,7 +102,7 @@ impl Writer {
             asked: asked.clone(),
             on_report: on_report.clone(),
         };
-        let doer = start("store chores", on_report.clone(), move || doer.run(&waiting))?;
+        let doer = start("store chores", on_report.clone(), move || doer.run(&waiting, VERIFY_AFTER))?;
         let queue = Arc::new(Queue::default());
         let log =
             Log { store, queue: queue.clone(), chores: chores.clone(), asked, on_report: on_report.clone() };
@@ -372,16 +377,22 @@ struct Doer<D> {
 }
 
 impl<D: Disk> Doer<D> {
-    fn run(mut self, waiting: &Receiver<Chore>) {
-        while let Ok(chore) = waiting.recv() {
-            match chore {
-                Chore::Keep { slot, header, chunks } => {
+    fn run(mut self, waiting: &Receiver<Chore>, verify_after: Duration) {
+        loop {
+            match waiting.recv_timeout(verify_after) {
+                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Timeout) => {
+                    for (slot, damage) in self.checkpoints.verify_older() {
+                        (self.on_report)(Report::NotKept { slot, error: StoreError::Damaged(damage) });
+                    }
+                }
+                Ok(Chore::Keep { slot, header, chunks }) => {
                     (self.on_report)(match self.checkpoints.keep(slot, &header, chunks.as_ref()) {
                         Ok(kept) => Report::Kept(kept),
                         Err(error) => Report::NotKept { slot, error },
                     });
                 }
-                Chore::Spare => {
+                Ok(Chore::Spare) => {
                     self.asked.store(false, Ordering::Relaxed);
                     // If the disk is full, the log reports that when it needs the segment.
                     let _ = make_spare(&mut self.disk, &self.config);
@@ -512,6 +523,23 @@ mod tests {
         let (_, found) = Store::open(files, small(), &OWNER).unwrap();
         assert_eq!(found.checkpoints.iter().map(|found| found.slot).collect::<Vec<_>>(), [3, 2]);
         assert_eq!((found.records.last().unwrap().as_slice(), found.pruned), (&b"head"[..], 2));
+    }
+
+    #[test]
+    fn damage_to_the_older_checkpoint_is_reported_though_no_checkpoint_follows() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Files::open(&dir.path().join("store")).unwrap();
+        let open = || Store::open(disk.clone(), small(), &OWNER).unwrap().0.checkpoint_writer(disk.clone());
+        for slot in [1, 2] {
+            open().keep(slot, b"", &vec![([1; 32], b"chunk")]).unwrap();
+        }
+        disk.clone().write("ck-0000000000000001", 512, b"other").unwrap();
+        let ((_chores, waiting), (send, reports)) = (channel(), channel());
+        let on_report = Arc::new(move |report| drop(send.send(report)));
+        let doer = Doer { checkpoints: open(), disk, config: small(), asked: Arc::default(), on_report };
+        thread::spawn(move || doer.run(&waiting, Duration::from_millis(1)));
+        let report = reports.recv_timeout(TIMEOUT).unwrap();
+        assert!(matches!(report, Report::NotKept { slot: 1, error: StoreError::Damaged(_) }), "{report:?}");
     }
 
     /// The result of the next sync. It applies once, because a file system may report success after a failed

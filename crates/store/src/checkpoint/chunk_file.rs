@@ -21,8 +21,9 @@ use crate::sheet::{self, SHEET_BYTES, Sheet, word};
 /// the log on the same disk.
 const SYNC_EVERY_BYTES: u64 = 16 << 20;
 
-/// Bytes per read or write, unless a single chunk is larger.
-const BLOCK_BYTES: usize = 1 << 20;
+/// Bytes per read or write, unless a single chunk is larger. A block stays in the processor's cache while its
+/// chunks are verified and copied.
+const BLOCK_BYTES: usize = 256 << 10;
 
 /// Bytes of an index entry.
 pub(super) const INDEX_ENTRY_BYTES: usize = 40;
@@ -205,45 +206,27 @@ pub(super) fn read_index<D: Disk>(
     Ok(entries.collect())
 }
 
-pub(super) fn read_chunk<D: Disk>(
+/// Reads and verifies the `wanted` chunks of a file, and passes each to `take` with its tag. They are given
+/// by their positions in the index, in ascending order.
+pub(super) fn read_chunks<D: Disk, T: Copy>(
     disk: &D,
-    number: u64,
-    index: usize,
-    spot: &Spot,
-) -> Result<Vec<u8>, Damage> {
-    let name = names::chunk_file(number);
-    let bytes = read(disk, &name, spot.offset, spot.bytes as usize)?;
-    if !spot.is(number, index, &bytes) {
-        return Err(damaged_chunk(&name, index, spot));
-    }
-    Ok(bytes)
-}
-
-/// Reads and verifies the chunks that are `used`, in the order of the file.
-pub(super) fn verify<D: Disk>(
-    disk: &D,
-    number: u64,
-    spots: &[Spot],
-    used: impl Fn(usize) -> bool,
+    owner: [u8; 32],
+    file: &FileRef,
+    mut wanted: &[(usize, T)],
+    mut take: impl FnMut(T, &[u8]),
 ) -> Result<(), Damage> {
-    let name = names::chunk_file(number);
-    let mut wanted = (0..spots.len()).filter(|index| used(*index)).peekable();
-    while let Some(first) = wanted.next() {
-        let mut block = vec![first];
-        let from = spots[first].offset;
-        let fits = |index: &usize| spots[*index].end() - from <= BLOCK_BYTES as u64;
-        while let Some(next) = wanted.next_if(fits) {
-            block.push(next);
-        }
-        let end = spots[block[block.len() - 1]].end();
-        let bytes = read(disk, &name, from, length(end - from))?;
-        for index in block {
-            let spot = &spots[index];
+    let (name, entries) = (names::chunk_file(file.number), read_index(disk, owner, file)?);
+    while let [(first, _), rest @ ..] = wanted {
+        let from = entries[*first].spot.offset;
+        let more = rest.partition_point(|(index, _)| entries[*index].spot.end() - from <= BLOCK_BYTES as u64);
+        let bytes = read(disk, &name, from, length(entries[wanted[more].0].spot.end() - from))?;
+        for (index, tag) in &wanted[..=more] {
+            let spot = &entries[*index].spot;
             let chunk = bytes.get(length(spot.offset - from)..length(spot.end() - from));
-            if !chunk.is_some_and(|chunk| spot.is(number, index, chunk)) {
-                return Err(damaged_chunk(&name, index, spot));
-            }
+            let chunk = chunk.filter(|chunk| spot.is(file.number, *index, chunk));
+            take(*tag, chunk.ok_or_else(|| damaged_chunk(&name, *index, spot))?);
         }
+        wanted = &rest[more..];
     }
     Ok(())
 }

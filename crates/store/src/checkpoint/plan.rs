@@ -5,18 +5,17 @@
 //!   files with few live chunks --> abandoned: their live chunks are written again
 //! ```
 //!
-//! Files are abandoned until the remaining ones have at most [`DEAD_FACTOR`] times the bytes of the state,
-//! and are not too many. The live chunks of an abandoned file are in the caller's memory, so nothing is read.
+//! Files are abandoned until the remaining ones are within [`dead_bytes_max`], and are not too many. The live
+//! chunks of an abandoned file are in the caller's memory, so nothing is read.
 
 use super::chunk_file::{FileRef, INDEX_ENTRY_BYTES, IndexEntry};
 use super::{ChunkName, Chunks};
 use crate::config::CHUNK_FILES_ADDED_MAX;
 use crate::error::StoreError;
 
-/// Limit for the bytes of a chain's files, as a multiple of its state's bytes. A larger factor leaves
-/// more dead bytes on the disk, which are also read at a start. A smaller one rewrites more: each
-/// byte about 1 / (factor - 1) times.
-pub(super) const DEAD_FACTOR: u64 = 2;
+/// Up to this size, a state may have as many dead bytes as live ones. Their space costs less than the writes
+/// that would reclaim it.
+const SMALL_STATE_BYTES: u64 = 128 << 20;
 
 /// The file of a chunk that is still to be written.
 const NOT_YET: u32 = u32::MAX;
@@ -197,7 +196,7 @@ impl Plan {
         let used = self.entries.iter().zip(&self.used).filter(|(_, used)| **used);
         let state: u64 = used.map(|(entry, _)| u64::from(entry.bytes)).sum();
         let shared = self.bytes_to_write().div_ceil(CHUNK_FILES_ADDED_MAX as u64);
-        let full = (2 * DEAD_FACTOR * state).div_ceil(stay_max(files_max) as u64);
+        let full = (4 * state).div_ceil(stay_max(files_max) as u64);
         bytes_min.max(shared).max(full)
     }
 
@@ -254,6 +253,12 @@ fn small(number: usize) -> u32 {
     u32::try_from(number).expect("the configuration limits files, chunks and their bytes")
 }
 
+/// Limit for the dead bytes of a chain whose state has `state` bytes. A higher limit takes more of the disk,
+/// and a start reads more. With a lower one, more live chunks are written again for each change.
+fn dead_bytes_max(state: u64) -> u64 {
+    state.min(SMALL_STATE_BYTES).max(state / 5)
+}
+
 /// Decides which files are abandoned, when `added` bytes are written in any case.
 fn left_behind(files: &[Use], added: u64, files_max: usize) -> Vec<bool> {
     let mut left: Vec<bool> = files.iter().map(|file| file.live == 0).collect();
@@ -265,7 +270,7 @@ fn left_behind(files: &[Use], added: u64, files_max: usize) -> Vec<bool> {
     staying.sort_by_key(|file| std::cmp::Reverse((files[*file].bytes << 16) / files[*file].live));
     let frees = |file: usize| files[file].bytes - files[file].live;
     let going = staying.iter().take_while(|file| {
-        let too_many = bytes > state * DEAD_FACTOR;
+        let too_many = bytes > state + dead_bytes_max(state);
         bytes -= if too_many { frees(**file) } else { 0 };
         too_many
     });
@@ -304,6 +309,13 @@ mod tests {
         let one_more = files([(1000, 500), (400, 199)]);
         assert_eq!(left_behind(&one_more, 0, FILES_MAX), [false, true]);
         assert_eq!(left_behind(&one_more, 10, FILES_MAX), [false, false], "what is added lives");
+    }
+
+    #[test]
+    fn the_dead_bytes_of_a_large_state_are_at_most_a_fifth_of_it() {
+        let with_dead = |bytes: u64| files([(4 << 30, 4 << 30), ((1 << 30) + bytes, 1 << 30)]);
+        assert_eq!(left_behind(&with_dead(1 << 30), 0, FILES_MAX), [false, false]);
+        assert_eq!(left_behind(&with_dead((1 << 30) + 1), 0, FILES_MAX), [false, true]);
     }
 
     #[test]

@@ -10,10 +10,10 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::Standing;
-use super::chunk_file::{self, FileRef, Spot};
+use super::chunk_file::{self, FileRef};
 use crate::config::StoreConfig;
 use crate::disk::Disk;
-use crate::error::{Damage, Fault, OpenError, StoreError};
+use crate::error::{Damage, Fault, OpenError};
 use crate::names;
 use crate::sheet::{self, SHEET_BYTES, Sheet, SheetFault, VERSION, word};
 
@@ -158,64 +158,63 @@ fn checksum(slot: u64, covered: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&slot.to_le_bytes()), covered)
 }
 
-/// A checkpoint whose files were all verified.
+/// A checkpoint whose table is intact.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FoundCheckpoint {
     /// The state after this slot.
     pub slot: u64,
     /// The header that was passed to [`super::CheckpointWriter::keep`].
     pub header: Vec<u8>,
-    files: Vec<(u64, Vec<Spot>)>,
+    owner: [u8; 32],
+    files: Vec<FileRef>,
     places: Vec<ChunkRef>,
 }
 
 impl FoundCheckpoint {
-    #[must_use]
-    pub fn chunks(&self) -> usize {
-        self.places.len()
-    }
-
-    /// Reads a chunk and verifies it.
+    /// Reads and verifies all chunks, in one pass over each file. Returns them in the order of the state.
     ///
     /// # Errors
-    /// The disk fails, or the chunk was damaged since the store was opened.
+    /// A file is damaged or cannot be read.
+    pub fn read<D: Disk>(&self, disk: &D) -> Result<Vec<Vec<u8>>, Damage> {
+        let mut chunks = vec![Vec::new(); self.places.len()];
+        self.visit(disk, |position, bytes| chunks[position] = bytes.to_vec())?;
+        Ok(chunks)
+    }
+
+    /// As [`FoundCheckpoint::read`], but keeps no chunk in memory.
     ///
-    /// # Panics
-    /// If `index` is not below [`FoundCheckpoint::chunks`].
-    pub fn chunk<D: Disk>(&self, disk: &D, index: usize) -> Result<Vec<u8>, StoreError> {
-        let ChunkRef { file, index } = self.places[index];
-        let (number, spots) = &self.files[file as usize];
-        let (index, spot) = (index as usize, &spots[index as usize]);
-        chunk_file::read_chunk(disk, *number, index, spot).map_err(StoreError::Damaged)
+    /// # Errors
+    /// The same.
+    pub fn verify<D: Disk>(&self, disk: &D) -> Result<(), Damage> {
+        self.visit(disk, |_, _| {})
+    }
+
+    /// Passes each chunk to `take`, with its position in the state.
+    fn visit<D: Disk>(&self, disk: &D, mut take: impl FnMut(usize, &[u8])) -> Result<(), Damage> {
+        let mut wanted = vec![Vec::new(); self.files.len()];
+        for (position, place) in self.places.iter().enumerate() {
+            wanted[place.file as usize].push((place.index as usize, position));
+        }
+        for (file, mut wanted) in self.files.iter().zip(wanted) {
+            wanted.sort_unstable();
+            chunk_file::read_chunks(disk, self.owner, file, &wanted, &mut take)?;
+        }
+        Ok(())
     }
 
     /// The summary that a [`super::CheckpointWriter`] needs.
     pub(crate) fn standing(&self) -> Standing {
-        Standing { slot: self.slot, files: self.files.iter().map(|(number, _)| *number).collect() }
+        Standing { slot: self.slot, files: self.files.iter().map(|file| file.number).collect() }
     }
 }
 
-/// Reads the table of the checkpoint after `slot`, and verifies all chunks to which it refers.
+/// Reads the table of the checkpoint after `slot`, and none of its chunks.
 pub(crate) fn find<D: Disk>(
     disk: &D,
     config: &StoreConfig,
     owner: [u8; 32],
     slot: u64,
 ) -> Result<Result<FoundCheckpoint, Damage>, OpenError> {
-    Ok(Table::read(disk, config, owner, slot)?.and_then(|table| verify(disk, owner, table)))
-}
-
-fn verify<D: Disk>(disk: &D, owner: [u8; 32], table: Table) -> Result<FoundCheckpoint, Damage> {
-    let mut used: Vec<Vec<bool>> = table.files.iter().map(|file| vec![false; file.chunks as usize]).collect();
-    for place in &table.places {
-        used[place.file as usize][place.index as usize] = true;
-    }
-    let mut files = Vec::with_capacity(table.files.len());
-    for (file, used) in table.files.iter().zip(used) {
-        let index = chunk_file::read_index(disk, owner, file)?;
-        let spots: Vec<Spot> = index.into_iter().map(|entry| entry.spot).collect();
-        chunk_file::verify(disk, file.number, &spots, |index| used[index])?;
-        files.push((file.number, spots));
-    }
-    Ok(FoundCheckpoint { slot: table.slot, header: table.header, files, places: table.places })
+    let found = |Table { header, files, places, .. }| FoundCheckpoint { slot, header, owner, files, places };
+    Ok(Table::read(disk, config, owner, slot)?.map(found))
 }

@@ -35,8 +35,9 @@ pub fn salvage<D: Disk>(disk: D, owner: &[u8; 32]) -> Result<Salvaged, OpenError
     let log =
         opening.read_log(0).map(|(_, log)| damages.extend(log.into_iter().flat_map(|segment| segment.lost)));
     note(log, &mut damages)?;
-    let (checkpoints, skipped) = opening.find_checkpoints()?;
+    let (mut checkpoints, skipped) = opening.find_checkpoints()?;
     damages.extend(skipped);
+    checkpoints.retain(|found| found.verify(&opening.disk).map_err(|damage| damages.push(damage)).is_ok());
     let mut records = Vec::new();
     for number in opening.files.keys().filter_map(|name| names::segment_number(name)) {
         // The damage of the first unreadable header is noted above.

@@ -8,13 +8,21 @@ use std::rc::Rc;
 use smr_store::{Disk, FileEntry};
 
 #[derive(Clone, Default)]
-pub(crate) struct Memory(pub(crate) Rc<RefCell<BTreeMap<String, Vec<u8>>>>, Rc<Cell<Option<&'static str>>>);
+pub(crate) struct Memory(
+    pub(crate) Rc<RefCell<BTreeMap<String, Vec<u8>>>>,
+    Rc<Cell<Option<&'static str>>>,
+    Rc<Cell<usize>>,
+);
 
 impl Memory {
     /// From now on, files with this prefix cannot be read.
     #[allow(dead_code, reason = "not all tests have such a disk")]
     pub(crate) fn fails_to_read(&self, prefix: Option<&'static str>) {
         self.1.set(prefix);
+    }
+
+    pub(crate) fn read_bytes(&self) -> usize {
+        self.2.get()
     }
 
     fn file<T>(&self, name: &str, look: impl FnOnce(&mut Vec<u8>) -> T) -> io::Result<T> {
@@ -36,7 +44,9 @@ impl Disk for Memory {
         }
         self.file(name, |file| {
             let from = usize::try_from(offset).unwrap().min(file.len());
-            file[from..(from + bytes_max).min(file.len())].to_vec()
+            let bytes = &file[from..(from + bytes_max).min(file.len())];
+            self.2.set(self.2.get() + bytes.len());
+            bytes.to_vec()
         })
     }
 

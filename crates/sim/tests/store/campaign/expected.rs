@@ -217,8 +217,10 @@ impl Expected {
         let mut slots = Vec::new();
         for checkpoint in &found.checkpoints {
             let slot = checkpoint.slot;
-            let read = |index| checkpoint.chunk(disk, index).map_err(|error| error.to_string());
-            let chunks: Vec<Vec<u8>> = (0..checkpoint.chunks()).map(read).collect::<Result<_, _>>()?;
+            let chunks = checkpoint.read(disk).map_err(|damage| damage.to_string())?;
+            if slots.is_empty() && chunks != found.chunks {
+                return Err(format!("the store opened with other chunks than those of slot {slot}"));
+            }
             if self.checkpoints.get(&slot) != Some(&(checkpoint.header.clone(), chunks)) {
                 return Err(format!("the checkpoint of slot {slot} is not what was kept"));
             }

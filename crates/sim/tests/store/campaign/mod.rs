@@ -327,7 +327,7 @@ impl Run {
             return Err(Wrong::Found(format!("a mark of record {marked} on a log that ends with {last}")));
         }
         self.config.salt = self.rng.draw();
-        match Store::open(self.disk.clone(), self.config.clone(), &self.owner) {
+        match self.open_and_verify() {
             Ok((store, found)) => {
                 self.expected.check(&found, &self.disk, Allowed::Nothing).map_err(Wrong::Found)?;
                 if let Some(damage) = found.skipped.first() {
@@ -340,6 +340,15 @@ impl Run {
             Err(OpenError::Store(error)) => self.judge(Err(error))?.ok_or(Wrong::Disk),
             Err(error) => Err(Wrong::Found(error.to_string())),
         }
+    }
+
+    /// Opens the store, and counts the older checkpoints that its writer finds damaged as skipped.
+    fn open_and_verify(&self) -> Result<(Store<SimDisk>, Found), OpenError> {
+        let (store, mut found) = Store::open(self.disk.clone(), self.config.clone(), &self.owner)?;
+        let damaged = store.checkpoint_writer(self.disk.clone()).verify_older();
+        found.checkpoints.retain(|checkpoint| !damaged.contains_key(&checkpoint.slot));
+        found.skipped.extend(damaged.into_values());
+        Ok((store, found))
     }
 
     /// Returns `None` for an expected error of a running disk. Any other error ends the phase.
@@ -491,7 +500,7 @@ impl Run {
         self.summary.damages += 1;
         let damaged = self.disk.image();
         self.config.salt = self.rng.draw();
-        match Store::open(self.disk.clone(), self.config.clone(), &self.owner) {
+        match self.open_and_verify() {
             Ok((store, found)) => {
                 self.summary.skipped += u64::from(!found.skipped.is_empty());
                 let strict = expected.clone().check(&found, &self.disk, Allowed::Nothing);
@@ -526,7 +535,7 @@ impl Run {
             expected.kept(kept.slot);
         }
         self.config.salt = self.rng.draw();
-        let opened = Store::open(self.disk.clone(), self.config.clone(), &self.owner);
+        let opened = self.open_and_verify();
         let (_, found) = opened.map_err(|error| error.to_string())?;
         expected.check(&found, &self.disk, Allowed::Nothing)?;
         expected.check_room(&self.disk.list().expect("it runs"))?;
