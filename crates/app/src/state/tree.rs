@@ -123,22 +123,29 @@ impl Tree {
     ) -> Result<Tree, &'static str> {
         let own = self.shared_blocks().iter().flat_map(|block| block.pages());
         let own: BTreeSet<*const Page> = own.map(Arc::as_ptr).collect();
-        pages.iter().filter(|page| !own.contains(&Arc::as_ptr(page))).try_for_each(|page| check(page))?;
-        if !pages.is_sorted_by(|one, next| one.last_key() < next.first_key()) {
-            return Err("its keys do not ascend");
-        }
-        let load = pages.iter().map(|page| load_of(page)).sum();
+        let (mut loads, mut last_key) = (Vec::with_capacity(blocks.len()), None);
+        // Block by block, so that each page enters the processor's cache only once.
         let (mut rest, mut made) = (pages, Vec::with_capacity(blocks.len()));
         for count in blocks {
             let count = usize::try_from(*count).ok().filter(|count| (1..=BLOCK_PAGES_MAX).contains(count));
             let (block, after) =
                 count.and_then(|count| rest.split_at_checked(count)).ok_or("no such blocks")?;
+            for page in block {
+                if !own.contains(&Arc::as_ptr(page)) {
+                    check(page)?;
+                }
+                if last_key.replace(page.last_key()) >= Some(page.first_key()) {
+                    return Err("its keys do not ascend");
+                }
+            }
+            loads.push(block.iter().map(|page| load_of(page)).sum::<Load>());
             made.push(Arc::new(Block::new(Run::new(block.to_vec()))));
             rest = after;
         }
         if !rest.is_empty() {
             return Err("no such blocks");
         }
+        let load = loads.into_iter().sum();
         let page_bytes = pages.iter().map(|page| page.bytes().len() as u64).sum();
         Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, ..Tree::default() })
     }
