@@ -7,8 +7,9 @@
 //!
 //! `recovery` finds the last state and votes, or begins an empty store. `read_only` only reads that state.
 //! [`files`] implements the disk of `smr-store` for a directory, [`writer`] contains the threads, and
-//! `keeper` connects them to the event loop.
+//! `keeper` connects them to the event loop. `directory` moves and removes whole stores.
 
+mod directory;
 pub mod files;
 pub(crate) mod from_snapshot;
 pub(crate) mod keeper;
@@ -16,10 +17,10 @@ pub(crate) mod read_only;
 pub(crate) mod recovery;
 pub mod writer;
 
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{fs, io};
 
 use smr_crypto::Digest;
 use smr_replica::Genesis;
@@ -131,14 +132,5 @@ pub fn discard(dir: &Path) -> Result<(), FileError> {
 
 /// Moves a store that must not be used to `store-damaged`, and deletes the one that was there.
 pub(crate) fn put_aside(dir: &Path) -> Result<(), FileError> {
-    let (store, damaged) = (dir.join(STORE_DIR), dir.join(DAMAGED_DIR));
-    remove(&damaged)?;
-    fs::rename(&store, &damaged).map_err(|error| FileError::io(&store, error))
-}
-
-fn remove(dir: &Path) -> Result<(), FileError> {
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(FileError::io(dir, error)),
-        _ => Ok(()),
-    }
+    directory::replace(&dir.join(STORE_DIR), &dir.join(DAMAGED_DIR))
 }

@@ -1,6 +1,5 @@
 //! Creates the store of a replica that begins with a known state, as a state transfer would leave it.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,11 +10,12 @@ use smr_replica::{Dump, Genesis, Snapshot};
 use smr_store::Store;
 use smr_wire::ReplicaId;
 
+use super::directory::{remove, replace};
 use super::files::Files;
 use super::keeper::State;
 use super::recovery::{DiskError, Unnamed, begin};
-use super::{STORE_DIR, remove};
-use crate::dir::files::{FileError, private_dir, sync_names};
+use super::{STORE_DIR, adopt};
+use crate::dir::files::private_dir;
 
 /// Creates the store of replica `me` in its directory `dir`, for this incarnation, with a `state` and later
 /// `records`. Without a state, the log begins with the service.
@@ -49,9 +49,9 @@ pub(crate) fn write_dump(
         private_dir(&draft)?;
         let state = checkpoint.as_ref().map(|(certificate, snapshot)| (certificate, snapshot.clone()));
         create(&draft, genesis, place, state, records)?;
-        remove(&store)?;
-        let moved = fs::rename(draft.join(STORE_DIR), &store).and_then(|()| sync_names(&store));
-        Ok(moved.map_err(|error| FileError::io(&store, error))?)
+        replace(&draft.join(STORE_DIR), &store)?;
+        // On another file system it is a copy, but lacks no record.
+        Ok(adopt(dir)?)
     };
     remove(&draft)?;
     let written = write();

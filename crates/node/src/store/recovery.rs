@@ -4,7 +4,6 @@
 //! does not show how far the service was, because earlier votes are missing.
 
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use smr_app::state::Chunk;
 use smr_consensus::Written;
@@ -16,8 +15,9 @@ use smr_store::{Damage, Disk as _, FoundCheckpoint, OpenError, Store, StoreConfi
 use smr_wire::ReplicaId;
 use tracing::{info, warn};
 
+use super::directory::{contents, remove};
 use super::files::Files;
-use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, put_aside, remove};
+use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, put_aside};
 use crate::dir::damages::Damages;
 use crate::dir::files::{FileError, Secrecy, read, write_atomically};
 
@@ -145,7 +145,8 @@ pub(crate) fn open(
             }
             // Something else may have emptied the file `life`, so the first such store is kept for
             // analysis.
-            if is_gone && (!is_begun || dir.join(DAMAGED_DIR).exists()) {
+            let has_aside = contents(&dir.join(DAMAGED_DIR)).is_ok_and(|paths| !paths.is_empty());
+            if is_gone && (!is_begun || has_aside) {
                 remove(&store)?;
             } else {
                 put_aside(dir)?;
@@ -178,7 +179,7 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
         return Err(DiskError::Old(dir));
     }
     let files = Files::open(&dir)?;
-    if let Some(path) = directory_in(&dir).map_err(|error| FileError::io(&dir, error))? {
+    if let Some(path) = contents(&dir)?.into_iter().find(|path| path.is_dir() && !path.is_symlink()) {
         return Err(DiskError::Nested(path));
     }
     // Checked before any file is created, because the next start would find that file.
@@ -211,18 +212,6 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
         "opened the store"
     );
     Ok(Opened { store, found: Found { checkpoint, records, ..Found::default() }, incarnation, unnamed: None })
-}
-
-/// Returns a directory inside the store, which normally contains only files.
-fn directory_in(store: &Path) -> io::Result<Option<PathBuf>> {
-    for entry in fs::read_dir(store)? {
-        let entry = entry?;
-        // If the store is a file system of its own, fsck may have created this directory.
-        if entry.file_type()?.is_dir() && entry.file_name() != "lost+found" {
-            return Ok(Some(entry.path()));
-        }
-    }
-    Ok(None)
 }
 
 pub(crate) fn owner(genesis: &Genesis, me: ReplicaId) -> [u8; 32] {
@@ -292,6 +281,8 @@ pub(super) fn note_older(dir: &Path, damage: &Damage) {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::fuzzers::genesis;
     use crate::store::{discard, stored_bytes};
