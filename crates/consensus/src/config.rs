@@ -30,8 +30,9 @@ pub struct Config {
     /// decide falls behind by this many slots, and then catches up.
     pub backlog_slots_max: u64,
     /// The request timeout, in ms: the length of a period. An entry that waits for a second period is shown
-    /// to all replicas; in its third, the replica votes for the next view. Doubles with each failed view.
-    /// Unless it is set, it grows with the distance, up to 5 s.
+    /// to all replicas; in its third, the replica votes for the next view. A silent primary has one period,
+    /// and at least 400 ms. Doubles with each failed view. Unless it is set, it grows with the distance, up
+    /// to 5 s.
     pub patience_ms: u64,
     /// First deadline for the primary of a new view, in ms. Doubles with each failed view. Unless it is set,
     /// it grows with the distance, up to 10 s.

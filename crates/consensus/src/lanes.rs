@@ -253,6 +253,13 @@ impl Lanes {
         self.beginning.leader(self.schedule, &self.state.local.group, slot)
     }
 
+    /// The proposers of the next n slots.
+    fn next_proposers(&self) -> impl Iterator<Item = ReplicaId> {
+        let first = self.decided().max(self.beginning.bound());
+        let turns = self.state.local.group.size() as u64;
+        first.up_to(first.plus(turns)).map(|slot| self.leader(slot))
+    }
+
     fn decided(&self) -> Slot {
         self.state.decided()
     }
@@ -318,9 +325,7 @@ impl VotingEngine for Lanes {
     }
 
     fn has_a_turn(&self) -> bool {
-        let first = self.decided().max(self.beginning.bound());
-        let turns = self.state.local.group.size() as u64;
-        first.up_to(first.plus(turns)).any(|slot| self.leader(slot) == self.state.local.me)
+        self.next_proposers().any(|proposer| proposer == self.state.local.me)
     }
 
     fn sync(message: Message) -> Option<SyncMessage<Certificate>> {

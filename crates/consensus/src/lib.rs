@@ -19,7 +19,8 @@
 //! - slots: [`window`] (open), [`log`] (decided), [`decision`] (proofs), [`ledger`] (open and decided),
 //!   [`checkpoint`] (certificates for pruning), [`catch_up`] (which peer to ask for missed decisions);
 //! - view changes: `request_timer` (entries that wait too long), [`presence`] (silent replicas),
-//!   [`turnaround`] (slow primaries), [`view_change_votes`] (votes for another view).
+//!   [`absences`] (closed and silent links), [`turnaround`] (slow primaries), [`view_change_votes`] (votes
+//!   for another view).
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
@@ -29,6 +30,7 @@
     reason = "most names say it all, and users do not program against this crate"
 )]
 
+pub mod absences;
 pub mod batch;
 pub mod batcher;
 pub mod catch_up;

@@ -8,6 +8,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Signature;
 use smr_wire::{ReplicaId, Slot, Timestamp, View};
 
+use crate::absences::Absence;
 use crate::batch::{Batch, Entry};
 use crate::checkpoint::CheckpointCertificate;
 use crate::config::{Config, Tuning};
@@ -110,6 +111,8 @@ pub enum EngineEvent<M> {
     /// This replica is about to end. If it is the primary, it votes for the next view, and the others follow
     /// at once. Replicas that propose in turn have no such role to hand over.
     Resign,
+    /// The links to a peer are closed or silent. All replicas can read the message that reports this.
+    Absent(ReplicaId, Absence),
     /// From now on, the engine may send a proposal before it is on disk. The service is durable, and all its
     /// replicas can read such a proposal.
     ProposeAhead,

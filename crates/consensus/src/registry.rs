@@ -289,6 +289,7 @@ fn narrow_event<N>(
         EngineEvent::ExtendLog => EngineEvent::ExtendLog,
         EngineEvent::Hurry(hurries) => EngineEvent::Hurry(hurries),
         EngineEvent::Resign => EngineEvent::Resign,
+        EngineEvent::Absent(peer, absence) => EngineEvent::Absent(peer, absence),
         EngineEvent::Tune(tuning) => EngineEvent::Tune(tuning),
         EngineEvent::ProposeAhead => EngineEvent::ProposeAhead,
         EngineEvent::Seal(seal) => EngineEvent::Seal(seal),

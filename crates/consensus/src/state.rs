@@ -19,6 +19,7 @@ use self::gathering::Gathering;
 pub use self::outline::BasisOutline;
 use self::request_timer::RequestTimer;
 pub(crate) use self::step::on_sync;
+use crate::absences::Absences;
 use crate::batch::{Batch, Entry};
 use crate::catch_up::CatchUp;
 use crate::checkpoint::CheckpointCertificate;
@@ -149,6 +150,7 @@ pub struct EngineState<E: VotingEngine> {
     opens_for_full_batch: bool,
     gathering: Gathering,
     pub presence: Presence,
+    absences: Absences,
     pub turnaround: Turnaround,
     decided_at_tick: Slot,
 }
@@ -193,6 +195,7 @@ impl<E: VotingEngine> EngineState<E> {
             opens_for_full_batch: false,
             gathering: Gathering::default(),
             presence: Presence::default(),
+            absences: Absences::default(),
             turnaround: Turnaround::default(),
             decided_at_tick: Slot(0),
             local,

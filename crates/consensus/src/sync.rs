@@ -47,6 +47,8 @@ pub enum SyncMessage<C> {
     },
     /// The sender is the primary of this view, and about to end.
     Resigns(View),
+    /// The sender's links to this replica are closed or silent; see [`crate::absences`].
+    Misses(ReplicaId),
 }
 
 pub const FORWARD_ENTRIES_MAX: usize = 1024;
@@ -70,10 +72,12 @@ impl<C: Decides> Verify for SyncMessage<C> {
             }
             SyncMessage::Pruned(certificate) => certificate.check(rules),
             SyncMessage::Body { batch, .. } => batch.check(rules.group, rules.batch_limits(), rules.verifier),
+            SyncMessage::Misses(peer) if !rules.group.contains(*peer) => Err(Refused::Shape),
             SyncMessage::Status { .. }
             | SyncMessage::Fetch { .. }
             | SyncMessage::FetchBody { .. }
-            | SyncMessage::Resigns(_) => Ok(()),
+            | SyncMessage::Resigns(_)
+            | SyncMessage::Misses(_) => Ok(()),
         }
     }
 

@@ -100,6 +100,7 @@ fn encodings_are_unchanged() {
         ("fetch-body", Pbft::SyncMessage(SyncMessage::FetchBody { slot: Slot(3), digest: batch.digest() })),
         ("body", Pbft::SyncMessage(SyncMessage::Body { slot: Slot(3), batch: batch.clone() })),
         ("resigns", Pbft::SyncMessage(SyncMessage::Resigns(View(2)))),
+        ("misses", Pbft::SyncMessage(SyncMessage::Misses(ReplicaId(2)))),
     ];
     for (name, message) in messages {
         pins.add(&format!("pbft.{name}"), &Message::Pbft(message), hash);

@@ -6,5 +6,6 @@ pub(crate) mod fair_share;
 pub mod handshakes;
 pub mod inbox;
 pub mod limits;
+pub(crate) mod liveness;
 pub mod outbox;
 pub(crate) mod port;

@@ -29,6 +29,7 @@ use crate::metrics::slot_times::RecentSlots;
 use crate::net::handshakes::Handshakes;
 use crate::net::inbox::{Inbox, Sources};
 use crate::net::limits::Limits;
+use crate::net::liveness::Liveness;
 use crate::store::recovery::DiskError;
 use crate::trusted::CoreStatus;
 
@@ -42,6 +43,8 @@ pub(crate) struct Runtime {
     known: RwLock<Arc<KnownReplicas>>,
     /// Wakes the link to a peer, which has just connected.
     arrivals: Vec<Notify>,
+    /// By number of the peer.
+    pub(crate) liveness: Vec<Liveness>,
     pub(crate) me: ReplicaId,
     pub(crate) addresses: Addresses,
     pub(crate) identity: Arc<IdentityKey>,
@@ -160,6 +163,7 @@ impl Runtime {
             genesis,
             known: RwLock::new(Arc::new(known)),
             arrivals: (0..MEMBERS_MAX).map(|_| Notify::new()).collect(),
+            liveness: (0..MEMBERS_MAX).map(|_| Liveness::default()).collect(),
             me,
             addresses,
             identity,

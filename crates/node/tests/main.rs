@@ -2,6 +2,7 @@
 
 mod alone;
 mod common;
+mod liveness;
 #[cfg(feature = "misbehave")]
 mod misbehave;
 mod rejoin;

@@ -421,7 +421,10 @@ impl Replica {
             Event::TakeCheckpoint => self.on_checkpoint_asked(clock),
             Event::Order(order) => self.on_order(order),
             Event::Resign if self.may_resign() => self.inbox.push_back(EngineEvent::Resign),
-            Event::Resign => {}
+            Event::Absent(peer, absence) if self.reports_absences() => {
+                self.inbox.push_back(EngineEvent::Absent(peer, absence));
+            }
+            Event::Resign | Event::Absent(..) => {}
             Event::AcceptReplay { slot, accepted } => self.on_replay_accepted(slot, accepted),
             Event::Adapt(settings) => self.adapt(&settings),
             Event::Secrets(secrets) => self.on_secrets(secrets),
@@ -535,6 +538,12 @@ impl Replica {
     /// [`Version::V0_2_0`], and end as well if the service finishes.
     pub fn may_resign(&self) -> bool {
         self.is_primary() && self.system.version >= Version::V0_2_0 && !self.finishing.is_asked()
+    }
+
+    /// Peers send heartbeats, and know the report, since [`Version::V0_4_0`]. They all end if the service
+    /// finishes.
+    fn reports_absences(&self) -> bool {
+        self.system.version >= Version::V0_4_0 && !self.finishing.is_asked()
     }
 
     /// Whether this replica waits for the beginning of another view.

@@ -347,6 +347,7 @@ impl Adversary {
             SyncMessage::Decided(_) => unreachable!("decisions differ between engines"),
             SyncMessage::Pruned(certificate) => SyncMessage::Pruned(certificate),
             SyncMessage::Resigns(view) => SyncMessage::Resigns(view),
+            SyncMessage::Misses(peer) => SyncMessage::Misses(peer),
             SyncMessage::FetchBody { slot, digest } => SyncMessage::FetchBody { slot, digest },
             SyncMessage::Body { slot, batch } => SyncMessage::Body { slot, batch },
         };

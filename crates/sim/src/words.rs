@@ -27,7 +27,7 @@ use crate::event::{DiskWork, Letter, SimEvent};
 use crate::setting::START;
 
 /// The kinds of messages. The description of a message begins with its kind.
-pub const KINDS: [&str; 51] = [
+pub const KINDS: [&str; 52] = [
     "Forward",
     "Proposal",
     "Prepare",
@@ -46,6 +46,7 @@ pub const KINDS: [&str; 51] = [
     "FetchBody",
     "Body",
     "Resigns",
+    "Misses",
     "Share",
     "ShareOn",
     "Agrees",
@@ -298,6 +299,7 @@ impl Words {
             SyncMessage::FetchBody { slot, digest } => format!("FetchBody s{slot} {}", self.digest(digest)),
             SyncMessage::Body { slot, batch } => format!("Body s{slot} {}", self.batch(batch)),
             SyncMessage::Resigns(view) => format!("Resigns v{view}"),
+            SyncMessage::Misses(peer) => format!("Misses r{peer}"),
         }
     }
 

@@ -25,6 +25,7 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use smr_consensus::absences::Absence;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_consensus::verified::Rules;
 use smr_consensus::{Group, LocalReplica};
@@ -273,6 +274,11 @@ impl World {
     pub fn set_rights(&mut self, machine: usize, rights: Rights) {
         let event = Event::Order(NewRights::sign(&self.administrator, self.group.service, rights).into());
         self.plan(self.now_us, SimEvent::Event { machine, event });
+    }
+
+    /// The links of a machine report that `peer` is absent, which need not be true.
+    pub fn report_absence(&mut self, machine: usize, peer: ReplicaId, absence: Absence) {
+        self.plan(self.now_us, SimEvent::Event { machine, event: Event::Absent(peer, absence) });
     }
 
     /// Each client sends so many commands from now on.

@@ -1,5 +1,6 @@
 //! The integration tests of this crate. They are one program, so generic code is compiled and linked once.
 
+mod absences;
 mod campaign;
 mod confirmation;
 mod cost;

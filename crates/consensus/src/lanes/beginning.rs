@@ -110,7 +110,7 @@ pub struct ViewChange {
     pub lanes: Vec<Option<Register>>,
     /// The core's signature over `to` and `lanes`.
     pub report: Signature,
-    /// The slow proposer for which the author left, if there was one; see [`NewView::beginning`].
+    /// The absent or slow proposer for which the author left, if any; see [`NewView::beginning`].
     pub blames: Option<ReplicaId>,
     /// The last slot of the author's decided prefix.
     pub decided: Slot,

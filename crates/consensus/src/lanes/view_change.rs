@@ -40,13 +40,15 @@ impl Lanes {
     }
 
     fn view_change(&self, to: View, lanes: Vec<Option<Register>>, report: Signature) -> ViewChange {
+        // An absent replica that is excluded already must not take the blame from another one.
+        let absent = self.next_proposers().find(|proposer| self.state.absence_of(*proposer).is_some());
         let mut change = ViewChange {
             author: self.state.local.me,
             to,
             lanes,
             report,
             decided: self.decided(),
-            blames: self.pace.slow(),
+            blames: absent.or_else(|| self.pace.slow()),
             proof: self.state.ledger.prefix_proof(),
             grounds: Vec::new(),
             views: Vec::new(),

@@ -50,6 +50,7 @@ impl<E: VotingEngine> EngineState<E> {
             opens_for_full_batch: _,
             gathering: _,
             presence: _,
+            absences: _,
             turnaround: _,
             gathered: _,
             decided_at_tick: _,

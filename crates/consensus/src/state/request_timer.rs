@@ -24,7 +24,7 @@ pub(super) struct RequestTimer {
 impl<E: VotingEngine> EngineState<E> {
     /// Keeps the timer running while an entry or an open slot waits.
     pub(super) fn watch_requests(&mut self) {
-        let waits = !self.pool.is_empty() || self.head_is_open();
+        let waits = self.has_work();
         if waits && !self.request_timer.armed {
             let (decided, executed) = (self.decided(), self.ledger.executed());
             self.request_timer = RequestTimer { armed: true, head_strikes: 0, decided, executed };
@@ -32,6 +32,10 @@ impl<E: VotingEngine> EngineState<E> {
         } else if !waits && self.request_timer.armed {
             self.stop_request_timer();
         }
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.pool.is_empty() || self.head_is_open()
     }
 
     fn arm_request_timer(&mut self) {

@@ -92,6 +92,7 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
         EngineEvent::Message(message) => {
             let (from, message) = message.into_parts();
             let is_first = state.presence.heard(from);
+            state.absences.heard(from);
             engine.on_message(from, message);
             // Entries that it was sent before are lost, if it entered this configuration later than others.
             if is_first && from == engine.primary() && engine.state().installed && !engine.has_a_turn() {
@@ -142,12 +143,14 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
                 leave_for(engine, to);
             }
         }
+        EngineEvent::Absent(peer, absence) => state.on_absent(peer, absence),
         EngineEvent::ProposeAhead => engine.propose_ahead(),
         EngineEvent::Seal(_) => unreachable!("a replica that has sealed its configuration only follows"),
     }
     engine.act();
     let to = engine.judge();
     leave_for(engine, to);
+    replace_absent_primary(engine);
     engine.state_mut().fetch_on();
     engine.state_mut().watch_requests();
 }
@@ -197,6 +200,7 @@ pub(crate) fn on_sync<E: VotingEngine>(
             let to = state.on_resigned(from, view);
             leave_for(engine, to);
         }
+        SyncMessage::Misses(peer) => state.absences.missed_by(from, peer, state.clock),
     }
 }
 
@@ -214,6 +218,12 @@ fn resign_if_due<E: VotingEngine>(engine: &mut E) {
         let to = engine.state_mut().resign("this primary has restarted");
         leave_for(engine, to);
     }
+}
+
+fn replace_absent_primary<E: VotingEngine>(engine: &mut E) {
+    let primary = engine.primary();
+    let to = engine.state_mut().judge_absence(primary);
+    leave_for(engine, to);
 }
 
 /// Leaves for `to`, if enough replicas want another view.
@@ -263,6 +273,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Seal(seal) => self.seal(seal),
             EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::Absent(..)
             | EngineEvent::ExtendLog
             | EngineEvent::Tune(_)
             | EngineEvent::ProposeAhead

@@ -1,7 +1,7 @@
 //! When a replica votes for another view, and when it leaves for one.
 //!
 //! ```text
-//!   the request timer expires, or the primary is silent or slow --> vote for the next view, to all
+//!   the request timer expires, or the primary is gone, silent or slow --> vote for the next view, to all
 //!   f+1 votes --> leave --> a quorum is on the way: its primary has a deadline --> begun, or the next vote
 //! ```
 //!
@@ -11,6 +11,7 @@
 use smr_wire::{ReplicaId, View};
 
 use super::{EngineState, RecordOf, VotingEngine};
+use crate::absences::Absence;
 use crate::batch::Entry;
 use crate::pool::parcels;
 use crate::protocol::{EngineObservation, EngineTimer};
@@ -86,6 +87,35 @@ impl<E: VotingEngine> EngineState<E> {
         if self.installed && is_primary { self.vote_for_next_view("the primary resigns") } else { None }
     }
 
+    pub(super) fn on_absent(&mut self, peer: ReplicaId, absence: Absence) {
+        let timeout_ms = self.backoff.scale(self.config.patience_ms);
+        if self.local.group.contains(peer) && self.absences.report(peer, absence, timeout_ms, self.clock) {
+            self.effects.broadcast(SyncMessage::Misses(peer));
+        }
+    }
+
+    /// The absence of `peer`, if this replica and f others miss it.
+    pub fn absence_of(&self, peer: ReplicaId) -> Option<Absence> {
+        self.absences.confirmed(peer, &self.local.group, self.clock)
+    }
+
+    /// Votes against the next proposer if f+1 replicas miss it. A silent one may only pause, so it stays
+    /// until a replica waits for it. Returns the view to leave for.
+    pub(super) fn judge_absence(&mut self, primary: ReplicaId) -> Option<View> {
+        let absence = self.absence_of(primary)?;
+        let is_awaited = self.gathered || self.has_work() || self.is_later_view_wanted();
+        match absence {
+            _ if !self.installed && !self.gathered => None,
+            Absence::Closed => self.vote_for_next_view("the links to the primary are closed"),
+            Absence::Silent { .. } if is_awaited => self.vote_for_next_view("the primary sends no heartbeat"),
+            Absence::Silent { .. } => None,
+        }
+    }
+
+    fn is_later_view_wanted(&self) -> bool {
+        self.view_change_votes.view_votes().any(|(_, wants)| wants > self.view)
+    }
+
     /// The next view has not begun in time, so this replica votes for the one after it. Returns the view to
     /// leave for.
     pub(super) fn on_new_view_timeout(&mut self) -> Option<View> {
@@ -105,7 +135,7 @@ impl<E: VotingEngine> EngineState<E> {
         primary: ReplicaId,
     ) -> Option<View> {
         votes.into_iter().for_each(|vote| self.view_change_votes.add(vote));
-        let is_wanted = self.view_change_votes.view_votes().any(|(_, wants)| wants > self.view);
+        let is_wanted = self.is_later_view_wanted();
         let is_lost = primary != self.local.me && self.presence.is_lost(primary, &self.backoff);
         let joins = self.installed && is_wanted && is_lost;
         let why = "the primary is silent, and another replica waits for it";

@@ -5,9 +5,12 @@
 //! ```text
 //!   event loop -> outbox -> dialled link -> Hello, Message, ... -> accepted link -> check -> event loop
 //! ```
+//!
+//! An empty frame is a [heartbeat](crate::net::liveness).
 
 use std::io;
 use std::panic::resume_unwind;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,7 +18,7 @@ use std::time::Duration;
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::PublicKey;
 use smr_replica::genesis::MEMBERS_MAX;
-use smr_replica::{Event, Incoming, KnownReplicas, Message};
+use smr_replica::{Event, Incoming, KnownReplicas, Message, Version};
 use smr_transport::frame::{add_frame, read_frame, read_frame_into};
 use smr_transport::tls::ChannelKey;
 use smr_wire::client::{Contact, WIRE_VERSION};
@@ -23,11 +26,12 @@ use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet, spawn_blocking, yield_now};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
 use crate::metrics::RefusalKind;
 use crate::net::channel::{Dialer, Role};
+use crate::net::liveness::{Detector, HEARTBEAT};
 use crate::net::outbox::Outbox;
 use crate::runtime::Runtime;
 
@@ -80,7 +84,12 @@ impl Peers {
         self.runtime.metrics.peer(to).out.store(false, Ordering::Relaxed);
         let outbox = Arc::new(Outbox::new(self.runtime.limits.peer_outbox));
         let dialer = Dialer::new(&self.own, contact.key, Role::Peer, &contact.address);
-        let task = self.dialled.spawn(keep_dialled(self.runtime.clone(), to, dialer, outbox.clone()));
+        self.runtime.liveness[to.index()].replaced();
+        let dialling = keep_dialled(self.runtime.clone(), to, dialer, outbox.clone());
+        let reporting = report_absences(self.runtime.clone(), to, contact.key);
+        let task = self.dialled.spawn(async {
+            tokio::join!(dialling, reporting);
+        });
         OutgoingLink { key: contact.key, outbox, task }
     }
 
@@ -173,6 +182,7 @@ async fn keep_dialled(runtime: Arc<Runtime>, to: ReplicaId, mut dialer: Dialer, 
         match dialled {
             Ok(stream) => {
                 info!(peer = %to, address = %dialer.address, "connected to peer");
+                runtime.liveness[to.index()].dialled();
                 if let Ok(at) = stream.get_ref().0.peer_addr() {
                     runtime.handshakes.know(at.ip());
                 }
@@ -190,12 +200,30 @@ async fn keep_dialled(runtime: Arc<Runtime>, to: ReplicaId, mut dialer: Dialer, 
                     wait = runtime.limits.redial_min;
                 }
             }
-            Err(error) => debug!(peer = %to, %error, "cannot reach peer"),
+            Err(error) => {
+                debug!(peer = %to, %error, "cannot reach peer");
+                runtime.liveness[to.index()].dial_failed();
+            }
         }
         tokio::select! {
-            () = tokio::time::sleep(wait.mul_f64(jitter())) => wait = (wait * 2).min(runtime.limits.redial_max),
+            () = sleep(wait.mul_f64(jitter())) => wait = (wait * 2).min(runtime.limits.redial_max),
             () = runtime.addresses.moved(to, &listed) => wait = runtime.limits.redial_min,
             () = runtime.arrived(to) => wait = runtime.limits.redial_min,
+        }
+    }
+}
+
+/// Reports go through the queue of the peer, since its last messages would otherwise refute them.
+async fn report_absences(runtime: Arc<Runtime>, peer: ReplicaId, key: PublicKey) {
+    let mut detector = Detector::new(Instant::now());
+    loop {
+        let absence = runtime.liveness[peer.index()].absence(&mut detector).await;
+        // The partner in a planned replacement is no voter beside this replica.
+        if peer != runtime.me
+            && runtime.member_with_channel(&key) == Some(peer)
+            && let Some(queue) = runtime.sources.peer(peer)
+        {
+            queue.put(Event::Absent(peer, absence), 0, None).await;
         }
     }
 }
@@ -215,16 +243,25 @@ where
     let mut bytes = Vec::new();
     add_frame(&mut bytes, |bytes| smr_wire::encode_onto(bytes, &hello));
     let mut nothing = [0; 1];
+    let mut heartbeat = pin!(sleep(HEARTBEAT));
     loop {
         writer.write_all(&bytes).await?;
         writer.flush().await?;
         // Reuses the buffer, unless it has grown large.
         bytes.clear();
         bytes.shrink_to(2 * runtime.limits.write_bytes);
+        heartbeat.as_mut().reset(Instant::now() + HEARTBEAT);
         let frames = tokio::select! {
             frames = outbox.take(runtime.limits.write_bytes) => frames,
             // The peer never sends on this link, so any result means that the link has ended.
             _ = reader.read(&mut nothing) => None,
+            () = &mut heartbeat => {
+                // A peer of an earlier release would count it as malformed.
+                if runtime.published.borrow().version >= Version::V0_4_0 {
+                    add_frame(&mut bytes, |_| {});
+                }
+                continue;
+            }
         };
         let Some(frames) = frames else { return Ok(()) };
         let peer = runtime.metrics.peer(to);
@@ -269,12 +306,14 @@ pub(crate) async fn receive<S>(
     let ended = incomings.replace(from);
     let metrics = runtime.metrics.peer(from);
     metrics.incoming.store(true, Ordering::Relaxed);
+    let liveness = &runtime.liveness[from.index()];
     tokio::select! {
-        () = receive_all(runtime, from, key, stream) => {}
+        () = receive_all(runtime, from, key, liveness.accepted(stream)) => {}
         () = ended.notified() => {}
     }
     if incomings.is_current(from, &ended) {
         metrics.incoming.store(false, Ordering::Relaxed);
+        liveness.incoming_ended();
     }
 }
 
@@ -320,6 +359,11 @@ async fn receive_all<S: AsyncRead + Unpin>(
         // Another replica may have taken the place of this one.
         if known.peer(runtime.me, from).is_none_or(|contact| contact.key != key) {
             return;
+        }
+        if bytes.is_empty() {
+            // A flood of heartbeats must not occupy this thread.
+            yield_now().await;
+            continue;
         }
         let length = bytes.len();
         let checked = if length <= IN_TASK_BYTES_MAX {

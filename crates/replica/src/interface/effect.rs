@@ -9,6 +9,7 @@ use smr_app::{
     AnyHost, CommandOutcome, CommandResult, Computing, HostCommand, LateOutcome, SlotRules, SlotWork,
     Strategy, WhichCommand,
 };
+use smr_consensus::absences::Absence;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::protocol::{EngineObservation, EngineTimer};
 use smr_consensus::trusted_core::{Attempt, AttestedDealing, Operation, Refusal};
@@ -95,6 +96,8 @@ pub enum Event {
     Order(Order),
     /// The replica is about to end. As the primary, it hands its role over.
     Resign,
+    /// The links to a peer are closed or silent. Repeated while that lasts.
+    Absent(ReplicaId, Absence),
     /// The administrator gives up the history that this replica witnessed, whose replay differs in `slot`.
     AcceptReplay {
         slot: Slot,

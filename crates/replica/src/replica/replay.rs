@@ -108,7 +108,13 @@ impl Replica {
         let is_paused = self.replaying.is_under_way() || (self.replaying.differs() && self.local.votes);
         if is_paused {
             self.inbox.retain(|event| {
-                !matches!(event, EngineEvent::Message(_) | EngineEvent::Offer(_) | EngineEvent::Settled(_))
+                !matches!(
+                    event,
+                    EngineEvent::Message(_)
+                        | EngineEvent::Offer(_)
+                        | EngineEvent::Settled(_)
+                        | EngineEvent::Absent(..)
+                )
             });
         }
         is_paused

@@ -159,6 +159,7 @@ impl Signer<'_> {
             unsigned @ (SyncMessage::Status { .. }
             | SyncMessage::Fetch { .. }
             | SyncMessage::Resigns(_)
+            | SyncMessage::Misses(_)
             | SyncMessage::FetchBody { .. }) => unsigned,
         }
     }

@@ -199,7 +199,7 @@ impl Replica {
             | Message::SyncMessage(SyncMessage::Pruned(_))
             | Message::SyncMessage(SyncMessage::FetchBody { .. })
             | Message::SyncMessage(SyncMessage::Body { .. })
-            | Message::SyncMessage(SyncMessage::Resigns(_)) => {}
+            | Message::SyncMessage(SyncMessage::Resigns(_) | SyncMessage::Misses(_)) => {}
         }
     }
 

@@ -41,7 +41,7 @@ kinds! { PeerMessage:
     Leaves ListsQuery Lists ChunksQuery Chunks Results CommandResults ReadQuery ReadIndex HistoryQuery History
     Probe Echo SlotResult Admitted;
 }
-kinds! { SyncMessage<C> where C: Forward ViewChangeVotes Status Fetch Decided Pruned FetchBody Body Resigns; }
+kinds! { SyncMessage<C> where C: Forward ViewChangeVotes Status Fetch Decided Pruned FetchBody Body Resigns Misses; }
 kinds! { pbft::Message: Proposal Vote ViewChange NewView;
     "" Self::SyncMessage(sync) => sync: SyncMessage<()>
 }

@@ -48,11 +48,12 @@ pub(crate) fn messages(message: &Message, genesis: &Genesis) -> Vec<Message> {
     all
 }
 
-fn sync<C>(view: View, slot: Slot, batch: &Batch) -> [SyncMessage<C>; 3] {
+fn sync<C>(view: View, slot: Slot, batch: &Batch) -> [SyncMessage<C>; 4] {
     [
         SyncMessage::FetchBody { slot, digest: batch.digest() },
         SyncMessage::Body { slot, batch: batch.clone() },
         SyncMessage::Resigns(view),
+        SyncMessage::Misses(ReplicaId(0)),
     ]
 }
 
