@@ -13,7 +13,7 @@ mod room;
 
 use std::time::Duration;
 
-use smr_replica::{Pairing, Reconfiguration, Version};
+use smr_replica::{CheckpointOrder, Pairing, Reconfiguration, Version};
 use smr_wire::ReplicaId;
 
 use super::news::{News, Progress};
@@ -221,6 +221,10 @@ impl<'a> Round<'a> {
         }
         if !(is_paired && is_leaver_paired) {
             self.push(Step::Partner(replica, PartnerAction::Pair(Box::new(pairing), Some(Box::new(order)))));
+        }
+        if inherited.needs_second_copy() && stable == Some(inherited.slot) {
+            let (signer, service) = self.signer()?;
+            self.send("a checkpoint", CheckpointOrder::sign(signer, service, inherited.slot));
         }
         Err(Wait::Copied { replica }.into())
     }

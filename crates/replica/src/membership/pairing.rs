@@ -22,6 +22,8 @@ pub struct Inherited {
     pub slot: Slot,
     /// Complete sections of the next one.
     pub sections: u32,
+    /// Whether the last one has more than [`Inherited::SMALL_BYTES_MAX`].
+    pub is_large: bool,
 }
 
 /// Under load a successor may never have the latest checkpoint. Each copy fetches only what has changed during
@@ -29,6 +31,14 @@ pub struct Inherited {
 const COPIES_MAX: u32 = 3;
 
 impl Inherited {
+    /// Such a state is written in a moment.
+    pub const SMALL_BYTES_MAX: u64 = 16 << 20;
+
+    /// A store writes its first two snapshots in full. That must not happen after the barrier.
+    pub fn needs_second_copy(&self) -> bool {
+        self.is_large && self.copies < 2
+    }
+
     /// The useful copies, and the sections of the next one. It only rises, and not for ever, whatever the
     /// leaver sends.
     pub fn progress(&self) -> (u32, u32) {
@@ -37,6 +47,22 @@ impl Inherited {
 
     /// Whether the successor can take over soon after a barrier. `stable` is the last checkpoint.
     pub fn is_enough(&self, stable: Slot) -> bool {
-        self.has_share && (self.slot >= stable || self.copies >= COPIES_MAX)
+        self.has_share && !self.needs_second_copy() && (self.slot >= stable || self.copies >= COPIES_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_state_is_stored_twice_and_a_changing_one_at_most_three_times() {
+        let first = Inherited { has_share: true, copies: 1, slot: Slot(8), ..Inherited::default() };
+        let enough = |it: Inherited| [8, 9].map(|stable| it.is_enough(Slot(stable)));
+        assert_eq!(enough(first), [true, false]);
+        let large = [1, 2, 3].map(|copies| enough(Inherited { is_large: true, copies, ..first }));
+        assert_eq!(large, [[false, false], [true, false], [true, true]]);
+        let withheld = Inherited { has_share: false, copies: 9, sections: 5, ..first };
+        assert_eq!((enough(withheld), withheld.progress()), ([false, false], (3, 0)));
     }
 }

@@ -32,7 +32,8 @@ use crate::state::snapshot::Snapshot;
 pub(super) enum Handover {
     #[default]
     None,
-    Leaver(Pairing),
+    /// With the slot of the successor's first copy, once it has one.
+    Leaver(Pairing, Option<Slot>),
     Successor(Pairing, Copying),
 }
 
@@ -49,7 +50,7 @@ impl Handover {
     pub(super) fn partner(&self) -> Option<&Contact> {
         match self {
             Handover::None => None,
-            Handover::Leaver(pairing) => Some(&pairing.successor),
+            Handover::Leaver(pairing, _) => Some(&pairing.successor),
             Handover::Successor(pairing, _) => Some(&pairing.leaver),
         }
     }
@@ -57,7 +58,7 @@ impl Handover {
     pub(super) fn report(&self) -> (Option<Pairing>, Inherited) {
         match self {
             Handover::None => (None, Inherited::default()),
-            Handover::Leaver(pairing) => (Some(pairing.clone()), Inherited::default()),
+            Handover::Leaver(pairing, _) => (Some(pairing.clone()), Inherited::default()),
             Handover::Successor(pairing, copying) => (Some(pairing.clone()), copying.inherited),
         }
     }
@@ -71,7 +72,7 @@ impl Handover {
 
     /// A member that enters another configuration was not replaced. Its next share is for no successor.
     pub(super) fn stay(&mut self) {
-        if let Handover::Leaver(_) = self {
+        if let Handover::Leaver(..) = self {
             *self = Handover::None;
         }
     }
@@ -82,14 +83,14 @@ impl Replica {
         let own = self.known_replicas().contacts.get(self.local.me.index()).map(|contact| contact.key);
         let is_current = pairing.configuration == self.local.group.configuration;
         self.handover = match std::mem::take(&mut self.handover) {
-            _ if own == Some(pairing.leaver.key) && is_current => Handover::Leaver(pairing),
+            _ if own == Some(pairing.leaver.key) && is_current => Handover::Leaver(pairing, None),
             before if own != Some(pairing.successor.key) || !self.makes_shares() => before,
             Handover::Successor(before, mut copying) => {
                 // The members may have new shares by now.
                 copying.inherited.has_share &= before.configuration == pairing.configuration;
                 Handover::Successor(pairing, copying)
             }
-            Handover::None | Handover::Leaver(_) => Handover::Successor(pairing, Copying::default()),
+            Handover::None | Handover::Leaver(..) => Handover::Successor(pairing, Copying::default()),
         };
         self.regroup();
         self.tick_handover();
@@ -102,20 +103,25 @@ impl Replica {
         let (me, message) = message.into_parts();
         let knows_end = self.system.configurations.barrier().is_some() || self.is_at_the_end();
         match (&mut self.handover, message) {
-            (Handover::Leaver(_), M::KeyShareQuery) => {
+            (Handover::Leaver(..), M::KeyShareQuery) => {
                 if let Some(share) = self.keys.present().and_then(|held| held.share.clone()) {
                     self.send(me, M::KeyShare(PresentShare(share)));
                 }
             }
+            (Handover::Leaver(_, first @ None), M::StateQuery { above, begun }) if above > Slot(0) => {
+                *first = Some(above);
+                self.make_second_checkpoint(above);
+                self.on_peer(me, M::StateQuery { above, begun });
+            }
             // The others have closed their links before this replica had their last votes.
-            (Handover::Leaver(pairing), M::Moved(opening))
+            (Handover::Leaver(pairing, _), M::Moved(opening))
                 if knows_end && opening.checkpoint.slot >= self.system.slot && self.halted.is_none() =>
             {
                 let next = pairing.configuration.next();
                 self.halt(Halt::Left(next));
             }
             (
-                Handover::Leaver(_),
+                Handover::Leaver(..),
                 message @ (M::StateQuery { .. }
                 | M::LeavesQuery { .. }
                 | M::ListsQuery { .. }
@@ -131,6 +137,15 @@ impl Replica {
             }
             (Handover::Successor(..), M::Moved(_)) => self.seek_copy(),
             _ => {}
+        }
+    }
+
+    /// An idle service would take none; see [`Inherited::needs_second_copy`].
+    fn make_second_checkpoint(&mut self, first: Slot) {
+        let is_large =
+            self.checkpoints.image(first).is_some_and(|it| it.bytes() > Inherited::SMALL_BYTES_MAX);
+        if is_large && first == self.checkpoints.stable() {
+            self.on_checkpoint_asked(self.clock);
         }
     }
 
@@ -190,6 +205,7 @@ impl Replica {
     pub(super) fn keep_copy(&mut self, certificate: CheckpointCertificate, image: Snapshot) {
         if let Handover::Successor(_, copying) = &mut self.handover {
             copying.fetched = certificate.checkpoint.slot;
+            copying.inherited.is_large = image.bytes() > Inherited::SMALL_BYTES_MAX;
         }
         self.transfer.continue_from(image.sections());
         self.effects.push(Effect::Keep { certificate, image: Arc::new(image) });
