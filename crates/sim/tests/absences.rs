@@ -98,6 +98,28 @@ fn reports_at_different_times_and_short_silences_change_no_view() {
 }
 
 #[test]
+fn a_backup_fetches_the_last_decisions_of_an_absent_primary_without_a_status_period() {
+    for protocol in [Paxos, Pbft] {
+        let mut setting = Setting { clients: 1, ..Setting::calm(protocol) };
+        setting.config.consensus.status_ms = TIMEOUT_MS;
+        let mut world = idle(setting);
+        let decided = |world: &World, machine| world.replica(machine).status().decided;
+        world.schedule(world.now_us(), Fault::Cut([2].into()));
+        world.load(4);
+        let missed = decided(&world, 2).next();
+        while decided(&world, 1) < missed {
+            assert!(world.now_us() < 10_000_000, "{protocol}: no slot is decided");
+            pass(&mut world, 1);
+        }
+        world.schedule(world.now_us(), Fault::Kill(0));
+        world.schedule(world.now_us(), Fault::Reconnect);
+        all_report(&mut world, 0, Absence::Closed);
+        pass(&mut world, REPORT_MS);
+        assert!(decided(&world, 2) >= missed, "{protocol}");
+    }
+}
+
+#[test]
 fn false_reports_cost_only_view_changes() {
     let mut rng = Rng::new(1);
     for protocol in [Paxos, Pbft, Minbft, Ebawa] {

@@ -81,6 +81,7 @@ impl Lanes {
             self.state.effects.report(EngineObservation::Dropped { from, why: Refused::NoRight });
             return;
         }
+        self.state.fetch_last_decisions(change.author, change.decided);
         let is_news = self.changes.get(&change.author).is_none_or(|kept| kept.to < change.to);
         self.keep_change(change);
         if is_news {

@@ -27,6 +27,7 @@ impl Pbft {
 
     /// Handles a view change with valid signatures.
     pub(super) fn on_view_change(&mut self, change: ViewChange) {
+        self.state.fetch_last_decisions(change.author, change.decided);
         let newer = self.changes.get(&change.author).is_none_or(|kept| kept.to <= change.to);
         if newer && change.to >= self.state.view {
             self.keep_change(change);

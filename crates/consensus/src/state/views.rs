@@ -8,7 +8,7 @@
 //! A view without a quorum cannot begin, and neither can the next one. So replicas wait in it, however long
 //! an outage lasts, and do not raise their timeouts.
 
-use smr_wire::{ReplicaId, View};
+use smr_wire::{ReplicaId, Slot, View};
 
 use super::{EngineState, RecordOf, VotingEngine};
 use crate::absences::Absence;
@@ -109,6 +109,15 @@ impl<E: VotingEngine> EngineState<E> {
             Absence::Closed => self.vote_for_next_view("the links to the primary are closed"),
             Absence::Silent { .. } if is_awaited => self.vote_for_next_view("the primary sends no heartbeat"),
             Absence::Silent { .. } => None,
+        }
+    }
+
+    /// `author` leaves its view with this decided prefix. The last votes of an absent replica may have
+    /// reached only some replicas, and the next view would wait for the periodic fetch of the others.
+    pub fn fetch_last_decisions(&mut self, author: ReplicaId, decided: Slot) {
+        let after = self.decided();
+        if decided > after && self.local.group.members().any(|peer| self.absence_of(peer).is_some()) {
+            self.effects.send(author, SyncMessage::Fetch { after });
         }
     }
 
