@@ -76,3 +76,18 @@ fn extended_a_change_whose_pod_finds_no_node_is_taken_back() {
     cluster.run("smrcloud apply kv --withdraw");
     cluster.until("kubectl get pdb -o jsonpath='allowed: {..disruptionsAllowed}'", "allowed: 1");
 }
+
+#[test]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
+fn extended_an_interim_pod_needs_no_further_node_and_leaves_nothing_behind() {
+    let cluster = Cluster::up(3, 77);
+    let places: String = (1..=3).map(|node| cluster.place(node, &cluster.image, 30_000)).collect();
+    cluster.write("kv.toml", &[KV, &places].concat());
+    cluster.run("smrcloud up kv.toml --detach --no-supervisor; smrcloud call kv put a 1");
+    let listed = "kubectl get sts,svc,pvc,pdb -l smrcloud.com/service=kv -o name; smrcloud descriptor kv";
+    let before = cluster.run(listed);
+    let said = cluster.run("smrcloud replace kv 1 2>&1");
+    assert!(said.contains("the successor of replica 1") && !said.contains("warning"), "{said}");
+    cluster.await_healthy("kv");
+    assert_eq!([cluster.run(listed), cluster.run("smrcloud call kv get a")], [before, "1".to_owned()]);
+}
