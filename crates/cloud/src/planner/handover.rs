@@ -137,7 +137,7 @@ impl<'a> Round<'a> {
         Err(Wait::Performed.into())
     }
 
-    /// The next stage, unless a successor has to be erased first. An order that names it must be void by then.
+    /// The next stage, unless a successor has to be erased first. Its order must be void by then.
     pub(super) fn after_surplus(
         &mut self,
         stage: Option<Stage>,

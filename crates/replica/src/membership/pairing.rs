@@ -26,7 +26,7 @@ pub struct Inherited {
     pub is_large: bool,
 }
 
-/// Under load a successor may never have the latest checkpoint. Each copy fetches only what has changed during
+/// Under load a successor may never have the latest checkpoint. Each copy fetches only the changes during
 /// the previous one, so further ones would not bring it nearer.
 const COPIES_MAX: u32 = 3;
 

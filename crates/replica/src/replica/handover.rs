@@ -7,7 +7,7 @@
 //!   the successor fetches the last changes, votes, and deals the leaver's share --> resharing ends
 //! ```
 //!
-//! - Both have one number, and each knows the other as the peer with its own number. No vote passes that link.
+//! - Each knows the other as the peer with its own number. No vote passes that link.
 //! - The successor believes nothing: states are certified, and a share has a public key.
 //! - The share stays in memory, and is erased with the others of its epoch. Until then both replicas count as
 //!   one member: an intruder in either has that share.

@@ -61,6 +61,8 @@ pub(crate) const FIRST_RELEASE: Run = Run {
         "Echo",
         "SlotResult",
         "Admitted",
+        "KeyShareQuery",
+        "KeyShare",
     ],
 };
 
