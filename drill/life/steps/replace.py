@@ -19,6 +19,8 @@ def run(service: Service, random: Random) -> None:
     process = Path(f"/proc/{old['pid']}/exe")
     with ThreadPoolExecutor() as pool:
         replacing = pool.submit(service.administer, "replace", NAME, str(old["id"]))
-        service.clients.wait(lambda: "the old one runs" if process.exists() and not replacing.done() else None)
+        service.clients.wait(
+            lambda: "the old one runs" if process.exists() and not replacing.done() else None
+        )
         replicas.send(other["pid"], signal.SIGKILL)
         replacing.result()
