@@ -52,7 +52,7 @@ impl<'a> Round<'a> {
                 .get(replica.index())
                 .is_some_and(|key| swapped.identity(replica) == Some(*key))
         };
-        // The pair has one vote in this.
+        // Leaver and successor count as one reporter, so either may complete the f+1 reports.
         let groups =
             [&replicas[..], self.replicas].map(|reports| Present::of(reports, &self.record.blueprint));
         if !groups.into_iter().flatten().any(has_joined) {

@@ -98,7 +98,7 @@ impl Administrator<'_> {
         {
             self.provider.request(successor, Request::Begin(Box::new(self.joining(record, order)?))).await?;
         }
-        // The leaver would offer the order to the log.
+        // Only the successor gets the order. The leaver would offer it to the log too early.
         for (record, order) in [(record, None), (&swapped, order.cloned().map(Order::from))] {
             let pairing = pairing.clone();
             let pair = move |mut client: Client| async move {

@@ -8,8 +8,8 @@ use crate::provider::machine::Seen;
 use crate::state::endpoints::{is_local, port_for};
 use crate::state::handover::{Handover, Successor};
 
-/// The store of a successor has up to two snapshots.
-const SNAPSHOTS_STORED: u64 = 2;
+/// A store takes about so many times its state: two snapshots, their replaced chunks, and the next one.
+const STORE_FACTOR: u64 = 3;
 
 impl Round<'_> {
     /// Not for a pod: it has its own volume, and the cluster decides whether a node has room.
@@ -34,8 +34,8 @@ impl Round<'_> {
             return None;
         }
         let state_bytes = self.reports().reached(|status| status.state_bytes).flatten()?;
-        if self.inventory.machines[replica.index()].free_bytes / SNAPSHOTS_STORED < state_bytes {
-            return Some("its disk has less free space than twice the state");
+        if self.inventory.machines[replica.index()].free_bytes / STORE_FACTOR < state_bytes {
+            return Some("its disk has less free space than three times the state");
         }
         let memory = self.replicas[replica.index()].status()?.memory?;
         // The successor gets a limit of its own.
