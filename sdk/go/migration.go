@@ -78,6 +78,9 @@ func (c *Conversion[Old, New]) convert(ctx *Context, batch *pb.Batch) (*pb.Step,
 	}
 	converted := &pb.Converted{}
 	for _, entry := range batch.Entries {
+		if len(batch.RowSeed) > 0 {
+			ctx.random = randomStream{rowSeed: batch.RowSeed, key: entry.Key}
+		}
 		value, err := convertEntry(ctx, entry)
 		if err != nil && !errors.Is(err, ErrDeleteEntry) {
 			return nil, err

@@ -45,13 +45,23 @@ func (c *Context) randomUint64() uint64 {
 
 // randomStream is a position in SHA-256(seed, 0), SHA-256(seed, 1), ...
 type randomStream struct {
+	// The first draw sets seed, since most rows of a migration draw nothing.
+	seed   []byte
 	blocks uint64
 	unread []byte
+	// If rowSeed is not empty, SHA-256(rowSeed, key) replaces the seed of the run.
+	rowSeed, key []byte
 }
 
-func (s *randomStream) next(seed []byte, n int) []byte {
+func (s *randomStream) next(runSeed []byte, n int) []byte {
+	if len(s.rowSeed) == 0 {
+		s.seed = runSeed
+	} else if s.seed == nil {
+		seed := sha256.Sum256(slices.Concat(s.rowSeed, s.key))
+		s.seed = seed[:]
+	}
 	for ; len(s.unread) < n; s.blocks++ {
-		block := sha256.Sum256(binary.LittleEndian.AppendUint64(slices.Clip(seed), s.blocks))
+		block := sha256.Sum256(binary.LittleEndian.AppendUint64(slices.Clip(s.seed), s.blocks))
 		s.unread = append(s.unread, block[:]...)
 	}
 	drawn := s.unread[:n:n]

@@ -18,6 +18,8 @@ mod rulings;
 mod shared_list;
 mod streams;
 #[doc(hidden)]
+pub mod swap;
+#[doc(hidden)]
 pub mod tentative;
 pub mod timers;
 mod times;
@@ -171,6 +173,10 @@ impl<A: Application> AnyHost for Host<A> {
         self.0.queue().take_end(slot)
     }
 
+    fn swappable(&self) -> Option<&dyn swap::Swappable> {
+        Some(self)
+    }
+
     fn root_of(&self, place: &Place) -> Option<Root> {
         let root = self.0.queue().root_of(place)?;
         Some(end::root(root.pending()))
@@ -305,6 +311,7 @@ impl<A: Application> Inner<A> {
                 };
                 self.rested(restores, Some(event), Vec::new());
             }
+            Act::Export { waiting, restores, to } => self.export(waiting, restores, &to),
             Act::Restore { slot, chunks, restores } => self.restore(slot, &chunks, restores),
             Act::Reverse { slot, first, restores } => {
                 let before = self.queue().replace_dormant(None);

@@ -103,6 +103,7 @@ mod many;
 mod migration;
 mod migration_report;
 mod migrator;
+mod online;
 mod page;
 mod record;
 mod run;
@@ -139,6 +140,7 @@ pub(crate) use migration_report::counted;
 pub use migration_report::{MigrationKind, MigrationReport};
 pub(crate) use migrator::Migrator;
 pub use migrator::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX};
+pub(crate) use online::OnlineConversion;
 pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use stored::entry_name;
 pub(crate) use stored::{Stored, shown};
@@ -279,7 +281,11 @@ impl State {
     /// If a command holds a lock, or if the caller is inside [`smr_uds::Mutex::at_rest`].
     pub fn restore(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
         self.check_record(chunks)?;
-        let mut stored = Stored::read_as(chunks, &self.tables)?;
+        self.take(Stored::read_as(chunks, &self.tables)?)
+    }
+
+    /// Replaces the whole state by one whose pages were checked.
+    pub(crate) fn take(&self, mut stored: Stored) -> Result<(), RestoreError> {
         self.check_related(&stored)?;
         for table in self.tables.values() {
             table.replace(stored.tables.remove(&table.name).unwrap_or_else(|| table.empty()));

@@ -119,7 +119,9 @@ impl Pack {
         Ok(Some(Pack { manifest, rules, takes_rules, file, packages, files }))
     }
 
-    pub(crate) fn open(path: &Path) -> io::Result<Pack> {
+    /// # Errors
+    /// The file cannot be read, or is no pack.
+    pub fn open(path: &Path) -> io::Result<Pack> {
         Pack::read(File::open(path)?)?.ok_or_else(|| io::Error::other("it has no application in it"))
     }
 
@@ -156,6 +158,17 @@ impl Pack {
         io::copy(&mut self.part(&rest)?, &mut draft::begin(binary, to)?).map(drop)
     }
 
+    /// Writes the same application with the `smrcloud` of `other`.
+    pub(crate) fn write_with_runtime_of(&self, other: &Pack, to: &Path) -> io::Result<()> {
+        let mut pack = draft::create(to)?;
+        io::copy(&mut other.part(&(0..other.packages.start))?, &mut pack)?;
+        io::copy(&mut self.part(&(self.packages.start..self.file.metadata()?.len()))?, &mut pack).map(drop)
+    }
+
+    pub(crate) fn has_runtime_of(&self, other: &Pack) -> io::Result<bool> {
+        are_equal(self.part(&(0..self.packages.start))?, other.part(&(0..other.packages.start))?)
+    }
+
     /// Whether `binary` is the `smrcloud` in this pack.
     fn begins_with(&self, binary: &Path) -> io::Result<bool> {
         let binary = File::open(binary)?;
@@ -186,6 +199,11 @@ fn are_equal(one: impl Read, other: impl Read) -> io::Result<bool> {
 /// Whether this file is a pack whose application runs in a sandbox.
 pub(crate) fn is_confined(pack: &Path) -> bool {
     Pack::open(pack).is_ok_and(|pack| pack.manifest.is_confined())
+}
+
+/// The digest of a file in [`PROGRAMS_DIR`].
+pub(crate) fn digest_in_name(program: &Path) -> Option<Digest> {
+    program.file_name()?.to_str()?.parse().ok()
 }
 
 /// Where the pack in this file unpacks its packages. `None` unless it is a program of a service or an agent.

@@ -22,6 +22,7 @@ mod handover;
 mod links;
 mod members;
 pub(crate) mod memory;
+pub(crate) mod method;
 pub(crate) mod news;
 mod orders;
 pub(crate) mod preparation;
@@ -29,12 +30,14 @@ mod release;
 mod release_orders;
 pub(crate) mod repair;
 mod rights;
+mod roll;
 mod round;
 mod rules;
 mod sentences;
 mod serving;
 mod settings;
 pub(crate) mod stages;
+mod staging;
 pub(crate) mod startup;
 pub(crate) mod step;
 mod transfers;
@@ -148,6 +151,10 @@ impl Planner {
             self.memory.restarts.attempted(*replica);
         }
         self.memory.restarts.performed(step);
+        if let (Step::Replica(replica, Action::Stop), Some(rolled)) = (step, &mut self.memory.rolled) {
+            rolled.insert(*replica);
+            return Vec::new();
+        }
         if let Outcome::DiskGivenUp(disk) = &outcome {
             return vec![News::Failed(disk.given_up())];
         }
@@ -193,7 +200,7 @@ impl Planner {
             (_, Step::Replica(_, Action::Readmit(_)))
             | (Goal::Up(_), Step::ReplaceKey | Step::Partner(..)) => None,
             (Goal::Change(_), step) if self.memory.repairs.contains(step) => None,
-            (_, Step::Replica(replica, Action::Wake)) => {
+            (_, Step::Replica(replica, Action::Wake | Action::Deliver)) => {
                 Some(Progress::NotStarted { replica: replica.index(), why: error.to_string() }.into())
             }
             (Goal::Up(startup), _) => return startup.failed(step, error),

@@ -27,6 +27,7 @@ mod ports;
 pub(crate) mod rehearsal;
 mod reversal;
 pub(crate) mod source;
+mod staging;
 pub(crate) mod start;
 pub(crate) mod timers;
 
@@ -137,6 +138,7 @@ impl<'a, E: Executor> Reconciler<'a, E> {
             let pause_ms = match self.planner.goal {
                 // Clients may wait for the next steps.
                 Goal::Up(_) if wait == Some(Wait::Performed) => continue,
+                Goal::Up(_) if wait == Some(Wait::Staged) => 200,
                 Goal::Up(_) => 20,
                 Goal::Change(_) | Goal::Rekey => 100,
                 Goal::Supervise | Goal::Zone => 1000,

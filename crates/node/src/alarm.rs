@@ -4,9 +4,10 @@ use std::any::Any;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread;
 
+use smr_crypto::Digest;
 use smr_replica::Halt;
 use smr_replica::programs::OtherProgram;
 use smr_replica::version::Outdated;
@@ -14,6 +15,7 @@ use smr_store::StoreError;
 use tokio::sync::mpsc;
 use tracing::error;
 
+use crate::dir::delivered;
 use crate::dir::files::FileError;
 use crate::trusted::CoreError;
 
@@ -59,6 +61,13 @@ pub enum Ended {
     /// The incarnation cannot be written to the store.
     #[error(transparent)]
     Unnamed(#[from] FileError),
+}
+
+impl Ended {
+    /// The program that continues the replica in `dir` within this process.
+    pub(crate) fn replacement(&self, dir: &Path) -> Option<Digest> {
+        if let Ended::OtherProgram(other) = self { delivered::among(dir, &[other.needs]) } else { None }
+    }
 }
 
 /// Ends the replica. Only the first reason counts, because later failures mostly follow from it.

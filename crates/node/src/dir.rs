@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod administrator;
 pub mod damages;
+pub mod delivered;
 pub mod files;
 pub mod identity;
 pub mod initial_state;

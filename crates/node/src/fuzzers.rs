@@ -22,7 +22,6 @@ use smr_crypto::{Digest, IdentityKey, PublicKey, threshold::ServiceKey};
 use smr_mutate::pins::Pins;
 use smr_mutate::{Dice, Encoding, runs, text};
 use smr_replica::message::PeerMessage;
-use smr_replica::programs::Running;
 use smr_replica::{
     Config, Event, FirstConfiguration, Genesis, KnownReplicas, Member, Message, Scheduling, Version,
     ZoneGrant,
@@ -121,7 +120,6 @@ pub(crate) fn runtime() -> (Arc<Runtime>, Queues) {
         Arc::new(key(1)),
         Own {
             incarnations: public.incarnation.into(),
-            running: Running::default(),
             core: Born::start(&Backing::InProcess).expect("there is chance").status().clone(),
             file: Mutex::new(PublicFile {
                 replica: public,

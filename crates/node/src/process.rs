@@ -8,6 +8,7 @@ pub mod entry;
 pub mod exit_report;
 pub mod log;
 pub mod rehearsal;
+mod replacement;
 pub mod replay;
 pub mod running;
 pub mod serve;

@@ -6,6 +6,7 @@ pub(crate) mod client_connection;
 pub(crate) mod listener;
 #[cfg(feature = "misbehave")]
 pub mod misbehave;
+pub(crate) mod next_program;
 pub mod node;
 pub(crate) mod peer_questions;
 pub(crate) mod peers;

@@ -11,7 +11,6 @@ use smr_consensus::verified::Rules;
 use smr_crypto::threshold::ServiceKey;
 use smr_crypto::{IdentityKey, PublicKey, Verifier};
 use smr_replica::genesis::MEMBERS_MAX;
-use smr_replica::programs::Running;
 use smr_replica::{Event, Genesis, Incarnations, KnownReplicas, Snapshot, Status, Version};
 use smr_wire::{EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
@@ -73,8 +72,6 @@ pub(crate) struct Runtime {
 /// Keys, program and trusted core of this process.
 pub(crate) struct Own {
     pub(crate) incarnations: Incarnations,
-    /// The program.
-    pub(crate) running: Running,
     pub(crate) core: CoreStatus,
     /// What the replica has published.
     pub(crate) file: Mutex<PublicFile>,

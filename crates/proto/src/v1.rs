@@ -346,6 +346,10 @@ pub struct Batch {
     pub reverse: bool,
     #[prost(message, repeated, tag = "3")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// Unless it is empty, the SDK converts each entry as the first of a run with the seed SHA-256(row_seed, key):
+    /// random numbers, ids and the agreed clock start again. Replicas may then put a row into different batches.
+    #[prost(bytes = "vec", tag = "4")]
+    pub row_seed: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sample {

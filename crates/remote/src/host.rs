@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use smr_app::host::release::Report;
+use smr_app::host::swap::Swappable;
 use smr_app::host::tentative::{ProcessReport, Root, SlotEnd, SlotMode};
 use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
 use smr_app::state::{Chunk, State};
@@ -201,6 +202,10 @@ impl AnyHost for RemoteHost {
 
     fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
         self.host.take_end(slot)
+    }
+
+    fn swappable(&self) -> Option<&dyn Swappable> {
+        self.host.swappable()
     }
 
     fn root_of(&self, place: &Place) -> Option<Root> {

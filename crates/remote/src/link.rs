@@ -11,6 +11,7 @@ use smr_app::Place;
 use smr_app::host::tentative::{ProcessReport, SlotMode};
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
+use smr_proto::v1::start::Handler;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Operation, Step};
 use tokio::runtime::Handle;
@@ -128,6 +129,11 @@ impl RemoteRun<'_> {
     pub(crate) fn send(&mut self, mut turn: Turn) -> oneshot::Receiver<Progress> {
         if let (Turn::Start(start), Some(secret)) = (&mut turn, self.link.secret) {
             start.seed = secret.mixed_into(&start.seed);
+            if let Some(Handler::Batch(batch)) = &mut start.handler
+                && !batch.row_seed.is_empty()
+            {
+                batch.row_seed = secret.mixed_into(&batch.row_seed);
+            }
         }
         let (answer, answered) = oneshot::channel();
         self.waits = false;

@@ -59,26 +59,36 @@ struct Conversion {
     reverses: bool,
 }
 
+/// All that the runs of one batch share.
+struct Circumstances {
+    ctx: Context,
+    /// Makes the random numbers of a row independent of its batch.
+    row_seed: Option<Digest>,
+    is_online: bool,
+}
+
 impl Conversion {
     fn converter(self) -> Converter {
         Arc::new(move |batch| Box::pin(self.clone().convert(batch)))
     }
 
-    async fn convert(self, Batch { number, time, entries }: Batch) -> Converted {
+    async fn convert(self, Batch { number, time, entries, is_online }: Batch) -> Converted {
         let entries = decoded(entries)?;
         let name = &self.declared.migrations[self.index as usize].name;
-        let ctx = match self.declared.rules.is_deterministic {
-            // After a rollback, the migration meets other rows, which must not get the earlier ids.
-            true => {
-                context(number, time, Digest::of_value("SMRCLOUD-MIGRATION-V2", &(name, self.reverses, time)))
-            }
+        // After a rollback, the migration meets other rows, which must not get the earlier ids.
+        let seed = Digest::of_value("SMRCLOUD-MIGRATION-V2", &(name, self.reverses, time));
+        let is_deterministic = self.declared.rules.is_deterministic;
+        let ctx = match is_deterministic {
+            true => context(number, time, seed),
             false => context(
                 number,
                 Timestamp(0),
                 Digest::of_value("SMRCLOUD-MIGRATION-V1", &(name, self.reverses)),
             ),
         };
-        let failure = match self.run(&ctx, entries.clone()).await {
+        let circumstances =
+            Circumstances { ctx, row_seed: (is_deterministic || is_online).then_some(seed), is_online };
+        let failure = match self.run(&circumstances, entries.clone()).await {
             Ok(converted) if converted.len() == entries.len() => {
                 return entries
                     .into_iter()
@@ -91,16 +101,25 @@ impl Conversion {
             }
             Err(failure) => failure,
         };
-        Err(at_its_entry(failure, entries, |entry| self.run(&ctx, vec![entry])).await)
+        Err(at_its_entry(failure, entries, |entry| self.run(&circumstances, vec![entry])).await)
     }
 
-    async fn run(&self, ctx: &Context, entries: Vec<Entry>) -> Result<Vec<Entry>, Unconverted> {
+    async fn run(
+        &self,
+        circumstances: &Circumstances,
+        entries: Vec<Entry>,
+    ) -> Result<Vec<Entry>, Unconverted> {
+        let Circumstances { ctx, row_seed, is_online } = circumstances;
+        let row_seed = row_seed.map(|seed| seed.0.to_vec()).unwrap_or_default();
         let mut run = Run::writing(&self.containers, &self.declared, ctx);
         let mut remote = self.link.open(ctx.place().clone());
-        let batch = v1::Batch { migration: self.index, reverse: self.reverses, entries };
+        let batch = v1::Batch { migration: self.index, reverse: self.reverses, entries, row_seed };
         let mut turn = Turn::Start(start(ctx, Handler::Batch(batch)));
         loop {
             let step = smr_uds::compute_elsewhere(step(&mut remote, turn)).await?;
+            if *is_online && !step.operations.is_empty() {
+                return Err(failed("it uses a collection, unlike in the rehearsal; repeat the release"));
+            }
             let mut result = None;
             for operation in step.operations {
                 result = Some(run.perform(operation).await.map_err(|broken| match broken {

@@ -4,4 +4,5 @@ pub mod effect;
 pub mod gate;
 pub mod message;
 pub mod status;
+pub mod swap;
 pub mod vitals;

@@ -70,7 +70,7 @@ mod state;
 pub mod witness;
 
 pub use checkpoints::{checkpoint, transfer};
-pub use interface::{effect, gate, message, status, vitals};
+pub use interface::{effect, gate, message, status, swap, vitals};
 pub use membership::{
     incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
 };
@@ -78,7 +78,7 @@ pub use parameters::{config, round_trips, scheduling, settings, tuning, version}
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::{
     adoption, configuration, confirmation, erasure, idempotency, parked, programs, resharing, rights,
-    sessions, settling, snapshot, state_size, system, timers,
+    sessions, settling, snapshot, staging, state_size, system, timers,
 };
 
 pub use config::Config;
@@ -99,6 +99,7 @@ pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
 pub use orders::scheduler::NewScheduling;
 pub use orders::settings::NewSettings;
+pub use orders::stage::Stage;
 pub use orders::timers::TimerOrder;
 pub use orders::upgrade::Upgrade;
 pub use readmission_certificate::ReadmissionCertificate;

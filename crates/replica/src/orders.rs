@@ -18,6 +18,7 @@ pub mod reversal;
 pub mod rights;
 pub mod scheduler;
 pub mod settings;
+pub mod stage;
 pub mod time;
 pub mod timers;
 pub mod upgrade;
@@ -106,6 +107,7 @@ orders! {
     SetTime(time::SetTime) = 67,
     Adopt(adopt::Adopt) = 68,
     Interruption(interruption::Interruption) = 72,
+    Stage(stage::Stage) = 73,
 }
 
 impl Order {

@@ -39,6 +39,7 @@ mod share_timeout;
 mod state_repair;
 mod state_size;
 mod stored_snapshots;
+mod swap;
 mod timer_budget;
 mod transfer;
 mod tuning;
@@ -85,6 +86,7 @@ use self::share_timeout::Awaiting;
 use self::state_repair::{Healed, Healing};
 pub use self::stored_snapshots::{CannotResume, Found};
 use self::stored_snapshots::{Keeping, Restoring};
+use self::swap::Swapping;
 use self::timer_budget::Pace;
 use crate::checkpoints::checkpoint::Checkpoints;
 use crate::checkpoints::transfer::Transfer;
@@ -206,6 +208,7 @@ pub struct Replica {
     cases: Cases,
     comparing: Comparing,
     releasing: Releasing,
+    swapping: Swapping,
     /// The scheduler of the current host.
     hosted: Scheduling,
     rollback_detection: RollbackDetection,
@@ -353,6 +356,7 @@ impl Replica {
             cases: Cases::at(genesis.version()),
             comparing: Comparing::default(),
             releasing: Releasing::default(),
+            swapping: Swapping::default(),
             hosted: genesis.scheduling.clone(),
             rollback_detection: RollbackDetection::default(),
             replaying: Replaying::default(),
@@ -448,6 +452,7 @@ impl Replica {
             Event::Snapshot { slot, turn, state } => self.on_chunked(slot, turn, state),
             Event::Kept(slot) => self.on_kept(slot),
             Event::NotKept { slot, why } => self.on_not_kept(slot, why),
+            Event::Standby { turn, report } => self.on_standby(turn, report),
             Event::Restored { slot, result } => self.on_restored(slot, result),
             Event::Refuted { connection, client, about } => self.on_refuted(connection, (client, about)),
             Event::Signed { statement, digest, share } => self.on_signed(statement, digest, share),
@@ -488,6 +493,7 @@ impl Replica {
             rights: self.system.rights.clone(),
             programs: self.system.programs.clone(),
             unreleased: self.is_unreleased(),
+            program: self.running_program().program,
             epoch: self.system.epoch(),
             voters: self.local.group.clone(),
             // The state may have reached the next configuration already.
@@ -541,9 +547,9 @@ impl Replica {
     }
 
     /// Peers send heartbeats, and know the report, since [`Version::V0_4_0`]. They all end if the service
-    /// finishes.
+    /// finishes, or if a release replaces their processes.
     fn reports_absences(&self) -> bool {
-        self.system.version >= Version::V0_4_0 && !self.finishing.is_asked()
+        self.system.version >= Version::V0_4_0 && !self.finishing.is_asked() && !self.replaces_process()
     }
 
     /// Whether this replica waits for the beginning of another view.
@@ -597,6 +603,7 @@ impl Replica {
         loop {
             self.run_consensus(clock);
             self.continue_confirming();
+            self.continue_swapping();
             if self.inbox.is_empty() || self.pauses_ordering() {
                 return;
             }

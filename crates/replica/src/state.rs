@@ -13,6 +13,7 @@ pub(crate) mod sections;
 pub mod sessions;
 pub mod settling;
 pub mod snapshot;
+pub mod staging;
 pub mod state_size;
 pub mod system;
 pub mod timers;

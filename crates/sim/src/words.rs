@@ -18,6 +18,7 @@ use smr_replica::effect::Observation;
 use smr_replica::message::PeerMessage;
 use smr_replica::replies::Statement;
 use smr_replica::settling::Finding;
+use smr_replica::staging::StageVote;
 use smr_replica::system::SystemCommand;
 use smr_replica::{Event, Message, Order, Timer};
 use smr_wire::{Call, ClientId, FromContact, Outcome, Slot, ToContact, View};
@@ -553,6 +554,11 @@ fn system(command: &SystemCommand) -> String {
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
         SystemCommand::Doubt(doubt) => format!("doubts s{}", doubt.slot),
+        SystemCommand::Staged { vote, .. } => match vote {
+            StageVote::Ready => "has the next program ready".to_owned(),
+            StageVote::Switched(_) => "has given the next program its state".to_owned(),
+            StageVote::Failed(why) => format!("finds that the next program fails: {why}"),
+        },
         SystemCommand::Adopt { .. } => "offers its state to all".to_owned(),
         SystemCommand::Repair { last } => format!("asks for a later checkpoint than s{last}"),
         SystemCommand::Resized { last } => format!("finds the size of the state after s{last} outdated"),

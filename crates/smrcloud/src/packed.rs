@@ -10,6 +10,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use smr_cloud::confinement::{self, CannotConfine, Purpose};
 use smr_cloud::pack::{
@@ -32,13 +33,16 @@ const HAS_SECRET: &str = "SMRCLOUD_HAS_SECRET";
 /// The folder with the files of the application, in the directory that a verb is given.
 const FILES_DIR: &str = "application";
 
-/// The same for a rehearsal, which runs beside the replica.
+/// Has such a folder for each application that a staged release starts.
+const STAGED_DIR: &str = "staged";
+
+/// The folder of a rehearsal, which runs beside the replica.
 const REHEARSAL_DIR: &str = "rehearsal";
 
 /// Runs the verb in the arguments. `None` if this executable is no pack.
 pub(crate) fn main() -> Option<ExitCode> {
     let ran = match Pack::read(File::open(program::this()).ok()?) {
-        Ok(pack) => Packed { pack: pack?, cache: cache(), started: OnceCell::new() }.run(),
+        Ok(pack) => Packed::new(pack?, program::this()).run(),
         Err(error) => Err(format!("cannot read the application in this executable: {error}")),
     };
     Some(ran.unwrap_or_else(|why| {
@@ -57,12 +61,17 @@ fn cache() -> Option<PathBuf> {
 
 struct Packed {
     pack: Pack,
+    file: PathBuf,
     cache: Option<PathBuf>,
     /// The process ends before its files are removed.
     started: OnceCell<(Arc<Remote>, Unpacked)>,
 }
 
 impl Packed {
+    fn new(pack: Pack, file: PathBuf) -> Packed {
+        Packed { pack, file, cache: cache(), started: OnceCell::new() }
+    }
+
     fn run(self) -> Result<ExitCode, String> {
         let mut arguments = std::env::args_os().skip(1).peekable();
         let verb = arguments.next().unwrap_or_default();
@@ -75,7 +84,7 @@ impl Packed {
             (Some(inside::VERB), _) => Ok(inside::run(arguments)),
             (Some(rehearsal::VERB), _) => self.rehearse(arguments),
             (Some(replay::VERB), Some(dir)) => {
-                Ok(replay::run(arguments, &start(&dir).map_err(|error| error.to_string())?))
+                Ok(replay::run(arguments, &self.start_first(&dir).map_err(|error| error.to_string())?))
             }
             (Some(comparison::VERB), Some(dir)) => {
                 Ok(comparison::run(arguments, &start(&dir).map_err(|error| error.to_string())?))
@@ -105,7 +114,7 @@ impl Packed {
     }
 
     fn replica(self, arguments: impl Iterator<Item = OsString>) -> ExitCode {
-        let code = entry::replica_with(arguments, |dir| self.start(dir.join(FILES_DIR)));
+        let code = entry::replica_with(arguments, |dir| self.start_first(dir));
         // The lock of the replica is free now, so the files may already be those of its next process.
         if let Some((_, files)) = self.started.into_inner() {
             files.dir.keep();
@@ -136,23 +145,37 @@ impl Packed {
             smr_plan::Transport::Tcp => Transport::Tcp,
             smr_plan::Transport::Unix => Transport::Unix,
         };
-        let mut command = program::command_line(&program::this());
+        let mut command = program::command_line(&self.file);
         command.extend([LAUNCH].into_iter().chain(files.warning.as_deref()).map(OsString::from));
         let builds = if self.pack.manifest.has_siblings() { Builds::Several } else { Builds::One };
         let variables = [(HAS_SECRET.to_owned(), rules.secret.is_some().to_string())].into();
         Ok((Launch { command, dir: files.dir.path().to_owned(), transport, builds, rules, variables }, files))
     }
 
-    /// Unpacks the application into `dir`, and starts it there.
+    /// Starts the application for a log, which may change to those of other packs.
+    fn start_first(&self, dir: &Path) -> Result<Applications, NodeError> {
+        let (staged, count) = (dir.join(STAGED_DIR), AtomicU32::new(0));
+        // What an earlier process has left only takes up space.
+        let _ = std::fs::remove_dir_all(&staged);
+        let name = move || format!("{}-{}", std::process::id(), count.fetch_add(1, Ordering::Relaxed));
+        Ok(self.start(dir.join(FILES_DIR))?.loading(move |file| load(file, staged.join(name()))))
+    }
+
     fn start(&self, dir: PathBuf) -> Result<Applications, NodeError> {
+        let (remote, files) = self.start_in(dir)?;
+        let remote = Arc::new(remote);
+        let (kept, _) = self.started.get_or_init(|| (remote.clone(), files));
+        Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))
+    }
+
+    /// Unpacks the application into `dir`, and starts it there.
+    fn start_in(&self, dir: PathBuf) -> Result<(Remote, Unpacked), NodeError> {
         let (launch, files) = self.unpack(dir, self.pack.rules)?;
         let remote = match self.pack.manifest.is_confined() {
             true => Remote::with_notes(launch, smr_remote::log_at_limited_rate),
             false => Remote::start(launch),
         };
-        let remote = Arc::new(remote.map_err(|error| NodeError::Application(error.to_string()))?);
-        let (kept, _) = self.started.get_or_init(|| (remote.clone(), files));
-        Ok(Applications::hosted(kept.name(), move |config, sink| remote.host(config, sink)))
+        Ok((remote.map_err(|error| NodeError::Application(error.to_string()))?, files))
     }
 
     /// Turns this process into the application, or runs that in its sandbox.
@@ -173,6 +196,15 @@ impl Packed {
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))
     }
+}
+
+/// Starts the application of another pack in `dir`. Its files stay for as long as the result.
+fn load(file: &Path, dir: PathBuf) -> Result<Applications, String> {
+    let pack = Pack::open(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    let started =
+        Arc::new(Packed::new(pack, file.to_owned()).start_in(dir).map_err(|error| error.to_string())?);
+    let name = started.0.name().to_owned();
+    Ok(Applications::hosted(&name, move |config, sink| started.0.host(config, sink)))
 }
 
 /// Limits this process if its verb starts an application.

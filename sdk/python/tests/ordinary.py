@@ -61,6 +61,7 @@ def main() -> None:
 
     app.table("orders")
     app.convert("stamp", "orders", lambda ctx, key, old: [time(), str(uuid4())])
+    app.convert("evaluate", "orders", lambda ctx, key, old: evaluate(ctx, old))
     app.run()
 
 

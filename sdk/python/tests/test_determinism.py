@@ -9,6 +9,7 @@ import sys
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -39,7 +40,7 @@ def pair() -> Iterator[list[Host]]:
 
 
 def run(host: Host, start: pb.Start, seed: int = 0) -> pb.Step:
-    start.now_ms, start.seed = 86_400_123, bytes([seed] * 32)
+    start.now_ms, start.seed = 86_400_123, start.seed or bytes([seed] * 32)
     step = host.step(pb.Turn(run=next(RUNS), start=start))
     assert not step.failure
     return step
@@ -118,6 +119,23 @@ def test_a_migration_gives_each_row_its_own_agreed_id(pair: list[Host]) -> None:
     one, other = (run(host, pb.Start(batch=batch)).converted for host in pair)
     times, ids = zip(*(json.loads(entry.value) for entry in one.entries), strict=True)
     assert (one, set(times), len(set(ids))) == (other, {86400.123}, 2)
+
+
+@pytest.mark.parametrize("draw", ["ctx.new_id()", "uuid4()", "random.gauss(0, 1)"])
+def test_a_row_seed_makes_a_row_independent_of_its_batch(pair: list[Host], draw: str) -> None:
+    value = json.dumps(f"{draw}, time.sleep(0.001), max(time.time() for _ in range(6000))").encode()
+
+    def convert(keys: str, *, seed: bytes, row_seed: bytes = b"") -> list[bytes]:
+        entries = [pb.Entry(key=key.encode(), value=value) for key in keys]
+        start = pb.Start(seed=seed, batch=pb.Batch(migration=1, entries=entries, row_seed=row_seed))
+        return [entry.value for entry in run(pair[0], start).converted.entries]
+
+    a, b = convert("ab", seed=b"1", row_seed=b"row")
+    assert a != b
+    assert convert("bca", seed=b"2", row_seed=b"row")[::2] == [b, a]
+    # Without a row seed, only the stream of the context continues from row to row.
+    first, second = convert("aa", seed=sha256(b"rowa").digest())
+    assert (first, second != a) == (a, draw == "ctx.new_id()")
 
 
 def test_a_release_without_the_rule_keeps_the_real_clock() -> None:

@@ -9,12 +9,20 @@ export class Context {
   /** @internal */
   readonly run: Run;
   readonly #start: Start;
+  #origin: Pick<Start, "seed">;
   #random: Random | undefined;
 
   /** @internal */
   constructor(run: Run, start: Start) {
     this.run = run;
     this.#start = start;
+    this.#origin = start;
+  }
+
+  /** @internal Starts the random numbers again. Their first use reads the seed. */
+  reseed(origin: Pick<Start, "seed">): void {
+    this.#origin = origin;
+    this.#random = undefined;
   }
 
   /** The agreed time, in ms since 1970. */
@@ -34,7 +42,7 @@ export class Context {
 
   get random(): Random {
     this.run.checkTurn();
-    return (this.#random ??= new Random(this.#start.seed));
+    return (this.#random ??= new Random(this.#origin.seed));
   }
 
   /** A UUID of version 4, drawn from `random`. */

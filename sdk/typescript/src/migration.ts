@@ -1,5 +1,7 @@
 // Converts the entries that the host passes for a migration.
 
+import { createHash } from "node:crypto";
+
 import { agreed } from "./agreed.js";
 import type { Context } from "./context.js";
 import { type Codec, decodeText } from "./encoding.js";
@@ -36,9 +38,13 @@ export function conversionJob<Old, New>(
   return {
     async perform(ctx, start) {
       const entries: wire.Entry[] = [];
+      const rowSeed = start.batch?.rowSeed;
       try {
         for (const entry of start.batch?.entries ?? []) {
-          entries.push(await agreed({ start, run: ctx.run, key: entry.key }, () => convertEntry(ctx, entry)));
+          const row = rowSeed?.length ? new RowStart(start.nowMs, rowSeed, entry) : undefined;
+          if (row) ctx.reseed(row);
+          const origin = { start: row ?? start, run: ctx.run, key: entry.key };
+          entries.push(await agreed(origin, () => convertEntry(ctx, entry)));
         }
       } catch (cause) {
         // A migration has no caller who could get a refusal.
@@ -48,4 +54,17 @@ export function conversionJob<Old, New>(
     },
     end: (entries) => ({ converted: { entries: entries as wire.Entry[] } }),
   };
+}
+
+/** Computes the seed of a row on demand, since most conversions draw nothing. */
+class RowStart {
+  constructor(
+    readonly nowMs: bigint,
+    private readonly rowSeed: Uint8Array,
+    private readonly entry: wire.Entry,
+  ) {}
+
+  get seed(): Uint8Array {
+    return createHash("sha256").update(this.rowSeed).update(this.entry.key).digest();
+  }
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 
@@ -8,6 +9,7 @@ const PRELOAD = `--import=data:text/javascript;base64,${readFileSync("src/hooks.
 const host = await startHost(ORDINARY, {
   SMRCLOUD_RULES: "deterministic,keep-fields",
   NODE_OPTIONS: PRELOAD,
+  CONVERTS_ROWS: "1",
 });
 after(() => host[Symbol.asyncDispose]());
 
@@ -64,6 +66,24 @@ test("a sample of a table or stream comes back without unknown fields", async ()
     const [step] = await host.exchange({ run: 1n, start: { ...start, command: undefined, sample } });
     assert.equal(step?.converted?.entries[0]?.value?.toString(), JSON.stringify(known));
   }
+});
+
+test("a row seed makes a row independent of its batch", async () => {
+  const { start = assert.fail() } = host.start(1n, "get");
+  const convert = async (keys: string[], seed: Buffer, rowSeed = "") => {
+    const entries = keys.map((key) => ({ key: Buffer.from(key), value: Buffer.from("0") }));
+    const batch = { migration: 0, reverse: false, entries, rowSeed: Buffer.from(rowSeed) };
+    const [step] = await host.exchange({ run: 1n, start: { ...start, command: undefined, seed, batch } });
+    assert(step?.converted, step?.failure);
+    return step.converted.entries.map(({ value }) => String(value).split(","));
+  };
+  const [a = [], b] = await convert(["a", "b"], Buffer.from("1"), "row");
+  const equalsA = (row?: string[]) => row?.map((value, index) => value === a[index]);
+  assert.deepEqual(equalsA(b), [false, false, false, false, true]);
+  assert.deepEqual((await convert(["c", "a", "b"], Buffer.from("2"), "row")).slice(1), [a, b]);
+  // Without a row seed, only the stream of the context continues from row to row.
+  const [first, second] = await convert(["a", "a"], createHash("sha256").update("rowa").digest());
+  assert.deepEqual([first, equalsA(second)], [a, [false, true, true, true, true]]);
 });
 
 test("a release without rules has the real clock, and its faults stay faults", async () => {

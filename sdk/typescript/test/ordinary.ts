@@ -76,4 +76,13 @@ if (process.argv[2] === "stamped") {
   });
 }
 
+if (process.env.CONVERTS_ROWS) {
+  app.convert("draw", "orders", {
+    async forward(ctx) {
+      await sleep(1);
+      return [ctx.newId(), draw(), Array.from({ length: 6000 }, Date.now).at(-1)].join();
+    },
+  });
+}
+
 await app.run();

@@ -139,6 +139,7 @@ test("a migration that forgets its result removes nothing", async () => {
   const batch = {
     migration: 0,
     reverse: false,
+    rowSeed: new Uint8Array(),
     entries: [{ key: Buffer.from("a"), value: Buffer.from("1") }],
   };
   const job = conversionJob(() => undefined, { from: codec, to: codec });

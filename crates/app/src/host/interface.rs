@@ -11,6 +11,7 @@ use super::meter::Meter;
 use super::migrations::MigrationProgress;
 use super::report::Report;
 use super::rulings::SlotRules;
+use super::swap::Swappable;
 use super::tentative::{ProcessReport, Root, SlotEnd};
 use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
 use crate::application::{Place, RestoreError};
@@ -79,6 +80,12 @@ pub trait AnyHost: Send + Sync {
     #[doc(hidden)]
     fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
         let _ = slot;
+        None
+    }
+
+    /// Its part in a release without a stop.
+    #[doc(hidden)]
+    fn swappable(&self) -> Option<&dyn Swappable> {
         None
     }
 

@@ -180,23 +180,34 @@ impl<A: Application> Inner<A> {
             }
             Err(why) => return self.suspend(Err(why), then),
         };
-        let (host, is_atomic) = (Arc::downgrade(self), self.atomic.is_some());
+        let host = Arc::downgrade(self);
         let rows = batch.entries.len() as u64;
-        let ended = move |end| {
+        let ended = move |converted: Converted| {
             let Some(host) = host.upgrade() else { return };
-            let converted = match end {
-                TaskEnd::Done(converted) => converted,
-                TaskEnd::Fault(fault) => Err(Unconverted::new(None, fault.to_string())),
-            };
             host.progress().batches += 1;
             host.progress().rows += rows;
             host.progress().has_given_up |= converted.as_ref().is_err_and(|failure| failure.is_local);
             let stored = unless_panicking(|| migrator.store(host.state(), converted));
             host.next_batch(stored.map(|()| migrator), restores, then);
         };
+        self.admit_batch(converter, batch, ended);
+    }
+
+    /// Admits the task of a batch past the execution queue, while that has no command.
+    pub(super) fn admit_batch(
+        &self,
+        converter: Converter,
+        batch: Batch,
+        then: impl FnOnce(Converted) + Send + 'static,
+    ) {
+        let is_atomic = self.atomic.is_some();
+        let ended = move |end| match end {
+            TaskEnd::Done(converted) => then(converted),
+            TaskEnd::Fault(fault) => then(Err(Unconverted::new(None, fault.to_string()))),
+        };
         self.queue().skip_ticket();
         let make = move || convert(Arc::clone(&converter), batch.clone(), is_atomic);
-        // `ended` takes this lock first. Otherwise the marker could land among the commands of a later slot.
+        // A restore continues only with this lock. Otherwise the marker could land among later commands.
         let _admitting = self.progress();
         self.scheduler.admit_restartable(make, ended).expect(ROOM);
         self.scheduler.fill().expect(ROOM);
@@ -253,6 +264,6 @@ async fn convert(converter: Converter, batch: Batch, is_atomic: bool) -> Convert
     converted
 }
 
-fn unless_panicking<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+pub(super) fn unless_panicking<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err("the application panicked at it".to_owned()))
 }

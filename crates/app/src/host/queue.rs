@@ -17,6 +17,7 @@
 mod dormancy;
 mod ends;
 mod open;
+mod swap;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -32,6 +33,7 @@ use super::pending::{Allowed, PendingCommand, TIMERS_POSITION};
 use super::recent::Recent;
 use super::shared_list::SharedList;
 use super::streams::pushes;
+use super::swap::Exported;
 use super::tentative::SlotMode;
 use super::tentative::end::{Ending, SlotEnd};
 use super::times::Times;
@@ -444,7 +446,8 @@ impl ExecutionQueue {
         let (Rest::Suspended(suspension), 0) = (&self.rest, self.busy) else { return self.suspend() };
         self.resumption = Resume::Recall;
         let suspension = suspension.clone();
-        if !matches!(self.waiting.front(), Some(Operation::Checkpoint(..))) && !suspension.waiting.is_empty()
+        if matches!(self.waiting.front(), Some(Operation::Restore(..) | Operation::Reverse(..)))
+            && !suspension.waiting.is_empty()
         {
             if matches!(self.waiting.front(), Some(Operation::Reverse(..))) {
                 self.carry(&suspension.waiting);
@@ -454,15 +457,16 @@ impl ExecutionQueue {
         }
         let restores = self.restores;
         self.rest = Rest::Busy(suspension.clone());
+        let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
+        let waiting = suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect();
         match self.waiting.pop_front()? {
             Operation::Execute(..) => unreachable!("slots start without a pause"),
             Operation::Checkpoint(slot, strategy) => {
-                let of = |number: &u64| Arc::clone(&self.running[&Ticket(*number)].pending);
-                let waiting = suspension.waiting.iter().map(of).chain(self.carried.iter().cloned()).collect();
                 let trace = if self.compares { 0 } else { suspension.trace };
                 let dormant = self.dormant.as_ref().map(|dormant| Box::new(dormant.stored.clone()));
                 Some(Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant })
             }
+            Operation::Export(to) => Some(Act::Export { waiting, restores, to }),
             Operation::Restore(slot, chunks) => Some(Act::Restore { slot, chunks, restores }),
             Operation::Reverse(slot, first) => Some(Act::Reverse { slot, first, restores }),
         }
@@ -703,6 +707,8 @@ pub(super) enum Act {
         /// The application's state, if it is not that of its containers.
         dormant: Option<Box<Stored>>,
     },
+    /// Send the state with the commands in `waiting`, and call [`ExecutionQueue::rested`].
+    Export { waiting: Vec<Arc<PendingCommand>>, restores: u64, to: Exported },
     /// Restore a state, and call [`ExecutionQueue::rested`].
     Restore { slot: Slot, chunks: Vec<Chunk>, restores: u64 },
     /// Reverse migrations, and call [`ExecutionQueue::migrated`].
@@ -722,6 +728,7 @@ pub(super) struct Ticket(pub(super) u64);
 enum Operation {
     Execute(SlotWork, SlotRules),
     Checkpoint(Slot, Strategy),
+    Export(Exported),
     Restore(Slot, Vec<Chunk>),
     Reverse(Slot, Box<str>),
 }

@@ -21,6 +21,10 @@ pub struct Report {
     pub unknown_fields: Vec<UnknownField>,
     /// The timers that the next program does not take.
     pub stranded_timers: Vec<StrandedTimers>,
+    /// How long the conversions took that cannot run while the service answers; 0 if there are none. `None`
+    /// if the program cannot take over from running replicas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<u64>,
 }
 
 /// A stored field that the type of its collection lacks.

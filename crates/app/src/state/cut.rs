@@ -78,6 +78,11 @@ impl Cut {
         Cut { before: None, parts: Arc::new(parts), _held: None }
     }
 
+    /// `None` for an own snapshot.
+    pub(crate) fn tables(&self) -> Option<&Stored> {
+        if let Parts::Tables { stored, .. } = &*self.parts { Some(stored) } else { None }
+    }
+
     /// Adds the state of a host, in its snapshot with this `number`. `done` is called when all clones are
     /// dropped.
     pub(crate) fn within(

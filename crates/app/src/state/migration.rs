@@ -127,7 +127,7 @@ pub type Converter = Arc<dyn Fn(Batch) -> Pin<Box<dyn Future<Output = Converted>
 #[doc(hidden)]
 pub type Converted = Result<Vec<Option<Vec<u8>>>, Unconverted>;
 
-/// Some entries of a container. All replicas make the same batches.
+/// Some entries of a container. All replicas make the same batches, unless these are online.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Batch {
@@ -137,6 +137,8 @@ pub struct Batch {
     pub time: Timestamp,
     /// Encoded keys and values.
     pub entries: Vec<(Vec<u8>, Vec<u8>)>,
+    /// Whether commands run meanwhile. Each result must then depend only on its entry.
+    pub is_online: bool,
 }
 
 /// Why a batch was not converted.

@@ -3,7 +3,7 @@
 //!
 //! A conversion may use the program's containers. So these hold the stored entries while it lasts.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use smr_wire::Timestamp;
 use super::differing::DIFFERS;
 use super::migration::{Batch, Change, Converted, Converter, Migration, Unconverted};
 use super::migration_report::MigrationReport;
+use super::online::OnlineConversion;
 use super::stored::{Stored, entry_name, has_entries, untyped};
 use super::stripes::Stripes;
 use super::tree::Tree;
@@ -89,10 +90,7 @@ impl Migrator {
             if batch.is_some() {
                 return Ok(batch);
             }
-            match self.direction {
-                Direction::Forward => self.stored.record.push(migration.name.clone()),
-                Direction::Back => drop(self.stored.record.pop()),
-            }
+            self.record(migration);
             let earlier = &state.migrations[..self.left[0]];
             let is_declared = |name: &str| {
                 state.declares(name) || earlier.iter().any(|other| other.change.containers().contains(&name))
@@ -107,25 +105,80 @@ impl Migrator {
     /// Stores the result of the last batch.
     pub(crate) fn store(&self, state: &State, converted: Converted) -> Result<(), String> {
         let Conversion { target, keys, .. } = self.conversion.as_ref().expect("a batch was handed out");
-        let values =
-            converted.map_err(|Unconverted { key, why, .. }| self.failure(state, key.as_deref(), &why))?;
-        if values.len() != keys.len() {
-            let why = format!("it gave {} values for {} entries", values.len(), keys.len());
-            return Err(self.failure(state, None, &why));
-        }
-        for (key, value) in keys.iter().zip(values) {
-            if !value.as_deref().is_none_or(fits) {
-                return Err(self.failure(state, Some(key), TOO_LONG));
-            }
+        for (key, value) in keys.iter().zip(self.checked(state, keys, converted)?) {
             target.of(key).tree.unordered(|tree| tree.store(key, value.as_deref()));
         }
         Ok(())
+    }
+
+    /// Runs all migrations, without reports. With the passes of `online`, conversions get no containers.
+    pub(crate) fn run(
+        mut self,
+        state: &State,
+        mut online: Option<&mut BTreeMap<usize, OnlineConversion>>,
+        convert: &dyn Fn(&Converter, Batch) -> Converted,
+    ) -> Result<Stored, String> {
+        if self.left.is_empty() {
+            return Ok(self.stored);
+        }
+        while let Some(&index) = self.left.front() {
+            let migration = &state.migrations[index];
+            if let (Some(online), Some((container, converter))) = (&mut online, self.converter(migration)) {
+                let source = self.stored.tables.remove(container).unwrap_or_default();
+                let target = online.entry(index).or_default().pass(&source, &mut |entries| {
+                    let keys = Vec::from_iter(entries.iter().map(|(key, _)| key.clone()));
+                    let batch = Batch { number: 0, time: self.time, entries, is_online: true };
+                    self.checked(state, &keys, convert(converter, batch))
+                })?;
+                self.stored.tables.insert(container.into(), target);
+            } else if let Some((converter, batch)) =
+                self.advance(state, migration).map_err(|why| self.failure(state, None, &why))?
+            {
+                self.store(state, convert(&converter, batch))?;
+                continue;
+            }
+            self.record(migration);
+            self.left.pop_front();
+        }
+        Ok(self.finish().0)
     }
 
     /// The result, without empty containers: the next program may declare them in another form.
     pub(crate) fn finish(mut self) -> (Stored, Vec<MigrationReport>) {
         self.stored.tables.retain(|_, trees| has_entries(trees));
         (self.stored, self.reports)
+    }
+
+    fn record(&mut self, migration: &Migration) {
+        match self.direction {
+            Direction::Forward => self.stored.record.push(migration.name.clone()),
+            Direction::Back => drop(self.stored.record.pop()),
+        }
+    }
+
+    /// One value for each of the `keys`, that a page can take.
+    fn checked(
+        &self,
+        state: &State,
+        keys: &[Vec<u8>],
+        converted: Converted,
+    ) -> Result<Vec<Option<Vec<u8>>>, String> {
+        let values =
+            converted.map_err(|Unconverted { key, why, .. }| self.failure(state, key.as_deref(), &why))?;
+        if values.len() != keys.len() {
+            let why = format!("it gave {} values for {} entries", values.len(), keys.len());
+            return Err(self.failure(state, None, &why));
+        }
+        match keys.iter().zip(&values).find(|(_, value)| !value.as_deref().is_none_or(fits)) {
+            Some((key, _)) => Err(self.failure(state, Some(key), TOO_LONG)),
+            None => Ok(values),
+        }
+    }
+
+    /// The container and the function of a conversion.
+    fn converter<'a>(&self, migration: &'a Migration) -> Option<(&'a str, &'a Converter)> {
+        let Change::Convert { container, forward, back } = &migration.change else { return None };
+        Some((container, if self.direction == Direction::Forward { forward } else { back.as_ref()? }))
     }
 
     /// Continues with `migration`. `None` once it is complete.
@@ -138,11 +191,10 @@ impl Migrator {
             (Change::Drop(container), _) => drop(self.stored.tables.remove(container.as_str())),
             (Change::Rename { from, to }, Direction::Forward)
             | (Change::Rename { from: to, to: from }, Direction::Back) => self.rename(from, to)?,
-            (Change::Convert { container, forward: converter, .. }, Direction::Forward)
-            | (Change::Convert { container, back: Some(converter), .. }, Direction::Back) => {
+            (Change::Convert { .. }, _) => {
+                let (container, converter) = self.converter(migration).expect("the reversal was checked");
                 return self.convert(state, container, converter);
             }
-            (Change::Convert { back: None, .. }, Direction::Back) => unreachable!("the reversal was checked"),
         }
         Ok(None)
     }
@@ -212,11 +264,11 @@ impl Migrator {
     }
 
     fn failure(&self, state: &State, key: Option<&[u8]>, why: &str) -> String {
-        let name = &state.migrations[self.left[0]].name;
+        let Migration { name, change } = &state.migrations[self.left[0]];
         let fails = if self.direction == Direction::Forward { "fails" } else { "cannot be reversed" };
-        match self.conversion.as_ref().zip(key) {
-            Some((Conversion { target, .. }, key)) => {
-                format!("migration `{name}` {fails} at {}: {why}", entry_name(&target.name, key))
+        match key {
+            Some(key) => {
+                format!("migration `{name}` {fails} at {}: {why}", entry_name(change.containers()[0], key))
             }
             None => format!("migration `{name}` {fails}: {why}"),
         }
@@ -234,7 +286,7 @@ impl Conversion {
         let entries = up_to_a_batch(all);
         self.keys = entries.iter().map(|(key, _)| key.clone()).collect();
         self.batches += 1;
-        (!entries.is_empty()).then_some(Batch { number: self.batches, time, entries })
+        (!entries.is_empty()).then_some(Batch { number: self.batches, time, entries, is_online: false })
     }
 }
 

@@ -118,6 +118,16 @@ impl Page {
         Page::cut_up(right, false, pages);
     }
 
+    /// As many pages as these ascending keys and their values need.
+    pub(super) fn all_of(rows: &[(&[u8], &[u8])]) -> Vec<Arc<Page>> {
+        let (entries, mut pages) =
+            (Vec::from_iter(rows.iter().map(|(key, value)| encode(key, value))), Vec::new());
+        if !entries.is_empty() {
+            Page::cut_up(&Vec::from_iter(entries.iter().map(Vec::as_slice)), false, &mut pages);
+        }
+        pages
+    }
+
     fn of_entries(entries: &[Entry<'_>], len: usize) -> Page {
         let mut bytes = Vec::with_capacity(len);
         entries.iter().for_each(|entry| bytes.extend_from_slice(entry));

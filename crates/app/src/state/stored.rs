@@ -1,12 +1,14 @@
 //! Containers without their types, as a checkpoint has them.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use smr_crypto::Digest;
 
 use super::chunk::{Chunk, RestoreError};
-use super::cut::{self, TableHead};
+use super::cut::{self, Cut, TableHead};
+use super::section::Section;
 use super::stripes::{STRIPES_MAX, Stripes};
 use super::tree::Tree;
 
@@ -57,6 +59,22 @@ impl Stored {
         let blocks = self.tables.values().flatten().flat_map(Tree::shared_blocks);
         let pages = blocks.flat_map(|block| block.pages()).map(Chunk::of_page);
         cut::head(self).into_iter().chain(pages).collect()
+    }
+
+    /// The digest of all pages. Blocks keep their parts of it for the next call or checkpoint.
+    pub(crate) fn digest(&self) -> Result<Digest, String> {
+        let sections = Cut::of_tables(self.clone(), 0).sections().map_err(|damaged| damaged.to_string())?;
+        Ok(Digest::of_value("SMRCLOUD-SWAPPED-V1", &Vec::from_iter(sections.iter().map(Section::digest))))
+    }
+
+    /// The digest of all entries, whichever pages they are in.
+    pub(crate) fn digest_of_rows(&self) -> Digest {
+        let rows = self.tables.iter().flat_map(|(name, trees)| {
+            trees.iter().flat_map(|tree| tree.from(Bound::Unbounded)).map(move |row| (&**name, row))
+        });
+        rows.fold(Digest::default(), |all, row| {
+            Digest::of_bulk(b"SMRCLOUD-ROWS-OF-STATE-1", &smr_wire::encode(&(all, row)))
+        })
     }
 
     /// Spares a restore into equal containers its checks. Only commands may have written since the last

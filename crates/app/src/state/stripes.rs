@@ -160,10 +160,8 @@ impl Stripes {
     /// Checks the pages of a checkpoint and builds the tree of each stripe. `blocks` has the number of pages
     /// of each block.
     pub(super) fn check(&self, pages: &[Arc<Page>], blocks: &[Vec<u32>]) -> Result<Vec<Tree>, RestoreError> {
-        let wrong = |what: &str| RestoreError::new(format!("table {}: {what}", self.name));
-        if blocks.len() != self.stripes.len() {
-            return Err(wrong(&format!("{} stripes, not {}", blocks.len(), self.stripes.len())));
-        }
+        let wrong = |what: &str| self.wrong(what);
+        self.check_count(blocks.len())?;
         let (mut rest, mut trees) = (pages, Vec::with_capacity(blocks.len()));
         for ((place, blocks), before) in blocks.iter().enumerate().zip(self.at_rest()) {
             let count = blocks.iter().map(|count| *count as usize).sum();
@@ -173,6 +171,42 @@ impl Stripes {
             rest = after;
         }
         if rest.is_empty() { Ok(trees) } else { Err(wrong("too many chunks")) }
+    }
+
+    /// Checks the pages of another table's stripes, and stamps them.
+    pub(super) fn check_trees(&self, trees: &[Tree]) -> Result<(), RestoreError> {
+        self.check_count(trees.len())?;
+        for (place, tree) in trees.iter().enumerate() {
+            let stamp = Stamp::of(self.fits, place, trees.len());
+            for page in
+                tree.shared_blocks().iter().flat_map(|block| block.pages()).filter(|it| !it.has(stamp))
+            {
+                let named =
+                    |what| self.misfit(std::slice::from_ref(page)).unwrap_or_else(|| self.wrong(what));
+                self.check_page(place, page).map_err(named)?;
+                page.stamp(stamp);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_count(&self, stripes: usize) -> Result<(), RestoreError> {
+        let own = self.stripes.len();
+        if stripes == own { Ok(()) } else { Err(self.wrong(&format!("{stripes} stripes, not {own}"))) }
+    }
+
+    fn wrong(&self, what: &str) -> RestoreError {
+        RestoreError::new(format!("table {}: {what}", self.name))
+    }
+
+    /// Copies the stripes that no command holds into `trees`. Returns whether these are all.
+    pub(super) fn glance(&self, trees: &mut [Tree]) -> bool {
+        let mut is_whole = true;
+        for (stripe, seen) in self.stripes.iter().zip(trees) {
+            let _outside = stripe.outside();
+            is_whole &= stripe.tree.at_rest(|tree| tree.clone()).map(|tree| *seen = tree).is_ok();
+        }
+        is_whole
     }
 
     /// Names the first entry of these pages that is not of the table's types.

@@ -150,6 +150,24 @@ impl Tree {
         Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, ..Tree::default() })
     }
 
+    /// A tree of ascending pages that have this `load`, in blocks of about equal length.
+    pub(super) fn of_pages(pages: &[Arc<Page>], load: Load) -> Tree {
+        let length = pages.len().div_ceil(pages.len().div_ceil(BLOCK_PAGES_MAX).max(1)).max(1);
+        let blocks = pages.chunks(length).map(|pages| Arc::new(Block::new(Run::new(pages.to_vec()))));
+        let page_bytes = pages.iter().map(|page| page.bytes().len() as u64).sum();
+        Tree { blocks: Arc::new(Run::new(blocks.collect())), load, page_bytes, ..Tree::default() }
+    }
+
+    /// A tree with the blocks of ascending trees.
+    pub(super) fn joined<'a>(trees: impl Iterator<Item = &'a Tree> + Clone) -> Tree {
+        Tree {
+            blocks: Arc::new(Run::new(trees.clone().flat_map(Tree::shared_blocks).cloned().collect())),
+            load: trees.clone().map(Tree::load).sum(),
+            page_bytes: trees.map(Tree::page_bytes).sum(),
+            ..Tree::default()
+        }
+    }
+
     /// An empty tree that stores its bytes in `gauge` after each change.
     pub(super) fn of_stripe(gauge: Arc<AtomicU64>, stamp: Stamp) -> Tree {
         Tree { gauge, stamp: Some(stamp), ..Tree::default() }

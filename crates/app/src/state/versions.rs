@@ -105,6 +105,24 @@ impl State {
         stored
     }
 
+    /// Updates `seen` while commands run. Returns false if it has left out a stripe that one of them holds.
+    pub(crate) fn glance(&self, seen: &mut Stored) -> bool {
+        let (mut before, mut is_whole) = (std::mem::replace(seen, self.carried().clone()), true);
+        for table in self.tables.values() {
+            let mut trees = before.tables.remove(&table.name).unwrap_or_else(|| table.empty());
+            is_whole &= table.glance(&mut trees);
+            seen.tables.insert(table.name.clone(), trees);
+        }
+        is_whole
+    }
+
+    /// Checks the entries of `stored` against their types. A page is read only once.
+    pub(crate) fn check(&self, stored: &Stored) -> Result<(), RestoreError> {
+        let mut both =
+            self.tables.values().filter_map(|table| Some((table, stored.tables.get(&table.name)?)));
+        both.try_for_each(|(table, trees)| table.check_trees(trees))
+    }
+
     pub(crate) fn cut_of(&self, stored: Stored) -> Cut {
         Cut::of_tables(stored, self.cuts.fetch_add(1, Ordering::Relaxed))
     }

@@ -158,15 +158,16 @@ fn store(service: &ServiceDir, deposit: &Deposit, key: &Key) -> Result<(), Adopt
 }
 
 /// Fetches the builds that this machine lacks. Returns whether it has all current ones now. An agent keeps
-/// only the build that it runs.
+/// only the builds of its own replica.
 async fn fetch_programs(
     service: &ServiceDir,
     record: &Record,
     provider: &dyn Provider,
 ) -> Result<bool, FileError> {
     let programs = Programs::of(service);
-    let builds = programs.runs()?.map(|runs| runs.program.digests()).unwrap_or_default();
-    for &program in &builds {
+    let Some(runs) = programs.runs()? else { return Ok(true) };
+    let builds = runs.program.digests();
+    for program in &builds | &runs.staged.map(|staged| staged.program.digests()).unwrap_or_default() {
         let to = &programs.path(program);
         for kept in record.replicas.iter().take_while(|_| !to.exists()) {
             // The next agent may have it.

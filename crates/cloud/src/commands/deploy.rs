@@ -153,8 +153,8 @@ impl Deployed {
 
 /// Deploys `blueprint`, or resumes a service of this name whose state is on disk. On an error, and if
 /// `interrupted` comes first, all replicas that were started here are stopped. The directory of a new service
-/// is then moved aside; an existing service keeps its data. A release cannot be interrupted once replicas
-/// have stopped for it. An interruption spares replicas under agents, unless the service was stopped. So does
+/// is then moved aside; an existing service keeps its data. A release cannot be interrupted once its
+/// rehearsal is over. An interruption spares replicas under agents, unless the service was stopped. So does
 /// any error once agents are being replaced.
 ///
 /// # Errors
@@ -185,7 +185,9 @@ pub async fn deploy(
     }
     let before = releases::note(&service, provider, options.rollback_to).await;
     let (is_renewing, on_progress) = (Cell::new(false), RefCell::new(on_progress));
+    let is_rolling = Cell::new(false);
     let mut on_progress = &|progress: Progress| {
+        is_rolling.set(is_rolling.get() || matches!(progress, Progress::Rolling { .. }));
         is_renewing.set(is_renewing.get() || matches!(progress, Progress::RenewingAgent { .. }));
         on_progress.borrow_mut()(progress);
     };
@@ -217,7 +219,7 @@ pub async fn deploy(
     };
     let interrupted = async {
         interrupted.await;
-        if is_releasing.get() {
+        if is_releasing.get() || is_rolling.get() {
             pending::<()>().await;
         }
     };
@@ -255,6 +257,8 @@ pub async fn deploy(
                 ..Deployed::of(&service, began)?
             });
         }
+        // The service runs on the replicas that were started here.
+        Err(error) if is_rolling.get() => return Err(error),
         // This machine may be shutting down, and the service may depend on these replicas by now.
         Err(error)
             if (is_renewing.get() || matches!(error, DeployError::Interrupted))

@@ -66,6 +66,12 @@ impl Group {
         is_replica.then(|| self.map(|dir| dir.parent().unwrap_or(dir).to_owned()))
     }
 
+    /// The group in which this process began. It may have created this one before it replaced its program.
+    pub(super) fn before_limits(self) -> Group {
+        let own = self.around_replica().filter(|group| creator(&group.pids) == Some(std::process::id()));
+        own.map_or(self, |group| group.map(|dir| dir.parent().unwrap_or(dir).to_owned()))
+    }
+
     /// Creates a group with the parts [`REPLICA`] and [`APPLICATION`].
     pub(super) fn create_child(&self) -> io::Result<Group> {
         let parent = if self.version == Version::V2 { self.divide()? } else { self.clone() };

@@ -97,7 +97,7 @@ impl Limits {
 /// # Errors
 /// The machine gives this user no control groups.
 pub fn limit_this_process(dir: &Path, purpose: Purpose) -> Result<(), CannotConfine> {
-    let (own, limits) = (Group::own()?, Limits::read(dir)?);
+    let (own, limits) = (Group::own()?.before_limits(), Limits::read(dir)?);
     if systemd::manages(&own) {
         systemd::delegate()?;
     }

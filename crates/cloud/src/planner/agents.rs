@@ -76,7 +76,7 @@ impl Round<'_> {
             return Err(Wait::CaughtUp { replica }.into());
         }
         up.renewal.returning = None;
-        let next = up.renewal.outdated.intersection(&self.answering()).next().copied();
+        let next = self.primary_last(&(&up.renewal.outdated & &self.answering()));
         let Some(replica) = next.filter(|_| self.record.blueprint.faults > 0) else { return Ok(()) };
         self.take_away(replica, Absence::Restart)?;
         self.report(Progress::RenewingAgent { replica });

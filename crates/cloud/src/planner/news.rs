@@ -75,6 +75,14 @@ pub enum Progress {
     Warning { text: String },
     /// The new program does not take timers with this verb.
     Parked { verb: String },
+    /// Conversions that cannot run online took so long in the rehearsal.
+    WillPause { ms: u64 },
+    /// The replicas prepare the described program while they serve.
+    Staging,
+    /// They have converted this part of so many rows.
+    Converting { percent: u64, rows: u64 },
+    /// A replica restarts with another `smrcloud`.
+    Rolling { replica: ReplicaId },
     /// The service accepts no more commands before another program takes over.
     Finishing,
     /// The current program reverses this migration and the later ones, for an earlier version.

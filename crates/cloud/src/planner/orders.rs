@@ -47,6 +47,9 @@ impl Round<'_> {
 
     /// Has the log name the builds that the replicas run. Returns whether that was due.
     pub(super) fn order_builds(&mut self) -> Planned<bool> {
+        if self.staged().is_some() || !self.unrolled().is_empty() {
+            return Ok(false);
+        }
         let kept = self.wanted.runs.as_ref().map(|runs| runs.program.digests()).unwrap_or_default();
         let cancelled = self.cancelled();
         release_orders::next(&self.record.blueprint, &kept, self.replicas)
@@ -129,6 +132,7 @@ pub(crate) fn are_orders_due(wanted: &Wanted, diagnosis: &Diagnosis) -> bool {
     // No supervisor restarts a replica whose replay differs.
     replicas.iter().any(ReplicaHealth::replay_differs)
         || settings == settings::Standing::LacksAuto
+        || wanted.runs.as_ref().is_some_and(|runs| runs.staged.is_some())
         || (diagnosis.watch == Watch::Left && is_due)
 }
 

@@ -10,12 +10,13 @@
 //! ```
 //!
 //! If the rehearsal finds that the new program is an earlier version, the current one also reverses its later
-//! migrations when it finishes.
+//! migrations when it finishes. Most running services need no stop; see [`super::method`].
 
 use std::collections::BTreeSet;
 
 use smr_wire::{ReplicaId, Slot};
 
+use super::method::Fitness;
 use super::news::Progress;
 use super::release_orders::both;
 use super::round::{Planned, Round};
@@ -32,6 +33,7 @@ use crate::state::options::Losses;
 pub(super) struct Candidate {
     pub(super) builds: Builds,
     pub(super) rehearsal: Option<Rehearsal>,
+    pub(super) fitness: Fitness,
     /// Whether it has rehearsed a second time, because the service had no current state at first.
     pub(super) has_retried: bool,
 }
@@ -44,6 +46,19 @@ pub(super) enum Fallback {
     Stay,
     /// It returns to the previous program, if the current one has answered no command.
     GoBack,
+    /// It restarts the replicas with the previous `smrcloud`, one at a time.
+    RollBack,
+}
+
+impl Candidate {
+    /// The oldest migration that the current program has to reverse for it.
+    pub(super) fn reverses(&self) -> Option<String> {
+        if let Some(Rehearsal::Reverses { migration }) = &self.rehearsal {
+            Some(migration.clone())
+        } else {
+            None
+        }
+    }
 }
 
 impl Startup {
@@ -55,6 +70,7 @@ impl Startup {
             Fallback::Fail if self.candidate.is_some() => return Err(error.under_the_old_program()),
             Fallback::Fail => return Err(error),
             Fallback::GoBack => Phase::Abort(error),
+            Fallback::RollBack => Phase::RollBack(error),
             Fallback::Stay => {
                 (self.shortfalls.unchanged, self.candidate) = (Some(error.to_string()), None);
                 Phase::Start
@@ -85,22 +101,27 @@ impl Round<'_> {
                 return up.enter(Phase::GoBack(error));
             }
             Phase::GoBack(error) => return self.go_back(error, up),
+            Phase::RollBack(error) => return self.roll_back(&error, up),
             phase => phase,
         };
         up.fallback = self.fallback_to_current();
-        let Candidate { builds, rehearsal, has_retried } =
+        let candidate @ Candidate { builds, rehearsal, has_retried, .. } =
             up.candidate.as_ref().expect("the program was copied");
         let (builds, retries) = (builds.clone(), *rehearsal == Some(Rehearsal::NoState) && !has_retried);
-        let reverses = match rehearsal {
-            Some(Rehearsal::Reverses { migration }) => Some(migration.clone()),
-            _ => None,
-        };
+        let reverses = candidate.reverses();
         let Some(kept) = &self.wanted.runs else {
             return self.replace_program(builds, Progress::FirstKept, up);
         };
         let files = up.asked.builds().to_vec();
         let rehearse = Step::Rehearse { builds: builds.clone(), current: kept.program.clone(), files };
         match phase {
+            // Only running replicas show how a staged release has ended.
+            Phase::Compare
+                if kept.staged.is_some()
+                    && (!up.options.replaces_program || kept.program.is_same(&builds)) =>
+            {
+                self.start_all(up)
+            }
             Phase::Compare if kept.program.is_same(&builds) => {
                 // The same program may have another path now.
                 if kept.program != builds {
@@ -139,6 +160,7 @@ impl Round<'_> {
                 up.enter(Phase::Finish)
             }
             Phase::Finish => {
+                self.release_in_service(kept, up)?;
                 if let Some(due) = both(self.record.blueprint.faults, self.replicas, &builds.digests())? {
                     up.phase = Phase::Finish;
                     self.order_release(due)?;
@@ -162,6 +184,12 @@ impl Round<'_> {
     /// Continues once the replicas serve with the selected program.
     pub(super) fn served(&mut self, up: &mut Startup) -> Planned {
         let Some(runs) = &self.wanted.runs else { return self.await_orders(up) };
+        if runs.staged.is_some() {
+            return up.enter(Phase::Staged);
+        }
+        if runs.before.is_none() && !self.unrolled().is_empty() {
+            return up.enter(Phase::Roll);
+        }
         if let Some(before) = &runs.before {
             up.fallback = Fallback::Fail;
             self.push(Step::Select(Runs {

@@ -41,7 +41,8 @@ pub(super) fn next(
     let builds = builds(kept, &reports);
     let last = reports.released()?.last();
     let named = last.map(|last| last.builds.iter().copied().collect()).unwrap_or_default();
-    if builds.is_empty() || builds == named {
+    // Replicas that have yet to follow a staged release still report the previous program.
+    if builds.is_empty() || builds == named || (last.is_some() && *kept == named) {
         return None;
     }
     let begins = begins(&reports.only(|status| status.programs.last() == last))?;
@@ -80,11 +81,20 @@ pub(crate) fn both(
     replicas: &[ReplicaHealth],
     next: &BTreeSet<Digest>,
 ) -> Result<Option<Due>, DeployError> {
-    let Some(last) = Reports::of(replicas, faults).released().and_then(<[Released]>::last) else {
-        return Ok(None);
-    };
+    let reports = Reports::of(replicas, faults);
+    let last = reports.released().and_then(<[Released]>::last);
+    if last.is_some_and(|last| last.builds.iter().any(|it| next.contains(it))) {
+        beside(&reports, next)
+    } else {
+        Ok(None)
+    }
+}
+
+/// As [`both`], also if no build stays.
+pub(super) fn beside(reports: &Reports<'_>, next: &BTreeSet<Digest>) -> Result<Option<Due>, DeployError> {
+    let Some(last) = reports.released().and_then(<[Released]>::last) else { return Ok(None) };
     let named: BTreeSet<Digest> = last.builds.iter().copied().collect();
-    if named.is_disjoint(next) || named.is_superset(next) {
+    if named.is_superset(next) {
         return Ok(None);
     }
     let builds: Vec<Digest> = named.union(next).copied().collect();

@@ -73,6 +73,8 @@ impl Round<'_> {
                     DeployError::Cancelled
                 )));
             }
+            let planned = self.follow_staged().and_then(|()| self.roll());
+            self.tolerate(planned);
             let planned = self.send_orders().and_then(|()| self.change_members());
             self.tolerate(planned);
         }
@@ -120,15 +122,31 @@ impl Round<'_> {
             self.tolerate(planned);
         }
         self.repair_handover();
-        match self.restart_cores(&[].into()) {
-            Ok(Restart::Needless | Restart::Waits(_)) => self.readmit_all(diagnosis),
-            planned => self.tolerate(planned.map(drop)),
-        }
+        self.readmit_or_restart_cores(diagnosis);
         let uninformed = &self.record.uninformed() & &self.answering();
         if !uninformed.is_empty() {
             self.push(Step::Configure(uninformed));
         }
         self.introduce_members();
+    }
+
+    /// The repairs that a long release cannot do without.
+    pub(super) fn restart_exited(&mut self, diagnosis: &Diagnosis) {
+        self.memory.restarts.now = self.now.elapsed;
+        for problem in &diagnosis.problems {
+            if let Problem::Ended { replica, last } = problem {
+                let planned = self.restart(*replica, last.as_ref().map(|it| it.cause));
+                self.tolerate(planned);
+            }
+        }
+        self.readmit_or_restart_cores(diagnosis);
+    }
+
+    fn readmit_or_restart_cores(&mut self, diagnosis: &Diagnosis) {
+        match self.restart_cores(&[].into()) {
+            Ok(Restart::Needless | Restart::Waits(_)) => self.readmit_all(diagnosis),
+            planned => self.tolerate(planned.map(drop)),
+        }
     }
 
     /// Restarts a replica that has exited, or lets it wait.

@@ -31,6 +31,8 @@ pub(super) struct Memory {
     pub(super) restarts: Restarts,
     pub(super) links: LinkWatch,
     pub(super) transfers: Transfers,
+    /// During a roll, the replicas that this planner has restarted.
+    pub(super) rolled: Option<BTreeSet<ReplicaId>>,
     /// The steps of the last plan that a change does not depend on.
     pub(super) repairs: Vec<Step>,
 }

@@ -67,6 +67,14 @@ impl Progress {
         Progress::Rehearsed { line } => line.clone(),
         Progress::Warning { text } => format!("warning: {text}"),
         Progress::Parked { verb } => format!("the timers of `{verb}` are parked; `smrcloud timers` retries or cancels them"),
+        Progress::WillPause { ms } => format!(
+            "clients will wait about {}.{} s for the conversions, and longer if replicas share their cores",
+            ms.div_ceil(100) / 10,
+            ms.div_ceil(100) % 10
+        ),
+        Progress::Staging => "starting the new program beside the old one".to_owned(),
+        Progress::Converting { percent, rows } => format!("{percent} % of {rows} rows converted"),
+        Progress::Rolling { replica } => format!("restarting replica {replica} with the other smrcloud"),
         Progress::Finishing => "finishing under the old program before the new one starts".to_owned(),
         Progress::Reversing { migration } => format!("reversing migration `{migration}` and all later ones"),
         Progress::Changing => "continuing with the new program".to_owned(),

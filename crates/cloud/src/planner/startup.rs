@@ -17,6 +17,7 @@ use smr_replica::Version;
 use smr_wire::ReplicaId;
 
 use super::agents::Renewal;
+use super::method::Fitness;
 use super::news::{News, Progress};
 use super::release::{Candidate, Fallback};
 use super::round::{Condition, Halt, Planned, Round};
@@ -74,6 +75,11 @@ pub(super) enum Phase {
     Rehearsed,
     /// Has the log name old and new builds, and the old program finish.
     Finish,
+    /// Waits for the end of a staged release.
+    Staged,
+    /// Restarts the replicas with another `smrcloud`.
+    Roll,
+    RollBack(DeployError),
     /// The replicas have stopped for the described program.
     Select,
     /// Stops the replicas, whose new program has failed.
@@ -133,6 +139,11 @@ pub enum Pending {
         "a replica does not work again since its agent was replaced: see `smrcloud status` and `smrcloud logs`"
     )]
     Replica,
+    #[error(
+        "some replicas still run another smrcloud. They restart one at a time, while all others work: see \
+         `smrcloud status`. The supervisor continues with them"
+    )]
+    Roll,
 }
 
 impl Startup {
@@ -165,7 +176,14 @@ impl Startup {
 
     pub(super) fn detail(&self) -> Detail {
         match self.phase {
-            Phase::Create(_) | Phase::Finish | Phase::Serve | Phase::Order | Phase::Renew => Detail::All,
+            Phase::Create(_)
+            | Phase::Finish
+            | Phase::Serve
+            | Phase::Order
+            | Phase::Renew
+            | Phase::Staged
+            | Phase::Roll
+            | Phase::RollBack(_) => Detail::All,
             _ => Detail::Stores,
         }
     }
@@ -186,14 +204,21 @@ impl Startup {
             }
             (_, Outcome::Copied(builds)) => {
                 let news = Progress::in_place(&builds).map(News::from).collect();
-                self.candidate = Some(Candidate { builds, rehearsal: None, has_retried: false });
+                self.candidate = Some(Candidate {
+                    builds,
+                    rehearsal: None,
+                    fitness: Fitness::default(),
+                    has_retried: false,
+                });
                 return news;
             }
-            (_, Outcome::Rehearsed { rehearsal, took }) => {
+            (_, Outcome::Rehearsed { rehearsal, took, fitness }) => {
                 // Each replica runs the migrations at its start, and all may share one machine.
                 let migrating = Duration::from_secs(took.as_secs()) * record.blueprint.replicas.into();
                 self.reading = self.reading.max(migrating);
-                self.candidate.iter_mut().for_each(|candidate| candidate.rehearsal = Some(rehearsal.clone()));
+                if let Some(candidate) = &mut self.candidate {
+                    (candidate.rehearsal, candidate.fitness) = (Some(rehearsal), fitness);
+                }
                 None
             }
             (_, Outcome::Configured(not_configured)) => {
@@ -235,6 +260,8 @@ impl Round<'_> {
             Phase::Start => self.start_all(up),
             Phase::Serve => self.serve(up),
             Phase::Order => self.observe_orders(up),
+            Phase::Staged => self.await_staged(up),
+            Phase::Roll => self.await_roll(up),
             Phase::Renew => self.renew_agents(up),
             _ => self.release(up),
         };

@@ -11,6 +11,7 @@ use smr_replica::witness::Accepted;
 use smr_replica::{Genesis, Order, Pairing, ReadmissionCertificate, Reconfiguration};
 use smr_wire::{ReplicaId, Slot};
 
+use super::method::Fitness;
 use crate::provider::Away;
 use crate::provider::rehearsal::Rehearsal;
 use crate::state::builds::{Builds, Runs};
@@ -70,6 +71,8 @@ pub(crate) enum Step {
         current: Builds,
         files: Vec<String>,
     },
+    /// Has the replicas take a checkpoint, while they continue.
+    Checkpoint,
     /// Has the replicas accept no more commands, and write a checkpoint that covers all accepted ones.
     Finish,
     /// As [`Step::Finish`], but the checkpoint has the state before this migration. It gets `extra` time.
@@ -105,6 +108,8 @@ pub(crate) enum Action {
     Stop,
     /// Stops it, and removes its keys and store.
     Erase,
+    /// Gives its machine the programs of a staged release.
+    Deliver,
     /// Accepts a copied store as the original.
     AcceptCopy,
     /// Has its next start fetch the state from the others.
@@ -137,6 +142,7 @@ pub(crate) enum Outcome {
     Rehearsed {
         rehearsal: Rehearsal,
         took: Duration,
+        fitness: Fitness,
     },
     Configured(Vec<NotConfigured>),
 }
@@ -173,6 +179,7 @@ impl fmt::Display for Step {
             Step::RefuseCopy(_) => "check that the service runs nowhere else",
             Step::CopyProgram(_) => "copy the program",
             Step::Rehearse { .. } => "try the program with a copy of the state",
+            Step::Checkpoint => "take a checkpoint",
             Step::Finish => "finish the accepted commands",
             Step::Reverse { migration, .. } => return write!(f, "reverse migration `{migration}`"),
             Step::StopAllBut(_) => "stop the replicas",
@@ -205,6 +212,7 @@ impl Action {
             Action::CheckStart | Action::CheckCreate => "check the program and the place of",
             Action::Stop => "stop",
             Action::Erase => "stop and erase",
+            Action::Deliver => "send the programs to",
             Action::AcceptCopy => "accept the copied store of",
             Action::DiscardStore => "discard the store of",
             Action::Readmit(_) => "readmit",

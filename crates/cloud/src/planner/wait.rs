@@ -54,6 +54,7 @@ pub enum Wait {
     },
     /// The log has yet to contain another order.
     Ordered,
+    Staged,
 }
 
 impl fmt::Display for Wait {
@@ -75,6 +76,7 @@ impl fmt::Display for Wait {
                     names(away).unwrap_or_default().to_lowercase()
                 )
             }
+            Wait::Staged => write!(f, "the replicas have finished or cancelled the release"),
             Wait::Reshared => write!(f, "the members have their shares of the service key"),
             Wait::OthersHaveShares => write!(f, "enough others have shares of the service key"),
             Wait::Erased { replica } => write!(f, "replica {replica} has erased its earlier share"),

@@ -61,6 +61,9 @@ pub enum Request {
     },
     /// How far that has come.
     RehearsalProgress,
+    /// Lets the replica follow its log between these programs, whose names are their digests. An agent starts
+    /// the first one from now on.
+    Deliver(Vec<PathBuf>),
     /// Has two programs run the recent commands on copies of the state.
     Compare(Compare),
     /// The last lines of the log after this position.

@@ -20,6 +20,7 @@ use super::kubernetes::{is_supervising, own_host};
 use super::process::Processes;
 use super::site::{AfterReboot, AgentState, NewAgent, Remains, Site};
 use super::{Handle, Launch, Provider, ProviderError, Transfer, Work};
+use crate::pack::digest_in_name;
 use crate::provider::agent::{AgentError, Client, Start};
 use crate::provider::machine::{Location, Reply, Request, Seen};
 
@@ -167,6 +168,12 @@ impl Provider for Places {
                     }
                     // The rehearsal occupies the usual connection.
                     Request::RehearsalProgress => return self.ask_beside(away, request).await,
+                    Request::Deliver(mut programs) => {
+                        for program in &mut programs {
+                            *program = self.send_program(away, program).await?.to_string().into();
+                        }
+                        Request::Deliver(programs)
+                    }
                     Request::Compare(mut compare) => {
                         for program in &mut compare.programs {
                             *program = self.send_program(away, program).await?.to_string().into();
@@ -379,7 +386,9 @@ impl Places {
     }
 
     async fn send_program(&self, away: &Away, program: &Path) -> Result<Digest, ProviderError> {
-        let (administrator, name) = (self.keys.current(&away.service)?, digest(program)?);
+        // The agent checks the digest of what it receives.
+        let name = digest_in_name(program).map_or_else(|| digest(program), Ok)?;
+        let administrator = self.keys.current(&away.service)?;
         let sent = async {
             let mut client = Client::connect(&away.address(), away.agent, &administrator).await?;
             client.send_program(program, name).await

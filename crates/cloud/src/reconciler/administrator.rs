@@ -66,7 +66,7 @@ pub(crate) struct Administrator<'a> {
     pub(crate) on_progress: &'a dyn Fn(Progress),
     /// The ports that new replicas of this machine got.
     pub(super) ports: BTreeMap<ReplicaId, u16>,
-    /// Set once running replicas were stopped for a release. An interruption would leave them stopped.
+    /// Set once a release has begun. An interruption would leave replicas stopped, or its result unknown.
     pub(crate) is_releasing: Rc<Cell<bool>>,
 }
 
@@ -159,7 +159,11 @@ impl Executor for Administrator<'_> {
                 self.end_reversal(record).await;
                 let began = Instant::now();
                 let rehearsal = self.rehearse(record, builds, current, files).await?;
-                return Ok(Outcome::Rehearsed { rehearsal, took: began.elapsed() });
+                let (took, fitness) = (began.elapsed(), self.fitness(builds, current)?);
+                return Ok(Outcome::Rehearsed { rehearsal, took, fitness });
+            }
+            Step::Checkpoint => {
+                self.take_checkpoint(record).await.ok_or(DeployError::Unfinished)?;
             }
             Step::Finish => {
                 self.advance_time(record).await;
@@ -180,6 +184,7 @@ impl Executor for Administrator<'_> {
                 stop_all(provider, &record.handles_without(spared), RELEASE_STOP_TIMEOUT).await?;
             }
             Step::Select(runs) => {
+                self.is_releasing.set(self.is_releasing.get() || runs.staged.is_some());
                 let is_there =
                     |before: &Before| before.program.all().all(|build| programs.file(build).is_ok());
                 programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;
@@ -235,6 +240,7 @@ impl<'a> Administrator<'a> {
             }
             Action::CheckCreate => self.check_create(record, replica).await.map(drop),
             Action::Stop => Ok(stop_all(provider, &[handle().clone()], STOP_TIMEOUT).await.map(drop)?),
+            Action::Deliver => self.deliver_programs(record, replica).await,
             Action::Erase => self.erase(record, replica).await,
             Action::AcceptCopy => {
                 provider.request(handle(), Request::Adopt).await.map_err(|error| unclear(&error))

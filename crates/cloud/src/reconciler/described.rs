@@ -283,7 +283,7 @@ async fn declared(name: String, program: &Path) -> Started {
     Started::new(name, Declared::split(&String::from_utf8_lossy(&output.stdout)).1, &output.stderr)
 }
 
-fn is_script(program: &Path) -> Result<bool, FileError> {
+pub(super) fn is_script(program: &Path) -> Result<bool, FileError> {
     let mut start = Vec::new();
     let read = File::open(program).and_then(|file| file.take(2).read_to_end(&mut start));
     read.map_err(|error| FileError::io(program, error))?;

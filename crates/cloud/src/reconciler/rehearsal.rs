@@ -71,6 +71,7 @@ impl Administrator<'_> {
         let mut migrates: BTreeSet<bool> = keeps_a_build.then_some(false).into_iter().collect();
         self.undeclared.clear();
         self.report = None;
+        let mut pause_ms = Some(0);
         for (index, build) in builds.all().enumerate().filter(|(_, build)| !known.contains(&build.digest)) {
             let program = Programs::of(self.service).file(build)?;
             rehearsal = Rehearsal::NoState;
@@ -88,6 +89,9 @@ impl Administrator<'_> {
                 };
                 migrates.insert(found.findings.migrates);
                 self.undeclared.append(&mut found.findings.undeclared);
+                pause_ms = pause_ms
+                    .zip(found.report.as_ref().and_then(|it| it.pause_ms))
+                    .map(|(all, own)| own.max(all));
                 found.report.into_iter().for_each(|report| self.note_report(*report));
                 if tried != Rehearsal::Passed || *covers > Slot(0) {
                     rehearsal = tried;
@@ -121,9 +125,15 @@ impl Administrator<'_> {
                        together";
             return Err(DeployError::Rehearsal { why: why.to_owned() });
         }
-        if let Some(report) = &self.report {
+        if let Some(report) = &mut self.report {
+            report.pause_ms = pause_ms;
             let lines = report.migrations.iter().map(|migration| one_line(&migration.to_string()));
             lines.map(|line| Progress::Rehearsed { line }).for_each(self.on_progress);
+            pause_ms
+                .filter(|ms| *ms > 0)
+                .map(|ms| Progress::WillPause { ms })
+                .into_iter()
+                .for_each(self.on_progress);
             warnings(report).into_iter().map(|text| Progress::Warning { text }).for_each(self.on_progress);
         }
         Ok(rehearsal)
@@ -174,7 +184,9 @@ impl Administrator<'_> {
             other => return Ok(other),
         };
         if let Some(reversed) = reversed {
-            report.get_or_insert_default().migrations = reversed.migrations;
+            let report = report.get_or_insert_default();
+            (report.migrations, report.pause_ms) =
+                (reversed.migrations, report.pause_ms.and(reversed.pause_ms));
         }
         Ok((first.0, Found { report, ..Found::default() }))
     }
@@ -220,7 +232,7 @@ impl Administrator<'_> {
 
     /// Has the service take a checkpoint that covers all acknowledged commands. Returns the replicas at which
     /// it is stable, each with its slot. `None` if the service is stopped, or takes none in time.
-    async fn take_checkpoint(&self, record: &Record) -> Option<Vec<(ReplicaId, Slot)>> {
+    pub(super) async fn take_checkpoint(&self, record: &Record) -> Option<Vec<(ReplicaId, Slot)>> {
         let (signer, faults) = (self.service.signer(record).ok()?, record.blueprint.faults);
         let order =
             |mut client: Client| async move { client.order(Order::TakeCheckpoint).await.map(|()| client) };

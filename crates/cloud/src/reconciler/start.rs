@@ -33,6 +33,10 @@ impl Administrator<'_> {
     pub(super) async fn start(&mut self, record: &mut Record, replica: ReplicaId) -> Result<(), DeployError> {
         let ended = self.last_exit(record, replica).await?;
         self.deliver(record, replica).await?;
+        if Programs::of(self.service).runs()?.is_some_and(|runs| runs.is_changing()) {
+            // An agent of an earlier release refuses this, and has got no programs before.
+            let _ = self.deliver_programs(record, replica).await;
+        }
         let handle = self.start_again(record, replica, ended.as_ref()).await?;
         record.replicas[replica.index()].restarted(handle.clone(), ended);
         // An agent may have resumed its replica already, with the previous clients and settings.

@@ -35,6 +35,7 @@ use crate::inventory::collection::check_current;
 use crate::provider::Provider;
 use crate::state::blueprint::counts_on_tpms;
 use crate::state::error::GivenUp;
+use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
 use crate::state::service::{ServiceDir, ServiceError};
@@ -90,6 +91,8 @@ pub async fn backup(
     let (faults, with_keys) = (usize::from(record.blueprint.faults), passphrase.is_some());
     let signer = service.signer(record)?;
     check_current(service, record, provider).await?;
+    let runs = || Programs::of(service).runs().ok().flatten();
+    let before = runs();
     on_step(Step::Checkpoint);
     let mut sources = Sources::open(service, record, faults).await?;
     let genesis = sources.genesis(id).await?;
@@ -107,6 +110,10 @@ pub async fn backup(
     let is_same = |now: Record| now.change.is_none() && now.blueprint.number == record.blueprint.number;
     if !service.record()?.is_some_and(is_same) {
         return Err(BackupError::Changing);
+    }
+    // The state might be that of another program than the selected one.
+    if runs() != before || before.is_some_and(|runs| runs.staged.is_some()) {
+        return Err(BackupError::Releasing { name });
     }
     let slot = offer.certificate.checkpoint.slot;
     // The state is worth a backup also without its program.
@@ -170,6 +177,10 @@ pub enum BackupError {
     TooFew { answer: usize, of: usize, needed: usize },
     #[error("the members of the service are being changed; try again when that has ended")]
     Changing,
+    #[error(
+        "a release is under way; try again when it has ended. `smrcloud up {name}` completes an interrupted one"
+    )]
+    Releasing { name: ServiceName },
     #[error(
         "the replicas run a release that makes no backups: `smrcloud up` with the description changes the program"
     )]

@@ -286,6 +286,7 @@ impl World {
                 self.machines.truncate(replica.index());
                 record.change.iter_mut().for_each(|change| drop(change.unrecorded.remove(replica)));
             }
+            Step::Checkpoint => {}
             Step::CopyProgram(_) => return Ok(Outcome::Copied(self.described.clone())),
             Step::Rehearse { .. } if self.random.below(4) == 0 => {
                 return Err(DeployError::Rehearsal { why: String::new() });
@@ -294,6 +295,7 @@ impl World {
                 return Ok(Outcome::Rehearsed {
                     rehearsal: Rehearsal::Passed,
                     took: std::time::Duration::ZERO,
+                    fitness: Default::default(),
                 });
             }
             Step::Finish | Step::Reverse { .. } if self.voting() < finished_needed(&record.blueprint) => {

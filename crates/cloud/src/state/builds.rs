@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_plan::Blueprint;
+use smr_plan::{Application, Blueprint, StatedRules};
+use smr_replica::staging::StagePlan;
 use smr_wire::{ReplicaId, Slot};
 
 /// A program, identified by the digest of its file.
@@ -38,6 +39,20 @@ pub(crate) struct Runs {
     /// Whether the program took over although the previous one had not finished.
     #[serde(default)]
     pub(crate) replaces: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) staged: Option<Box<Staged>>,
+}
+
+/// A release that the replicas may have finished or cancelled by now.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Staged {
+    pub(crate) order: u32,
+    pub(crate) plan: StagePlan,
+    pub(crate) program: Builds,
+    /// With the next two fields, for the blueprint.
+    pub(crate) application: Application,
+    pub(crate) programs: Vec<String>,
+    pub(crate) rules: StatedRules,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -85,7 +100,7 @@ impl Builds {
 impl Runs {
     /// The state once the previous program is no longer needed.
     pub(crate) fn only(program: Builds) -> Runs {
-        Runs { program, before: None, earlier: None, replaces: false }
+        Runs { program, before: None, earlier: None, replaces: false, staged: None }
     }
 
     /// Runs the copies of all builds, because the originals are on another machine.
@@ -96,10 +111,28 @@ impl Runs {
         }
     }
 
-    /// The current program and the previous ones.
+    /// The current program, the previous ones, and a staged one.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &Builds> {
         let before = self.before.as_ref().map(|before| &before.program);
-        [&self.program].into_iter().chain(before).chain(&self.earlier)
+        [&self.program]
+            .into_iter()
+            .chain(before)
+            .chain(&self.earlier)
+            .chain(self.staged.as_ref().map(|it| &it.program))
+    }
+
+    /// Whether the log may name another program than the selected one.
+    pub(crate) fn is_changing(&self) -> bool {
+        self.staged.is_some() || self.before.is_some() || self.replaces
+    }
+
+    /// The builds between which a replica follows the log, the selected one first. There are none if that has
+    /// to wait for its release after a stop.
+    pub(crate) fn followed(&self, replica_index: usize) -> impl Iterator<Item = &Program> {
+        let other = self.staged.as_ref().map(|it| &it.program).or(self.earlier.as_ref());
+        let both =
+            [&self.program].into_iter().chain(other).filter(|_| self.before.is_none() && !self.replaces);
+        both.map(move |builds| builds.of_replica(replica_index))
     }
 
     /// The build with which a replica starts. A replica that lags has ended because it `needs` a program of

@@ -27,6 +27,7 @@ const OWN_NAMES: &[&str] = &[
     "dealing.seed",
     "decryption-next.seed",
     "decryption.seed",
+    smr_node::delivered::FILE,
     "deposit",
     "disk-damages.json",
     "dump",
@@ -47,6 +48,7 @@ const OWN_NAMES: &[&str] = &[
     "replica.log",
     smr_node::rehearsal::REVERSED_FILE,
     "settings.json",
+    "staged",
     "store",
     "store-damaged",
 ];

@@ -453,7 +453,7 @@ impl NodeStatus {
             phase: status.phase.into(),
             version: status.version,
             follows: Version::LATEST,
-            program: Some(runtime.own.running.program),
+            program: Some(status.program),
             programs: status.programs,
             unreleased: status.unreleased,
             epoch: status.epoch,

@@ -34,6 +34,7 @@ use crate::process::core_dumps;
 use crate::process::exit_report::{self, ExitReport};
 use crate::process::log::{self, LOG_FILE};
 use crate::process::rehearsal;
+use crate::process::replacement;
 use crate::process::replay;
 use crate::process::running;
 use crate::process::serve::{Listen, NodeError, NodeOptions, Stopped, run};
@@ -113,7 +114,7 @@ pub fn replica_with(
         MonitoringAddress::Off
     });
     let options = NodeOptions { monitoring, ..options };
-    let dir = options.dir.clone();
+    let (dir, listen) = (options.dir.clone(), options.listen.at);
     // The lock is held until the exit report is written.
     let (_lock, ended) = match running::begin(&dir) {
         Ok(None) => {
@@ -132,6 +133,13 @@ pub fn replica_with(
         }
         Err(error) => (None, Err(error.into())),
     };
+    if let Err(NodeError::Ended(why)) = &ended
+        && let Some(program) = why.replacement(&dir)
+    {
+        info!(%program, "another program continues this replica");
+        let error = replacement::exec(program, replacement::arguments(&dir, listen));
+        warn!(%program, %error, "cannot start the other program");
+    }
     let _ = ExitReport::of(&ended).leave(&dir);
     match ended {
         Ok(_) => ExitCode::SUCCESS,

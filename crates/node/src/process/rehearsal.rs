@@ -7,7 +7,8 @@
 //!   next rehearse DIR --reversed           tries the state in that file, and deletes it
 //! ```
 //!
-//! Conversions run in two processes, one after the other, and their results are compared.
+//! Conversions run in two processes, one after the other, and their results are compared. The first one
+//! tries them [online](smr_app::host::swap), if the application has a process of its own.
 
 mod findings;
 mod second;
@@ -22,12 +23,12 @@ use std::process::{ExitCode, exit};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{sleep, spawn};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use smr_app::host::release::{self, Driven, Rehearsal, Report};
-use smr_app::host::{HostState, with_time};
+use smr_app::host::{HostState, swap, with_time};
 use smr_app::state::MigrationReport;
 use smr_transport::untrusted::one_line;
 
@@ -225,16 +226,33 @@ fn perform(
     (applications, runs): (&Applications, Runs),
     file: &Path,
 ) -> Result<Report, String> {
-    let (rehearsal, mut other) = (task.rehearsal(), None);
-    if rehearsal.converts(tried.host(), task.reverses.as_deref()) {
-        other = Some(migrate_elsewhere(task.clone(), tried, runs)?);
-        sleep(PAUSE);
-        tried = Tried::start(applications, task)?.again();
+    let (rehearsal, mut other, mut online) = (task.rehearsal(), None, None);
+    let converts = rehearsal.converts(tried.host(), task.reverses.as_deref());
+    if converts && matches!(runs, Runs::BesideEachHost) && rehearsal.has_time() {
+        online = tried.migrate_online(task).ok();
+        tried = Tried::start(applications, task)?;
     }
+    if converts && online.is_none() {
+        other = Some(migrate_elsewhere(task.clone(), tried, runs)?);
+        tried = Tried::start(applications, task)?;
+    }
+    if converts {
+        sleep(PAUSE);
+        tried = tried.again("second");
+    }
+    let began = Instant::now();
     let reversed = tried.migrate(task).map_err(|why| {
         PANIC.get().filter(|_| tried.host().migration_progress().failure.is_none()).cloned().unwrap_or(why)
     })?;
-    let mut report = Report::default();
+    let (took_ms, mut report) =
+        (u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX), Report::default());
+    // The conversion may depend on the order of its rows, and yet be deterministic.
+    if online.is_some_and(|rows| Some(rows) != swap::rows_after(tried.host(), reversed.as_deref())) {
+        sleep(PAUSE);
+        other =
+            Some(migrate_elsewhere(task.clone(), Tried::start(applications, task)?.again("third"), runs)?);
+    }
+    report.pause_ms = tried.host().swappable().map(|_| if other.is_some() { took_ms.max(1) } else { 0 });
     report.migrations = release::migrations(tried.host());
     other.map_or(Ok(()), |other| compare(&rehearsal, &other, &report.migrations))?;
     if let Some(reversed) = reversed {
@@ -247,7 +265,10 @@ fn perform(
     }
     print_report(&report);
     RUNS_COMMANDS.store(true, Ordering::Relaxed);
-    rehearsal.examine(&mut tried).inspect(print_report)
+    let mut complete = rehearsal.examine(&mut tried)?;
+    complete.pause_ms = report.pause_ms;
+    print_report(&complete);
+    Ok(complete)
 }
 
 /// Runs the migrations in a process that ends afterwards, so that its memory is free for the next one.

@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use smr_replica::genesis::BadGenesis;
@@ -52,6 +53,9 @@ pub use crate::dir::{GENESIS_BYTES_MAX, GENESIS_FILE};
 const GENESIS_TIMEOUT: Duration = Duration::from_secs(600);
 
 const GENESIS_POLL: Duration = Duration::from_millis(20);
+
+/// Whether the parent has switched [`NodeOptions::die_with_parent`] off.
+pub(super) static IS_LET_GO: AtomicBool = AtomicBool::new(false);
 
 /// Options from the command line.
 #[derive(Clone, Debug)]
@@ -391,6 +395,7 @@ async fn parent_gone(parent: &mut Option<Stdin>) {
             return;
         }
         *parent = None;
+        IS_LET_GO.store(true, Ordering::Relaxed);
     }
     std::future::pending::<()>().await;
 }

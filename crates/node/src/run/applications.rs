@@ -1,5 +1,6 @@
 //! The applications that a program can run, by name.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use smr_app::host::BadHostConfig;
@@ -12,7 +13,10 @@ pub struct Applications {
     known: Vec<(String, Start, Commands)>,
     /// Threads that execute commands. `None`: as many as the replica has workers.
     pub(crate) threads: Option<Threads>,
+    load: Option<Load>,
 }
+
+type Load = Arc<dyn Fn(&Path) -> Result<Applications, String> + Send + Sync>;
 
 type Start = Arc<dyn Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync>;
 
@@ -34,7 +38,7 @@ impl Applications {
             let start: Start = Arc::new(move |config, sink| builtin.start(config, sink));
             (builtin.name.to_owned(), start, Commands::Finite)
         };
-        Applications { known: builtin::registry().iter().map(entry).collect(), threads: None }
+        Applications { known: builtin::registry().iter().map(entry).collect(), threads: None, load: None }
     }
 
     /// An application of the program's own. `make` returns it in the state in which a service begins.
@@ -52,6 +56,7 @@ impl Applications {
         Applications {
             known: vec![(name.to_owned(), Arc::new(start), Commands::MayBeEndless)],
             threads: None,
+            load: None,
         }
     }
 
@@ -60,6 +65,22 @@ impl Applications {
     pub fn and(mut self, others: Applications) -> Applications {
         self.known.extend(others.known);
         self
+    }
+
+    /// With a way to start the application in the file of another release, beside these.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn loading(
+        self,
+        load: impl Fn(&Path) -> Result<Applications, String> + Send + Sync + 'static,
+    ) -> Applications {
+        Applications { load: Some(Arc::new(load)), ..self }
+    }
+
+    /// Blocks until the application in `program` has started.
+    pub(crate) fn load(&self, program: &Path) -> Result<Applications, String> {
+        let load = self.load.as_ref().ok_or("it cannot start beside the current program")?;
+        Ok(Applications { known: load(program)?.known, ..self.clone() })
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {

@@ -14,6 +14,7 @@ pub(crate) mod hosts;
 mod jobs;
 mod proc;
 mod retired;
+mod standby;
 mod system_commands;
 mod timers;
 mod watchdog;
@@ -114,7 +115,6 @@ impl Node {
         let Parts { genesis, me, identity, listener, workers, limits, .. } = parts;
         let own = Own {
             incarnations: parts.incarnations,
-            running: parts.running,
             core: parts.core.status().clone(),
             file: Mutex::new(parts.file),
         };
@@ -161,7 +161,7 @@ impl Node {
         let verifier = runtime.verifier.clone();
         let replica =
             Replica::resume(genesis, me, identity.secrets(), runtime.own.incarnations, verifier, found)?;
-        let replica = replica.running(runtime.own.running);
+        let replica = replica.running(parts.running);
         let event_loop = EventLoop {
             #[cfg(feature = "misbehave")]
             liar: parts.misbehaviour.map(|how| Liar::new(how, &runtime)),

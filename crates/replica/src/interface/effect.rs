@@ -22,6 +22,7 @@ use smr_wire::{ClientId, ConfigurationNumber, Hint, ReplicaId, Reply, Slot, Time
 use crate::genesis::{Genesis, Member};
 use crate::interface::message::{Incoming, Message};
 use crate::interface::status::{Flaw, Halt, NotRestarted};
+use crate::interface::swap::{StandbyReport, SwapEffect};
 use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::restart_certificate::RestartCertificate;
@@ -163,6 +164,11 @@ pub enum Event {
         slot: Slot,
         why: String,
     },
+    /// From the standby of [`SwapEffect::Prepare`].
+    Standby {
+        turn: u64,
+        report: StandbyReport,
+    },
     /// Result of [`Effect::Restore`].
     Restored {
         slot: Slot,
@@ -251,6 +257,7 @@ pub enum Effect {
         system: Box<SystemState>,
         application: Taken,
     },
+    Swap(SwapEffect),
     /// Replace the application's state by the one after this slot. Without chunks, it is the first state of a
     /// new host.
     Restore {

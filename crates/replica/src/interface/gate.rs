@@ -62,7 +62,11 @@ fn counts(effect: &Effect) -> bool {
             | Effect::Reply { .. }
             | Effect::Hint { .. }
     );
-    leaves || matches!(effect, Effect::Execute(..) | Effect::Checkpoint { .. } | Effect::Restore { .. })
+    leaves
+        || matches!(
+            effect,
+            Effect::Execute(..) | Effect::Checkpoint { .. } | Effect::Restore { .. } | Effect::Swap(_)
+        )
 }
 
 #[cfg(test)]

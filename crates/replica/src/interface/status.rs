@@ -121,6 +121,8 @@ pub struct Status {
     pub rights: Rights,
     /// Whether the log names another program than that of this replica, which then executes nothing.
     pub unreleased: bool,
+    /// The build that this replica runs.
+    pub program: Digest,
     /// The epoch of the shares of the service key.
     pub epoch: Epoch,
     /// The members of the current configuration.

@@ -11,6 +11,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 use crate::membership::pairing::{Inherited, Pairing};
 use crate::parameters::config::ENDLESS_MS;
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
+use crate::state::staging::Cancellation;
 
 /// A write to the log that takes this long has cost the replica its votes. It equals the time after which
 /// `status` calls a service stalled, so the cause is known by then.
@@ -75,6 +76,19 @@ pub struct Vitals {
     pub inherited: Inherited,
     /// The last ones of this process, the oldest first.
     pub stalls: Vec<Stall>,
+    /// `None` before the format version that has staged releases.
+    pub staging: Option<StagingVitals>,
+}
+
+/// The last [staged release](crate::staging).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct StagingVitals {
+    /// The number of its order.
+    pub order: u32,
+    pub is_under_way: bool,
+    pub cancelled: Option<Cancellation>,
+    /// The rows that the next program has converted at this replica.
+    pub rows: u64,
 }
 
 /// A time in which a replica could not serve. It counts back from the report, so clocks need not agree.

@@ -22,6 +22,7 @@ use crate::genesis::Genesis;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::recovery::restore::{far_above, skip_lost_orders};
 use crate::state::sessions::LogPosition;
+use crate::state::staging::Cancellation;
 use crate::state::system::{SystemState, history_after};
 
 /// The first state of the members in `order`, given the last one of the previous members. The caller checks
@@ -42,6 +43,7 @@ pub fn with_members(
     let ended = system.end_configuration(end, genesis);
     assert!(ended, "the configuration ends with slot {end}");
     system.programs.note_checkpoint(end);
+    system.staging.cancel(Cancellation::Interrupted);
     system.endpoints = None;
     system
 }

@@ -20,6 +20,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp};
 use crate::genesis::Genesis;
 use crate::parameters::version::Version;
 use crate::state::snapshot::Snapshot;
+use crate::state::staging::Cancellation;
 use crate::state::system::{SystemState, history_after};
 
 /// Slots that are skipped whatever the clock says. A service needs weeks to decide so many.
@@ -61,6 +62,7 @@ pub fn after_unused_slots(mut system: SystemState, genesis: &Genesis, clock: Tim
     let skipped = Digest::of("SMRCLOUD-RESTORE-V1", &[]);
     (system.slot, system.history) = (slot, history_after(&system.history, slot, &skipped));
     system.programs.note_checkpoint(slot);
+    system.staging.cancel(Cancellation::Interrupted);
     skip_lost_orders(&mut system, clock);
     system
 }

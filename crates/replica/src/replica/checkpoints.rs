@@ -8,7 +8,8 @@ use smr_wire::{Slot, Timestamp};
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::status::Flaw;
-use crate::interface::vitals::{MistakeVitals, Vitals};
+use crate::interface::vitals::{MistakeVitals, StagingVitals, Vitals};
+use crate::parameters::version::Version;
 use crate::state::snapshot::Snapshot;
 use crate::state::state_size::StateSize;
 
@@ -19,6 +20,12 @@ impl Replica {
         Vitals {
             pairing,
             inherited,
+            staging: (self.system.version >= Version::V0_4_0).then(|| StagingVitals {
+                order: self.system.staging.order,
+                is_under_way: self.system.staging.staged.is_some(),
+                cancelled: self.system.staging.cancelled.clone(),
+                rows: 0,
+            }),
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
             is_changing_timers: self.is_changing_timers(),
@@ -41,6 +48,11 @@ impl Replica {
         self.draining = Some(slot);
         self.since_checkpoint = 0;
         self.system.programs.note_checkpoint(slot);
+        let was_switching = self.system.staging.switches_after().is_some();
+        self.system.staging.note_checkpoint(slot, self.system.steady_time());
+        if was_switching {
+            self.leave_cancelled_program();
+        }
         self.finishing.note_cut(slot);
         self.adopting.note_checkpoint(slot, self.system.adoption.source());
         // Otherwise the replica may still have to go back.
@@ -50,6 +62,9 @@ impl Replica {
     }
 
     pub(super) fn take_snapshot(&mut self, slot: Slot) {
+        if self.swapping.is_due() || self.lacks_state() {
+            return;
+        }
         self.bring_up_to(slot);
         self.effects.push(Effect::Checkpoint { slot, strategy: self.config.checkpoints });
     }

@@ -453,6 +453,7 @@ impl Replica {
         self.turn_away_postponed();
         self.tick_reads();
         self.tick_program();
+        self.tick_swapping();
         self.tick_rollback_detection();
         self.signers.period_passed(self.blocks.oldest());
         self.tick_replay();

@@ -90,6 +90,11 @@ impl Confirming {
         self.base = if chunks.is_empty() { Base::Unknown } else { Base::Restored(chunks.to_vec()) };
     }
 
+    /// Notes the state with which another program has taken over.
+    pub(super) fn note_swapped(&mut self, state: SlotEnd) {
+        self.base = Base::After(state);
+    }
+
     /// Begins with the restored state.
     pub(super) fn install(&mut self) {
         *self = Confirming { base: std::mem::take(&mut self.base), ..Confirming::default() };
@@ -248,7 +253,7 @@ impl Replica {
         }
     }
 
-    fn has_own_state(&self) -> bool {
+    pub(super) fn has_own_state(&self) -> bool {
         self.restoring.is_none() && self.healing.is_none() && !self.lacks_state()
     }
 

@@ -28,6 +28,7 @@ use crate::state::rights::Right;
 use crate::state::sessions::Key;
 use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
 use crate::state::settling::{Settled, fault_text};
+use crate::state::staging::Cancellation;
 use crate::state::system::Applied;
 
 impl Replica {
@@ -46,6 +47,7 @@ impl Replica {
     }
 
     fn admit(&mut self, slot: Slot, batch: &Batch) {
+        let was_switching = self.system.staging.switches_after().is_some();
         self.conclude_before(slot);
         let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
@@ -109,6 +111,16 @@ impl Replica {
                 }
             }
         }
+        if was_switching && !settled.is_empty() {
+            // Only the current host can apply corrections.
+            self.system.staging.cancel(Cancellation::Interrupted);
+        } else if was_switching {
+            self.system.confirmation.hold_tasks();
+        }
+        self.advance_staging();
+        if was_switching {
+            self.leave_cancelled_program();
+        }
         if self.lacks_state() {
             return;
         }
@@ -158,7 +170,11 @@ impl Replica {
         // Members erase their earlier keys once this state is on disk.
         let is_reshared = self.system.resharing.since == slot;
         let is_due = ends_configuration || is_last || is_due || is_corrected || is_ordered || is_reshared;
-        if self.system.confirmation.takes_checkpoint(is_due) {
+        // Like an open slot, a switch delays the checkpoint for as long as the log has room.
+        let waits = self.system.staging.switches_after().is_some()
+            && !ends_configuration
+            && !self.is_last_with_room(slot);
+        if !waits && self.system.confirmation.takes_checkpoint(is_due) {
             self.begin_checkpoint(slot);
         }
         if self.cases.are_urgent() {

@@ -3,6 +3,7 @@
 use smr_wire::Slot;
 
 use super::Replica;
+use crate::state::staging::Cancellation;
 
 /// What replaces the further decisions of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,11 +30,12 @@ impl Replica {
         self.offline.is_some_and(|offline| slot >= offline.void_from)
     }
 
-    /// Closes the open slots if `slot` is none of the service.
+    /// Closes the open slots, and cancels a staged release, if `slot` is none of the service.
     pub(super) fn conclude_before(&mut self, slot: Slot) {
         if self.offline.is_some_and(|offline| slot > offline.last) {
             self.system.confirmation.close_all();
             self.confirming.accept_open();
+            self.system.staging.cancel(Cancellation::Interrupted);
         }
     }
 }

@@ -85,10 +85,15 @@ impl Replica {
     /// Whether an order waits that must pass a slot which does not finish.
     pub(super) fn has_urgent_order(&self) -> bool {
         self.is_changing_timers()
+            || self.hurries_staging()
             || self.orders.iter().any(|pending| {
                 matches!(
                     pending.order,
-                    Order::Adopt(_) | Order::Timers(_) | Order::Pause(_) | Order::SetTime(_)
+                    Order::Adopt(_)
+                        | Order::Timers(_)
+                        | Order::Pause(_)
+                        | Order::SetTime(_)
+                        | Order::Stage(_)
                 )
             })
     }

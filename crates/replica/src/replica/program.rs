@@ -10,6 +10,7 @@
 use smr_app::state::Chunk;
 use smr_app::{SlotRules, SlotWork};
 use smr_consensus::batch::{Batch, EntryBody};
+use smr_crypto::Digest;
 use smr_wire::Slot;
 
 use super::Replica;
@@ -17,6 +18,7 @@ use super::confirming::Report;
 use super::program_end::has_commands;
 use crate::interface::effect::{Effect, WhichHost};
 use crate::interface::status::Halt;
+use crate::interface::swap::SwapEffect;
 use crate::orders::Order;
 use crate::state::programs::{Cancelled, OtherProgram, Right, Running};
 use crate::state::system::SystemState;
@@ -46,9 +48,9 @@ impl Replica {
         self.other_program_in(&self.system)
     }
 
-    /// Whether the log names another program, or may still cancel the release of this one.
+    /// Whether the log names another program, or has yet to decide between two.
     pub(super) fn is_unreleased(&self) -> bool {
-        self.other_program().is_some() || self.system.confirmation.is_release_tentative
+        self.other_program().is_some() || self.system.confirmation.is_release_tentative || self.is_switching()
     }
 
     /// Whether the administrator may wait for this replica to finish.
@@ -79,6 +81,41 @@ impl Replica {
     pub(super) fn note_restored(&mut self, system: &SystemState, state: &[Chunk]) {
         self.confirming.note_restored(state);
         self.releasing.resting = self.other_program_in(system).map(|_| state.to_vec());
+        self.forget_switch();
+        if !self.is_successor_in(system) {
+            self.effects.extend(self.follow(system));
+        }
+    }
+
+    pub(super) fn resting_state(&self) -> Option<Vec<Chunk>> {
+        self.releasing.resting.clone()
+    }
+
+    pub(super) fn note_swapped(&mut self, program: Digest) {
+        self.releasing = Releasing { running: Running { program, right: Right::Released }, resting: None };
+    }
+
+    /// Whether `system` switches to the program of this process, which needs no code of the current one.
+    pub(super) fn is_successor_in(&self, system: &SystemState) -> bool {
+        system.staging.staged.as_ref().is_some_and(|staged| {
+            staged.checkpoint().is_some()
+                && staged.plan.builds.contains(&self.releasing.running.program)
+                && staged.plan.migrating.reverses.is_none()
+                && self.other_program_in(system).is_some()
+        })
+    }
+
+    /// Halts if a switch to the program of this process has ended without its release.
+    pub(super) fn leave_cancelled_program(&mut self) {
+        if let Some(other) = self.other_program().filter(|_| !self.is_switching()) {
+            self.effects.extend(self.follow(&self.system));
+            self.halt(Halt::OtherProgram(other));
+        }
+    }
+
+    fn follow(&self, system: &SystemState) -> Option<Effect> {
+        let named = self.other_program_in(system).and(system.programs.last())?;
+        Some(Effect::Swap(SwapEffect::Follow(named.builds.clone())))
     }
 
     /// Hands a slot to the application. A resting application skips it: the slot has no commands. If a
@@ -88,7 +125,7 @@ impl Replica {
         if self.releasing.resting.is_none() {
             return self.give(work, rules);
         }
-        if self.other_program().is_none() {
+        if self.other_program().is_none() && !self.swapping.is_due() {
             self.bring_up_to(slot);
             self.releasing.resting = None;
         }
@@ -105,11 +142,20 @@ impl Replica {
     /// Whether another program has to execute the next decided slot.
     pub(super) fn is_barred(&self) -> bool {
         let next = self.decided.front().filter(|_| self.other_program().is_some());
-        next.is_some_and(|(_, batch)| {
-            self.system.confirmation.has_carried()
-                || has_commands(batch, self.system.version)
-                || self.reverses(batch)
-        })
+        next.filter(|_| !self.swapping.is_due() && !self.is_successor_in(&self.system)).is_some_and(
+            |(_, batch)| {
+                self.system.confirmation.has_carried()
+                    || self.system.staging.staged.is_some()
+                    || has_commands(batch, self.system.version)
+                    || self.reverses(batch)
+            },
+        )
+    }
+
+    /// The program that a log needs for its first slots, if it is not that of this replica.
+    pub fn barring_program(&self) -> Option<OtherProgram> {
+        let is_stuck = self.releasing.resting.is_some() && (self.is_barred() || self.halted.is_some());
+        self.other_program().filter(|_| is_stuck)
     }
 
     /// Whether the batch may reverse migrations, which only the named program can do.
@@ -154,7 +200,7 @@ mod tests {
     use smr_consensus::batch::SystemEntry;
     use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
     use smr_consensus::{Entry, ProtocolName};
-    use smr_crypto::{Digest, Verifier};
+    use smr_crypto::Verifier;
     use smr_wire::client::{CommandId, TRY_LATER};
     use smr_wire::{Call, ReplicaId, Request, Timestamp};
 

@@ -304,6 +304,11 @@ impl Replica {
     fn restore(&mut self, certificate: CheckpointCertificate, system: Box<SystemState>, chunks: Vec<Chunk>) {
         let slot = certificate.checkpoint.slot;
         self.note_restored(&system, &chunks);
+        // Its standby gets the state.
+        if self.is_successor_in(&system) {
+            self.restoring = Some(Restoring::Application { certificate, system });
+            return self.on_restored(slot, Ok(()));
+        }
         let usual = if self.cases.take_stuck() || self.confirming.has_pending() {
             WhichHost::New
         } else {

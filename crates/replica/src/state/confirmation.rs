@@ -282,6 +282,11 @@ impl Confirmation {
         is_granted
     }
 
+    /// Lets no task start before the next checkpoint, which is due.
+    pub(crate) fn hold_tasks(&mut self) {
+        self.is_checkpoint_due = true;
+    }
+
     pub(crate) fn is_checkpoint_due(&self) -> bool {
         self.is_checkpoint_due
     }

@@ -1,7 +1,8 @@
 //! Which program executes from which slot. A program is identified by the SHA-256 of its file.
 //!
 //! Another program may answer a command differently, so each command is executed by the program that the log
-//! names. A *release* names the next one, signed by the administrator:
+//! names. Running replicas change it by a [staged release](crate::staging). Otherwise the administrator stops
+//! them, and signs a *release* that names the next one:
 //!
 //! ```text
 //!   old program: takes no more commands, checkpoint after slot s            replica/program_end.rs
@@ -205,6 +206,11 @@ impl Programs {
         }
         self.list(Released { from: slot.next(), number: *number, builds: builds.clone() });
         true
+    }
+
+    /// Notes that a [staged release](crate::staging) has taken effect in `slot`.
+    pub(crate) fn swap(&mut self, builds: Vec<Digest>, slot: Slot) {
+        self.list(Released { from: slot.next(), number: self.next_number(), builds });
     }
 
     /// Whether the current builds have executed `slot`. True if the log names no program.

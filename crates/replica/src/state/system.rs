@@ -30,6 +30,7 @@ use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
 use crate::state::settling::waits::Overdue;
 use crate::state::settling::{Report, Settled, Settling};
+use crate::state::staging::{StageVote, Staging};
 use crate::state::state_size::StateSize;
 use crate::state::timers::TimerControl;
 
@@ -68,6 +69,7 @@ pub struct SystemState {
     pub adoption: Adoption,
     pub timers: TimerControl,
     pub confirmation: Confirmation,
+    pub staging: Staging,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -129,6 +131,11 @@ pub enum SystemCommand {
     Adopt {
         last: Slot,
     } = 23,
+    /// How far the author is with the [release](crate::staging) of this order.
+    Staged {
+        order: u32,
+        vote: StageVote,
+    } = 24,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -164,6 +171,7 @@ impl SystemState {
             adoption: Adoption::default(),
             timers: TimerControl::default(),
             confirmation: Confirmation::default(),
+            staging: Staging::default(),
         }
     }
 
@@ -266,6 +274,10 @@ impl SystemState {
             }
             SystemCommand::Adopt { last } => {
                 return self.adopt_offered(author, last, rules.group.model, genesis);
+            }
+            SystemCommand::Staged { order, vote } => {
+                self.staging.vote(author, order, vote);
+                return None;
             }
             SystemCommand::Repair { last } => {
                 self.adoption.withdraw(author);

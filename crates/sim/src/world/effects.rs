@@ -141,6 +141,7 @@ impl World {
                 self.note(|_| Note::says(Party::Replica(machine), says));
                 self.report_later(machine, 10, Event::Read { slot, requests, answers });
             }
+            Effect::Swap(_) => {}
             Effect::Measure => {
                 let growth = self.machines[machine].host.growth();
                 self.report_later(machine, 10, Event::Growth(growth));

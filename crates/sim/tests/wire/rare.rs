@@ -1,6 +1,7 @@
 //! Valid values of the kinds that a short run lacks. Where possible they take slots and certificates from a
 //! recorded message, so that they mean something to its receiver.
 
+use smr_app::host::swap::Migrating;
 use smr_app::host::tentative::{self, Root, RootHash};
 use smr_app::host::timers::{TimerAction, TimerChange};
 use smr_app::{Place, Write};
@@ -15,11 +16,12 @@ use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Release};
 use smr_replica::settling::waits::{Overdue, Reason};
 use smr_replica::settling::{Account, CommandRun, Entry, Finding, Report};
+use smr_replica::staging::{Process, StagePlan, StageVote};
 use smr_replica::system::SystemCommand;
 use smr_replica::{
     Adopt, AgreedSettings, CheckpointOrder, Configuration, Genesis, Interruption, Message, NewAdministrator,
     NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration, Reversal, Right,
-    Rights, Scheduling, Statement, TimerOrder, Upgrade, Version, ZoneGrant, ZoneReadmission,
+    Rights, Scheduling, Stage, Statement, TimerOrder, Upgrade, Version, ZoneGrant, ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::{
@@ -146,6 +148,7 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         SystemCommand::Doubt(Doubt { slot, observed, disputed: vec![run.place.clone()], has_waited: true }),
         SystemCommand::Repair { last: slot },
         SystemCommand::Adopt { last: slot },
+        SystemCommand::Staged { order: 1, vote: StageVote::Switched(service.0) },
         SystemCommand::Resized { last: slot },
         SystemCommand::Renew { issued: at },
         SystemCommand::Rejoin(readmission),
@@ -182,6 +185,21 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
         PauseOrder::sign(key, service, 2, PauseAction::Resume, "put".into()).into(),
         SetTime::sign(key, service, 3, smr_wire::Timestamp(7)).into(),
         Adopt::sign(key, service, 1, ReplicaId(1), Timestamp(7)).into(),
+        Stage::sign(
+            key,
+            service,
+            1,
+            Some(StagePlan {
+                release: 2,
+                builds: vec![service.0],
+                migrating: Migrating { reverses: Some("m".into()), is_online: true },
+                process: Process::Stays,
+                awaited: 3,
+                prepare_ms: 7,
+                switch_ms: 7,
+            }),
+        )
+        .into(),
         Interruption::sign(key, service, Slot(8), Interrupted::RunAgain).into(),
         reconfiguration(genesis).into(),
     ]

@@ -1271,6 +1271,7 @@ type Batch struct {
 	Migration     uint32                 `protobuf:"varint,1,opt,name=migration,proto3" json:"migration,omitempty"`
 	Reverse       bool                   `protobuf:"varint,2,opt,name=reverse,proto3" json:"reverse,omitempty"`
 	Entries       []*Entry               `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
+	RowSeed       []byte                 `protobuf:"bytes,4,opt,name=row_seed,json=rowSeed,proto3" json:"row_seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1322,6 +1323,13 @@ func (x *Batch) GetReverse() bool {
 func (x *Batch) GetEntries() []*Entry {
 	if x != nil {
 		return x.Entries
+	}
+	return nil
+}
+
+func (x *Batch) GetRowSeed() []byte {
+	if x != nil {
+		return x.RowSeed
 	}
 	return nil
 }
@@ -2477,11 +2485,12 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"decided_ms\x18\x06 \x01(\x04R\tdecidedMs\x12\x12\n" +
 	"\x04seed\x18\a \x01(\fR\x04seed\x12!\n" +
 	"\fonly_decodes\x18\v \x01(\bR\vonlyDecodesB\t\n" +
-	"\ahandler\"m\n" +
+	"\ahandler\"\x88\x01\n" +
 	"\x05Batch\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\rR\tmigration\x12\x18\n" +
 	"\areverse\x18\x02 \x01(\bR\areverse\x12,\n" +
-	"\aentries\x18\x03 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"y\n" +
+	"\aentries\x18\x03 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12\x19\n" +
+	"\brow_seed\x18\x04 \x01(\fR\arowSeed\"y\n" +
 	"\x06Sample\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12,\n" +
 	"\aentries\x18\x02 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12#\n" +

@@ -2,20 +2,24 @@
 
 import _random
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from threading import get_ident
+from typing import TypeAlias
 
 # The clock stands still for so many readings. Then it advances, so that a loop that waits for it ends.
 _STILL_READINGS = 10_000
 _READINGS_PER_MS = 100
 
+# A function computes the seed at the first draw, since most rows of a migration draw nothing.
+Seed: TypeAlias = bytes | Callable[[], bytes]
+
 
 class Agreed:
     """The sources of one run. Ids, `random` and the context have separate streams."""
 
-    def __init__(self, now_ms: int, seed: bytes) -> None:
+    def __init__(self, now_ms: int, seed: Seed) -> None:
         self.thread = get_ident()
         self.ids_drawn = 0
         # `random.gauss` computes two numbers at a time.
@@ -26,9 +30,10 @@ class Agreed:
         self._readings = 0
         self._generator: _random.Random | None = None
 
-    def branch(self, name: bytes) -> "Agreed":
-        """Sources that neither depend on the use of these, nor change them."""
-        return Agreed(self._now_ms, self._digest(b"branch", name))
+    def branch(self, name: bytes, seed: Seed | None = None) -> "Agreed":
+        """Sources that neither depend on the use of these, nor change them. `seed` replaces the run's."""
+        parent = self._seed if seed is None else seed
+        return Agreed(self._now_ms, lambda: _digest(b"branch", resolve(parent), name))
 
     def read_clock_ns(self) -> int:
         self._readings += 1
@@ -54,7 +59,16 @@ class Agreed:
         return self._generator
 
     def _digest(self, stream: bytes, position: bytes) -> bytes:
-        return hashlib.sha256(b"/".join((stream, self._seed, position))).digest()
+        self._seed = resolve(self._seed)
+        return _digest(stream, self._seed, position)
+
+
+def resolve(seed: Seed) -> bytes:
+    return seed if isinstance(seed, bytes) else seed()
+
+
+def _digest(stream: bytes, seed: bytes, position: bytes) -> bytes:
+    return hashlib.sha256(b"/".join((stream, seed, position))).digest()
 
 
 _CURRENT: ContextVar[Agreed | None] = ContextVar("smrcloud.agreed", default=None)
@@ -79,9 +93,9 @@ class Using:
         _CURRENT.reset(self._token)
 
 
-def branch(name: bytes) -> Using:
+def branch(name: bytes, seed: Seed | None = None) -> Using:
     agreed = current()
-    return Using(agreed and agreed.branch(name))
+    return Using(agreed and agreed.branch(name, seed))
 
 
 @contextmanager

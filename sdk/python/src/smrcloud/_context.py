@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from uuid import UUID
 
+from ._agreed import Seed, resolve
 from ._codec import milliseconds
 from ._generated import application_pb2 as pb
 from ._run import Run
@@ -25,6 +26,7 @@ class Context:
     def __init__(self, run: Run, check_words: Callable[[Sequence[object]], None]) -> None:
         self._run = run
         self._check_words = check_words
+        self._seed: Seed = run.start.seed
         self._blocks_hashed = 0
         self._unused_bytes = bytearray()
 
@@ -55,7 +57,8 @@ class Context:
 
     def random_bytes(self, count: int) -> bytes:
         """The next `count` random bytes."""
-        seed = self._start().seed
+        self._run.check()
+        seed = self._seed = resolve(self._seed)
         if count < 0:
             raise ValueError(f"the count of random bytes must not be negative, but is {count}")
         while len(self._unused_bytes) < count:
@@ -115,6 +118,11 @@ class Context:
         words, json_words = words_of(values)
         self._check_words(values)
         self._run.collect(pb.Operation(spawn=pb.Spawn(words=words, json_words=json_words, delay_ms=delay_ms)))
+
+    def _reseed(self, seed: Seed) -> None:
+        self._seed = seed
+        self._blocks_hashed = 0
+        self._unused_bytes.clear()
 
     def _random_u64(self) -> int:
         return int.from_bytes(self.random_bytes(8), "little")

@@ -64,7 +64,7 @@ class Handlers:
     def _call(self, ctx: Context, start: pb.Start) -> pb.Step:
         if start.HasField("batch"):
             conversion = self.conversions[start.batch.migration, start.batch.reverse]
-            return pb.Step(converted=conversion.convert(ctx, start.batch.entries))
+            return pb.Step(converted=conversion.convert(ctx, start.batch))
         if start.HasField("sample"):
             return self._read_sample(start.sample)
         try:

@@ -1,9 +1,10 @@
 """Converts the entries that the host passes for a migration."""
 
-from collections.abc import Callable, Iterable, Mapping
+import hashlib
+from collections.abc import Callable, Mapping
 from typing import Any, TypeAlias
 
-from ._agreed import branch
+from ._agreed import Seed, branch
 from ._annotations import ABSENT, Annotations, Unresolved, is_bytes, is_optional
 from ._codec import BYTES, Codec, checked, write_exactly
 from ._context import Context
@@ -36,10 +37,15 @@ class Conversion:
         self._old: Codec[Any] = _codec(old, place, rules) if self.is_json else BYTES
         self._new: Codec[Any] = _codec(new, place, rules) if self.is_json else BYTES
 
-    def convert(self, ctx: Context, entries: Iterable[pb.Entry]) -> pb.Converted:
+    def convert(self, ctx: Context, batch: pb.Batch) -> pb.Converted:
         converted = pb.Converted()
-        for entry in entries:
-            with branch(entry.key):
+        row_seed = batch.row_seed
+        for entry in batch.entries:
+            key, seed = entry.key, None
+            if row_seed:
+                seed = _seed_of_row(row_seed, key)
+                ctx._reseed(seed)
+            with branch(key, seed):
                 converted.entries.add(value=self._convert(ctx, entry))
         return converted
 
@@ -49,6 +55,10 @@ class Conversion:
         if value is None and not self._may_remove:
             raise TypeError("the function returned None; to remove entries, annotate it `-> TYPE | None`")
         return None if value is None else self._new.encode(value)
+
+
+def _seed_of_row(row_seed: bytes, key: bytes) -> Seed:
+    return lambda: hashlib.sha256(row_seed + key).digest()
 
 
 def _codec(annotation: object, place: str, rules: Rules) -> Codec[Any]:

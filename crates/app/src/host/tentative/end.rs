@@ -71,6 +71,12 @@ impl SlotEnd {
         SlotEnd { changes, hashes, activities: activities.into(), after: Some(Arc::new(after)) }
     }
 
+    /// The state with which a program begins.
+    pub(in crate::host) fn of_state(host: HostState, stored: Option<Stored>) -> SlotEnd {
+        let after = After { host, waiting: SharedList::new(), stored, is_dormant: false };
+        SlotEnd { after: Some(Arc::new(after)), ..SlotEnd::default() }
+    }
+
     /// The root with this index in `hashes`, and the first entries that it wrote: collection and key.
     #[must_use]
     pub fn root(&self, index: usize) -> Option<(Root, Vec<EntryName>)> {

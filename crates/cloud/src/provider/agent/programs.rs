@@ -13,6 +13,7 @@ use tokio::io::AsyncRead;
 
 use super::protocol::PROGRAM_BYTES_MAX;
 use super::transfer::{Incoming, TransferError};
+use crate::pack::digest_in_name;
 
 #[derive(Debug)]
 pub(super) struct Programs {
@@ -47,7 +48,7 @@ impl Programs {
 
     /// The path of the program that `name` ends with.
     pub(super) fn named(&self, name: &Path) -> Option<PathBuf> {
-        Some(self.path(name.file_name()?.to_str()?.parse().ok()?))
+        Some(self.path(digest_in_name(name)?))
     }
 
     /// Whether the program is here. The administrator will use it, so no earlier [`Loan`] deletes it.
@@ -90,11 +91,11 @@ impl Programs {
         }
     }
 
-    /// Deletes all programs but one. The administrator has the others.
-    pub(super) fn keep_only(&self, program: Digest) -> io::Result<()> {
+    /// Deletes all programs but these. The administrator has the others.
+    pub(super) fn keep_only(&self, programs: &[Digest]) -> io::Result<()> {
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
-            if path != self.path(program) {
+            if programs.iter().all(|program| path != self.path(*program)) {
                 fs::remove_file(path)?;
             }
         }

@@ -22,7 +22,7 @@ pub(super) struct Exit {
 
 impl Exit {
     fn is_curable(self) -> bool {
-        // An agent has only one program, and cannot readmit a replica that lost its store.
+        // An agent has no further program, and cannot readmit a replica that lost its store.
         let is_cured = |cause| is_cured_by_restart(cause, 0) && !matches!(cause, Cause::OtherProgram { .. });
         self.has_genesis && !self.has_finished && self.cause.is_none_or(is_cured)
     }

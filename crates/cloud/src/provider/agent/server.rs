@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, PublicKey};
+use smr_node::delivered;
 use smr_node::files::{self, FileError, Secrecy, write_atomically};
 use smr_node::identity::{IdentityError, seed_file};
 use smr_node::local::Local;
@@ -19,6 +20,7 @@ use smr_node::serve::GENESIS_FILE;
 use smr_node::trusted::tpm::Device;
 use smr_node::{ExitReport, running};
 use smr_plan::Place;
+use smr_replica::programs::Right;
 use smr_transport::dial::prepare;
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::{ChannelKey, ServerConfig, ServerStream, accept, server_config};
@@ -347,7 +349,7 @@ impl Shared {
         let program = start.program;
         let handle = self.start_as(&mut last, start)?;
         // A program that stays only takes up space. A restart keeps them all: one may be rehearsing.
-        let _ = self.programs.keep_only(program);
+        let _ = self.programs.keep_only(&[vec![program], delivered::programs(&self.replica())].concat());
         Ok(handle)
     }
 
@@ -398,6 +400,16 @@ impl Shared {
             self.keep(last)?;
         }
         let handle = last.as_ref().map_or_else(no_process, |last| last.handle.clone());
+        if let Request::Deliver(_) = request {
+            perform(&self.processes, &handle, &self.replica(), request).await?;
+            let programs = delivered::programs(&self.replica());
+            if let Some((last, first)) = last.as_mut().zip(programs.first()) {
+                (last.start.program, last.start.right) = (*first, Right::Released);
+                self.keep(last)?;
+                let _ = self.programs.keep_only(&programs);
+            }
+            return Ok(Reply::Done);
+        }
         // A request may take long, and others continue meanwhile.
         drop(last);
         let request = match request {
@@ -411,7 +423,7 @@ impl Shared {
         Ok(perform(&self.processes, &handle, &self.replica(), request).await?)
     }
 
-    /// Deletes the programs afterwards, except that of the replica. A comparison outlasts an interrupted
+    /// Deletes the programs afterwards, except those of the replica. A comparison outlasts an interrupted
     /// command, so a later command may need them by then.
     async fn compare(&self, mut compare: Compare) -> Result<Reply, Failure> {
         for program in &mut compare.programs {
@@ -420,8 +432,9 @@ impl Shared {
         let loans = compare.programs.each_ref().map(|program| self.programs.lend(program));
         let compared = compare.perform(&self.replica()).await;
         let last = self.last.lock().await;
-        let runs = last.as_ref().map(|last| self.programs.path(last.start.program));
-        for loan in loans.iter().filter(|loan| runs.as_ref() != Some(&loan.path)) {
+        let runs = last.iter().map(|last| last.start.program).chain(delivered::programs(&self.replica()));
+        let runs: Vec<PathBuf> = runs.map(|program| self.programs.path(program)).collect();
+        for loan in loans.iter().filter(|loan| !runs.contains(&loan.path)) {
             self.programs.remove(loan);
         }
         Ok(Reply::Compared(compared))

@@ -14,6 +14,8 @@ use smr_node::serve::{GENESIS_FILE, PublicFile};
 use smr_node::store::{adopt, discard, is_copy, stored_bytes, waits_for_disk};
 use smr_node::trusted::boots::BOOTS_FILE;
 use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
+use smr_node::{delivered, program};
+use smr_replica::programs::Right;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -21,6 +23,7 @@ use super::control_group::container_use;
 use super::out_of_memory::with_cause_from_log;
 use super::{Beginning, Location, Reply, Request, Seen, Store, deposit, measuring};
 use crate::confinement::processor_time;
+use crate::pack::digest_in_name;
 use crate::provider::process::Processes;
 use crate::provider::reachable;
 use crate::provider::rehearsal::{progress_in, rehearse_in};
@@ -65,6 +68,11 @@ pub(crate) async fn perform(
         Request::Begin(beginning) => begin(dir, &beginning)?,
         Request::Deposited => return Ok(Reply::Deposited(deposit::read(dir)?)),
         Request::Deposit { text, instead_of } => deposit::replace(dir, &text, instead_of)?,
+        Request::Deliver(files) => {
+            // With the right to execute all commands, it would take the slots of the other program, too.
+            files.iter().take(1).try_for_each(|_| program::give(dir, Right::Released))?;
+            delivered::set(dir, files.iter().filter_map(|file| digest_in_name(file)).collect())?;
+        }
         Request::Adopt => adopt(dir)?,
         Request::DiscardStore => discard(dir)?,
         Request::Connect(address) => {

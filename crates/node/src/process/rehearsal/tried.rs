@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::host::release::{Driven, Rehearsal, StateCopy};
+use smr_app::host::swap;
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, Behaviour, HostEvent};
 use smr_crypto::Digest;
@@ -63,7 +64,7 @@ pub(super) struct Tried {
     _workers: Workers,
     host: Box<dyn AnyHost>,
     events: Receiver<HostEvent>,
-    /// Which of the two processes it has.
+    /// Which of the processes it has.
     ordinal: &'static str,
     /// Rows, at the last look.
     converted: u64,
@@ -87,9 +88,9 @@ impl Tried {
     }
 
     /// Another process has run the migrations before.
-    pub(super) fn again(self) -> Tried {
+    pub(super) fn again(self, ordinal: &'static str) -> Tried {
         let _ = writeln!(stdout(), "\n{MIGRATING}");
-        Tried { ordinal: "second", ..self }
+        Tried { ordinal, ..self }
     }
 
     /// Runs the migrations of `task`. Returns the state after a reversal.
@@ -98,6 +99,19 @@ impl Tried {
             Some(first) => task.rehearsal().reverse(self, first).map(Some),
             None => task.rehearsal().migrate(self).map(|()| None),
         }
+    }
+
+    /// See [`swap::try_online`].
+    pub(super) fn migrate_online(self, task: &Task) -> Result<Digest, String> {
+        let converted = Cell::new(0);
+        swap::try_online(self.host(), &task.chunks, task.reverses.as_deref(), &|_, rows| {
+            self.report_converted(converted.replace(converted.get() + rows));
+            Ok(())
+        })
+    }
+
+    fn report_converted(&self, rows: u64) {
+        self.report(format_args!("the {} process has converted {rows} rows", self.ordinal));
     }
 
     fn report(&self, progress: fmt::Arguments<'_>) {
@@ -123,7 +137,7 @@ impl Driven for Tried {
             }
             let rows = self.host.migration_progress().rows;
             if std::mem::replace(&mut self.converted, rows) < rows {
-                self.report(format_args!("the {} process has converted {rows} rows", self.ordinal));
+                self.report_converted(rows);
             }
         }
     }

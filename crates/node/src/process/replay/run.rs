@@ -6,16 +6,24 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
-use smr_app::{AnyHost, HostConfig, HostEvent, WhichCommand};
+use smr_app::host::swap::{Roots, swappable};
+use smr_app::state::Chunk;
+use smr_app::{AnyHost, EventSink, HostConfig, HostEvent, WhichCommand};
+use smr_crypto::Digest;
 use smr_replica::config::ENDLESS_MS;
 use smr_replica::effect::WhichHost;
-use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Snapshot};
+use smr_replica::staging::Process;
+use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
+use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Scheduling, Snapshot};
 use smr_uds::Workers;
 use smr_wire::Slot;
 
 use super::{Differs, Endless, Failure, QUEUE_SLOTS_MAX};
 use crate::clock::clock;
+use crate::dir::delivered;
+use crate::process::replacement;
 use crate::run::applications::Applications;
+use crate::run::next_program::NextProgram;
 use crate::run::node::hosts::event_of;
 
 /// How long the application may execute without finishing a slot.
@@ -23,7 +31,15 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Run {
     replica: Replica,
-    host: Box<dyn AnyHost>,
+    workers: Workers,
+    host: Arc<dyn AnyHost>,
+    applications: Applications,
+    genesis: Arc<Genesis>,
+    sink: EventSink,
+    standby: Option<(u64, Box<Standby>)>,
+    next: Option<NextProgram>,
+    /// An event that needs no host.
+    report: Option<Event>,
     events: Receiver<HostEvent>,
     offline: Offline,
     /// A command that runs at two looks this far apart is endless.
@@ -40,30 +56,41 @@ impl Run {
     pub(super) fn start(
         replica: Replica,
         offline: Offline,
-        (genesis, configuration): (&Genesis, &Configuration),
+        (genesis, configuration): (&Arc<Genesis>, &Configuration),
         applications: &Applications,
     ) -> Result<Run, Failure> {
         let (sender, events) = channel();
-        let sink = Arc::new(move |event| drop(sender.send(event)));
-        let config = HostConfig {
-            queue_slots_max: QUEUE_SLOTS_MAX,
-            ..genesis.host_config_for(&configuration.scheduling)
-        };
-        let host = applications.start(&genesis.application, config, sink);
+        let sink: EventSink = Arc::new(move |event| drop(sender.send(event)));
+        let host = applications.start(
+            &genesis.application,
+            config(genesis, &configuration.scheduling),
+            sink.clone(),
+        );
         let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))??;
         let look = Duration::from_millis(configuration.config(genesis).command_ms.max(ENDLESS_MS));
-        Ok(Run { look, replica: replica.offline(offline), host, events, offline })
+        Ok(Run {
+            look,
+            replica: replica.offline(offline),
+            workers: workers(&*host)?,
+            host: host.into(),
+            applications: applications.clone(),
+            genesis: genesis.clone(),
+            sink,
+            standby: None,
+            next: None,
+            report: None,
+            events,
+            offline,
+        })
     }
 
     /// Executes all slots. Only one above `answered` can be endless.
     pub(super) fn finish(mut self, answered: Option<Slot>) -> Result<Ending, Failure> {
-        let workers =
-            Workers::start(self.host.scheduler(), available_parallelism().unwrap_or(NonZeroUsize::MIN))?;
         let ending = self.execute(answered);
         // The thread of an endless command cannot be joined.
         if !matches!(ending, Ok(Ending::State(..))) {
             self.host.kill_process();
-            std::mem::forget((workers, self));
+            std::mem::forget(self);
         }
         ending
     }
@@ -83,6 +110,9 @@ impl Run {
             let unanswered = answered.map_or(self.offline.void_from, Slot::next)..self.offline.void_from;
             let timeout = TIMEOUT.max(3 * self.look);
             event = loop {
+                if let Some(event) = self.report.take() {
+                    break event;
+                }
                 if let Ok(event) = self.events.recv_timeout(self.look) {
                     break event_of(event).with_end(&*self.host);
                 }
@@ -114,6 +144,9 @@ impl Run {
         if let Some(difference) = status.replay_differs {
             return Err(Differs(difference).into());
         }
+        if let Some(other) = self.replica.barring_program() {
+            return Err(continue_with(copy_of(&[other.needs])?));
+        }
         if let Some(why) = status.halted {
             return Err(format!("after slot {}: {why}", status.executed).into());
         }
@@ -133,6 +166,7 @@ impl Run {
             Effect::Restore { slot, host: WhichHost::New, .. } => {
                 return Err(format!("a command after slot {slot} computes without end").into());
             }
+            Effect::Swap(effect) => self.swap(effect)?,
             // The replica asks for the name of a command that differs.
             Effect::Result { slot, which: which @ WhichCommand::Nth(_) } => {
                 if let Some(result) = self.host.result(slot, &which) {
@@ -148,4 +182,59 @@ impl Run {
         }
         Ok(None)
     }
+
+    /// Follows a staged release, with the copies of programs that are beside this one.
+    fn swap(&mut self, effect: SwapEffect) -> Result<(), Failure> {
+        match effect {
+            SwapEffect::Prepare { turn, standby } => self.standby = Some((turn, standby)),
+            SwapEffect::Switch { chunks, .. } => self.report = Some(self.switch(chunks)?),
+            SwapEffect::TakeOver(slot) => {
+                let NextProgram { host, applications, .. } = self.next.take().expect("it has switched");
+                swappable(&*host)?.continue_after(slot);
+                (self.workers, self.host, self.applications) = (workers(&*host)?, host, applications);
+            }
+            SwapEffect::Drop => self.next = None,
+            // After a stop, the next program rests until the log names it.
+            SwapEffect::Follow(_) => {}
+        }
+        Ok(())
+    }
+
+    fn switch(&mut self, chunks: Option<Vec<Chunk>>) -> Result<Event, Failure> {
+        let (turn, standby) = self.standby.take().expect("it was prepared");
+        let is_own = standby.plan.builds.contains(&standby.current);
+        let program = if is_own { standby.current } else { copy_of(&standby.plan.builds)? };
+        if standby.plan.process == Process::IsReplaced && !is_own {
+            return Err(continue_with(program));
+        }
+        let (current, config) =
+            ((&self.applications, &*self.genesis.application), config(&self.genesis, &standby.scheduling));
+        let next =
+            self.next.insert(NextProgram::start(current, program, &standby, &config, self.sink.clone())?);
+        let (sender, roots) = channel();
+        match chunks {
+            Some(chunks) => sender.send(Ok(Roots::read(&chunks)?))?,
+            None => swappable(&*self.host)?.export(sender),
+        }
+        let state = next.transition.take_over(roots.recv()??, &|_, _| Ok(()))?;
+        Ok(Event::Standby { turn, report: StandbyReport::Switched { program, state } })
+    }
+}
+
+fn config(genesis: &Genesis, scheduling: &Scheduling) -> HostConfig {
+    HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config_for(scheduling) }
+}
+
+fn workers(host: &dyn AnyHost) -> std::io::Result<Workers> {
+    Workers::start(host.scheduler(), available_parallelism().unwrap_or(NonZeroUsize::MIN))
+}
+
+fn copy_of(builds: &[Digest]) -> Result<Digest, String> {
+    let found = builds.iter().copied().find(|build| delivered::file(*build).exists());
+    found.ok_or_else(|| format!("the log needs the program {}, of which this machine has no copy", builds[0]))
+}
+
+/// Lets `program` execute the same draft. Returns only if it does not start.
+fn continue_with(program: Digest) -> Failure {
+    replacement::exec(program, std::env::args_os().skip(1)).into()
 }

@@ -100,6 +100,9 @@ impl EventLoop {
         self.step(Event::Adapt(self.runtime.local.settings()));
         let mut turn = Vec::new();
         let end = loop {
+            if let Err(why) = self.check() {
+                break Err(why);
+            }
             if let ControlFlow::Break(end) = self.wake(&mut queues, &mut turn, &mut ends).await {
                 break end;
             }
@@ -109,12 +112,12 @@ impl EventLoop {
             turn.drain(..).for_each(|waiting| self.take(waiting));
             queues.inbox.grow(self.runtime.known().contacts.len(), &self.runtime.sources);
             self.publish();
-            if let Err(why) = self.check() {
-                break Err(why);
-            }
         };
-        if let Err(why) = &end {
-            error!(%why, "this replica ends");
+        match &end {
+            Err(why) if why.replacement(&self.runtime.addresses.dir).is_none() => {
+                error!(%why, "this replica ends");
+            }
+            _ => {}
         }
         let finished = self.replica.finished();
         // The threads of the store write everything in their queue before they end.
@@ -144,7 +147,8 @@ impl EventLoop {
             Some(why @ Halt::Alone(_)) if self.disk.is_some() => Err(Ended::Flawed(why.clone())),
             Some(Halt::Outdated(why)) => Err((*why).into()),
             Some(why @ Halt::SetBack(_)) => Err(Ended::SetBack(why.clone())),
-            Some(Halt::OtherProgram(why)) => Err(why.clone().into()),
+            // A held effect may name the build that replaces this process.
+            Some(Halt::OtherProgram(why)) if self.gate.is_open() => Err(why.clone().into()),
             _ => Ok(()),
         }
     }
@@ -277,6 +281,8 @@ impl EventLoop {
 
     fn vitals(&self) -> Vitals {
         let (now, disk) = (Instant::now(), self.disk.as_ref());
+        let mut own = self.replica.vitals(clock());
+        own.staging.iter_mut().for_each(|staging| staging.rows = self.execution.converted_rows());
         Vitals {
             log_write_ms: disk.map_or(0, |disk| disk.log_wait.ms(now)),
             checkpoint_write_ms: disk.map_or(0, |disk| disk.checkpoint_wait.ms(now)),
@@ -290,7 +296,7 @@ impl EventLoop {
                 .containers()
                 .map(smr_app::state::State::streams)
                 .unwrap_or_default(),
-            ..self.replica.vitals(clock())
+            ..own
         }
     }
 
@@ -449,6 +455,12 @@ impl EventLoop {
                 let strategy = self.runtime.local.checkpoints().map_or(strategy, Into::into);
                 self.execution.give(HostWork::Checkpoint(slot, strategy));
             }
+            Effect::Swap(effect) => {
+                let place = (self.replica.status().program, self.replica.system().slot);
+                self.failed = self.failed.take().or(self.execution.swap(effect, place).err());
+            }
+            // The state may be that of the program which replaces this one.
+            Effect::Restore { .. } if self.failed.is_some() => {}
             Effect::Restore { slot, chunks, host } => {
                 if let Err(error) = self.execution.restore(slot, chunks, &host) {
                     self.failed = Some(Ended::NoHost(error.to_string()));

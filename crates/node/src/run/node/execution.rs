@@ -1,13 +1,17 @@
 //! Gives decided slots and checkpoints to the host of the application, a limited number at a time.
 
 use std::collections::VecDeque;
+use std::io;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, SlotRules, SlotWork, Strategy, WhichCommand};
+use smr_crypto::Digest;
 use smr_replica::effect::WhichHost;
+use smr_replica::programs::OtherProgram;
+use smr_replica::swap::SwapEffect;
 use smr_replica::system::SystemState;
 use smr_replica::{Event, Scheduling};
 use smr_uds::Workers;
@@ -17,11 +21,14 @@ use tracing::{error, info, warn};
 
 use super::StartError;
 use super::endless_commands::Overtime;
-use super::hosts::Hosted;
+use super::hosts::{Hosted, Outlet};
 use super::retired::Retired;
+use super::standby::{Current, Preparation};
 use super::system_commands::{Care, Looker, Needs};
 use super::watchdog::Watchdog;
+use crate::alarm::Ended;
 use crate::clock::clock;
+use crate::dir::delivered;
 use crate::metrics::slot_times::{Executing, RecentSlots, SlotTimes};
 use crate::run::applications::Applications;
 use crate::runtime::Runtime;
@@ -67,6 +74,8 @@ pub(super) struct Execution {
     times: SlotTimes,
     watchdog: Watchdog,
     retired: Retired,
+    current: Current,
+    standby: Option<Preparation>,
 }
 
 impl Execution {
@@ -80,6 +89,8 @@ impl Execution {
         let watchdog = Watchdog::new(&runtime);
         let hosted = Hosted::start(&runtime, applications, &scheduling, watchdog.progress())?;
         let overtime = Overtime::of(applications.commands(&runtime.genesis.application));
+        let current = Current::default();
+        current.set(Some(&hosted.host));
         Ok(Execution {
             workers: Workers::start(hosted.host.scheduler(), workers).map_err(StartError::Threads)?,
             runtime,
@@ -96,6 +107,8 @@ impl Execution {
             times: SlotTimes::default(),
             watchdog,
             retired: Retired::default(),
+            current,
+            standby: None,
         })
     }
 
@@ -180,7 +193,9 @@ impl Execution {
         if self.reports <= self.stale_reports || (self.is_restoring && !is_restored) {
             return event;
         }
-        self.is_restoring = false;
+        if std::mem::take(&mut self.is_restoring) {
+            self.current.set(Some(&self.hosted.host));
+        }
         self.in_host = self.in_host.saturating_sub(1);
         self.give_held(AHEAD_MAX);
         self.watchdog.translate(event)
@@ -196,6 +211,7 @@ impl Execution {
         chunks: Vec<Chunk>,
         host: &WhichHost,
     ) -> Result<(), StartError> {
+        self.current.set(None);
         self.held.clear();
         self.times = SlotTimes::default();
         self.watchdog.clear();
@@ -210,22 +226,62 @@ impl Execution {
             WhichHost::Same | WhichHost::New => {}
             WhichHost::Scheduled(scheduling) => self.scheduling.clone_from(scheduling),
         }
-        self.replace_host()?;
+        // The old process may compute without end.
+        self.stale_reports += self.hosted.disown();
+        let hosted =
+            Hosted::start(&self.runtime, &self.applications, &self.scheduling, self.watchdog.progress())?;
+        self.replace_host(hosted, self.applications.clone()).map_err(StartError::Threads)?;
         self.hosted.begin_with(slot, chunks).map_err(StartError::Threads)
     }
 
-    fn replace_host(&mut self) -> Result<(), StartError> {
+    /// Performs a step of a staged release. An error ends this process, mostly for another program.
+    pub(super) fn swap(&mut self, effect: SwapEffect, (runs, slot): (Digest, Slot)) -> Result<(), Ended> {
+        let replacement = match effect {
+            SwapEffect::Prepare { turn, standby } => {
+                let outlet = Outlet::new(&self.runtime, self.watchdog.progress());
+                let current = (self.applications.clone(), self.current.clone());
+                self.standby =
+                    Some(Preparation::start(self.runtime.clone(), (turn, *standby), current, outlet));
+                None
+            }
+            SwapEffect::Switch { chunks, is_released } => {
+                self.standby.as_ref().and_then(|standby| standby.switch(self.host(), chunks, is_released))
+            }
+            SwapEffect::TakeOver(slot) => {
+                return self.take_over(slot).map_err(|it| Ended::NoHost(it.to_string()));
+            }
+            SwapEffect::Drop => self.standby.take().and(None),
+            SwapEffect::Follow(builds) => delivered::among(&self.runtime.addresses.dir, &builds),
+        };
+        replacement.map_or(Ok(()), |needs| {
+            Err(OtherProgram { runs, needs, from: slot.next(), unreadable: None }.into())
+        })
+    }
+
+    /// The rows that the next program has converted.
+    pub(super) fn converted_rows(&self) -> u64 {
+        self.standby.as_ref().map_or(0, Preparation::rows)
+    }
+
+    fn take_over(&mut self, slot: Slot) -> io::Result<()> {
+        let (hosted, applications, scheduling) =
+            self.standby.take().expect("it has switched").into_switched();
+        hosted.host.swappable().expect("it has imported a state").continue_after(slot);
+        self.scheduling = scheduling;
+        self.current.set(Some(&hosted.host));
         self.stale_reports += self.hosted.disown();
+        self.replace_host(hosted, applications)
+    }
+
+    /// The current host is disowned.
+    fn replace_host(&mut self, hosted: Hosted, applications: Applications) -> io::Result<()> {
         // Before the new threads exist, which have the same name.
         let ids = self.retired.current_workers();
         let count = NonZeroUsize::new(self.workers.count()).unwrap_or(NonZeroUsize::MIN);
-        let hosted =
-            Hosted::start(&self.runtime, &self.applications, &self.scheduling, self.watchdog.progress())?;
-        let workers = Workers::start(hosted.host.scheduler(), count).map_err(StartError::Threads)?;
+        let workers = Workers::start(hosted.host.scheduler(), count)?;
         let host = std::mem::replace(&mut self.hosted, hosted).host;
-        self.retired
-            .add(host, std::mem::replace(&mut self.workers, workers), ids)
-            .map_err(StartError::Threads)
+        let applications = std::mem::replace(&mut self.applications, applications);
+        self.retired.add((host, applications), std::mem::replace(&mut self.workers, workers), ids)
     }
 
     /// The system commands that the application needs now. `looker` is slow, so it is called only when a

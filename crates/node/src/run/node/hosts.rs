@@ -7,7 +7,7 @@ use std::{io, thread};
 
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, EventSink, HostConfig, HostEvent, RestoreError};
-use smr_replica::{Event, Scheduling};
+use smr_replica::{Event, Genesis, Scheduling};
 use smr_wire::Slot;
 
 use super::StartError;
@@ -18,10 +18,18 @@ use crate::run::applications::Applications;
 use crate::runtime::Runtime;
 
 /// A host, whose events reach the event loop until it is disowned.
+#[derive(Clone)]
 pub(super) struct Hosted {
     pub(super) host: Arc<dyn AnyHost>,
-    sink: EventSink,
+    outlet: Outlet,
+}
+
+/// The way from one host to the event loop.
+#[derive(Clone)]
+pub(super) struct Outlet {
+    pub(super) sink: EventSink,
     forwarded: Forwarded,
+    progress: Arc<Progress>,
 }
 
 /// Number of a host's events that were sent to the event loop. `None` once it is disowned.
@@ -35,21 +43,26 @@ impl Hosted {
         scheduling: &Scheduling,
         progress: &Arc<Progress>,
     ) -> Result<Hosted, StartError> {
-        let (genesis, forwarded) = (&runtime.genesis, Arc::new(Mutex::new(Some(0))));
-        let config = HostConfig { queue_slots_max: HOST_QUEUE_MAX, ..genesis.host_config_for(scheduling) };
-        let sink = sink(runtime.sources.results.clone(), forwarded.clone(), progress.clone());
-        let host = applications.start(&genesis.application, config, sink.clone()).ok_or_else(|| {
-            let known = applications.names().collect::<Vec<_>>().join(", ");
-            StartError::UnknownApplication { wanted: genesis.application.clone(), known }
-        })??;
-        host.measure(progress.clone());
-        Ok(Hosted { host: host.into(), sink, forwarded })
+        let (genesis, outlet) = (&runtime.genesis, Outlet::new(runtime, progress));
+        let config = host_config(genesis, scheduling);
+        let host =
+            applications.start(&genesis.application, config, outlet.sink.clone()).ok_or_else(|| {
+                let known = applications.names().collect::<Vec<_>>().join(", ");
+                StartError::UnknownApplication { wanted: genesis.application.clone(), known }
+            })??;
+        Ok(Hosted::of(host.into(), outlet))
+    }
+
+    /// The host has the sink of `outlet`.
+    pub(super) fn of(host: Arc<dyn AnyHost>, outlet: Outlet) -> Hosted {
+        host.measure(outlet.progress.clone());
+        Hosted { host, outlet }
     }
 
     /// Restores the first state of a new host on another thread. It may be large, or wait for a process. The
     /// host must get no operation before its report.
     pub(super) fn begin_with(&self, slot: Slot, chunks: Vec<Chunk>) -> io::Result<()> {
-        let (host, sink) = (self.host.clone(), self.sink.clone());
+        let (host, sink) = (self.host.clone(), self.outlet.sink.clone());
         let restore = move || {
             if chunks.is_empty() {
                 sink(HostEvent::Restored { slot, result: Ok(()) });
@@ -62,10 +75,22 @@ impl Hosted {
 
     /// Kills the host's process, and drops its later events. Returns the number of the earlier ones.
     pub(super) fn disown(&self) -> u64 {
-        let forwarded = self.forwarded.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let forwarded = self.outlet.forwarded.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.host.kill_process();
         forwarded.unwrap_or_default()
     }
+}
+
+impl Outlet {
+    pub(super) fn new(runtime: &Runtime, progress: &Arc<Progress>) -> Outlet {
+        let (forwarded, progress) = (Arc::new(Mutex::new(Some(0))), progress.clone());
+        let sink = sink(runtime.sources.results.clone(), forwarded.clone(), progress.clone());
+        Outlet { sink, forwarded, progress }
+    }
+}
+
+pub(super) fn host_config(genesis: &Genesis, scheduling: &Scheduling) -> HostConfig {
+    HostConfig { queue_slots_max: HOST_QUEUE_MAX, ..genesis.host_config_for(scheduling) }
 }
 
 /// Forwards reports of a host to the event loop. The host takes a limited number of operations and reports

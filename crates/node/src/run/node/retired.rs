@@ -14,6 +14,7 @@ use smr_uds::Workers;
 use tokio::time::Instant;
 
 use super::proc;
+use crate::run::applications::Applications;
 
 /// A thread that has not stopped after this time is in a command.
 const STOPS_WITHIN: Duration = Duration::from_millis(100);
@@ -35,10 +36,10 @@ impl Retired {
         self.0.iter().fold(proc::workers(), |all, leaving| &all - &leaving.workers)
     }
 
-    /// Takes a host, its threads and their `ids`.
+    /// Takes a host with its program, its threads and their `ids`.
     pub(super) fn add(
         &mut self,
-        host: Arc<dyn AnyHost>,
+        host: (Arc<dyn AnyHost>, Applications),
         workers: Workers,
         ids: BTreeSet<u32>,
     ) -> io::Result<()> {

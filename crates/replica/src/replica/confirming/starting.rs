@@ -181,7 +181,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn ask_for_slot(&mut self) {
+    pub(in crate::replica) fn ask_for_slot(&mut self) {
         self.offer_system(&SystemCommand::Fill { end: self.system.slot });
     }
 }

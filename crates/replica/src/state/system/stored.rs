@@ -32,7 +32,7 @@ impl BorshSerialize for SystemState {
             (&settling.waits, self.commands).serialize(writer)?;
         }
         if *version >= Version::V0_4_0 {
-            (&self.timers, &self.confirmation, &self.adoption).serialize(writer)?;
+            (&self.timers, &self.confirmation, &self.adoption, &self.staging).serialize(writer)?;
         }
         Ok(())
     }
@@ -58,7 +58,7 @@ impl SystemState {
         if version >= Version::V0_3_0 {
             (settling.waits, commands) = read(bytes)?;
         }
-        let (timers, confirmation, adoption) =
+        let (timers, confirmation, adoption, staging) =
             if version >= Version::V0_4_0 { read(bytes)? } else { Default::default() };
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
@@ -87,6 +87,7 @@ impl SystemState {
             adoption,
             timers,
             confirmation,
+            staging,
         })
     }
 }

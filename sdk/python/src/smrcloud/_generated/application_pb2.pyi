@@ -206,14 +206,16 @@ class Start(_message.Message):
     def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., sample: _Optional[_Union[Sample, _Mapping]] = ..., arguments: _Optional[_Iterable[str]] = ..., typed_arguments: _Optional[str] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., only_decodes: _Optional[bool] = ...) -> None: ...
 
 class Batch(_message.Message):
-    __slots__ = ("migration", "reverse", "entries")
+    __slots__ = ("migration", "reverse", "entries", "row_seed")
     MIGRATION_FIELD_NUMBER: _ClassVar[int]
     REVERSE_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    ROW_SEED_FIELD_NUMBER: _ClassVar[int]
     migration: int
     reverse: bool
     entries: _containers.RepeatedCompositeFieldContainer[Entry]
-    def __init__(self, migration: _Optional[int] = ..., reverse: _Optional[bool] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
+    row_seed: bytes
+    def __init__(self, migration: _Optional[int] = ..., reverse: _Optional[bool] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., row_seed: _Optional[bytes] = ...) -> None: ...
 
 class Sample(_message.Message):
     __slots__ = ("container", "entries", "encodes_again")

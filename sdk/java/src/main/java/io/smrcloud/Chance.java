@@ -18,6 +18,11 @@ final class Chance {
     this.seed = seed;
   }
 
+  /** The values of one row of a migration, as {@code Batch.row_seed} defines them. */
+  static Chance ofRow(ByteString rowSeed, ByteString key) {
+    return new Chance(ByteString.copyFrom(sha256(rowSeed.concat(key).toByteArray())));
+  }
+
   byte[] bytes(int count) {
     byte[] bytes = new byte[count];
     for (int i = 0; i < count; i++) {
@@ -62,8 +67,12 @@ final class Chance {
   private byte[] nextBlock() {
     var input = ByteBuffer.allocate(seed.size() + Long.BYTES).order(ByteOrder.LITTLE_ENDIAN);
     seed.copyTo(input);
+    return sha256(input.putLong(blocks++).array());
+  }
+
+  private static byte[] sha256(byte[] input) {
     try {
-      return MessageDigest.getInstance("SHA-256").digest(input.putLong(blocks++).array());
+      return MessageDigest.getInstance("SHA-256").digest(input);
     } catch (NoSuchAlgorithmException cause) {
       throw new AssertionError("every Java platform has SHA-256", cause);
     }

@@ -1,5 +1,6 @@
 package io.smrcloud;
 
+import com.google.protobuf.ByteString;
 import io.smrcloud.internal.Json;
 import io.smrcloud.proto.ListTimers;
 import io.smrcloud.proto.Operation;
@@ -22,7 +23,8 @@ import java.util.UUID;
  */
 public final class Context {
   private final Run run;
-  private final Chance chance;
+  private Chance chance;
+  private ByteString rowKey;
 
   Context(Run run) {
     this.run = run;
@@ -141,8 +143,17 @@ public final class Context {
     return run;
   }
 
+  /** The first draw computes the seed of the row, since most conversions draw nothing. */
+  void reseedForRow(ByteString key) {
+    rowKey = key;
+    chance = null;
+  }
+
   private Chance chance() {
     run.requireActive();
+    if (chance == null) {
+      chance = Chance.ofRow(run.start().getBatch().getRowSeed(), rowKey);
+    }
     return chance;
   }
 

@@ -1,0 +1,205 @@
+//! The thread that prepares the next program of a staged release; see [`smr_replica::swap`].
+//!
+//! ```text
+//!   start it --> passes --Ready--> further passes --the final state--> Switched --> the replica takes its host
+//! ```
+
+mod passes;
+
+use std::process::Stdio;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use smr_app::AnyHost;
+use smr_app::host::swap::{Roots, swappable};
+use smr_app::state::Chunk;
+use smr_crypto::Digest;
+use smr_replica::staging::Process;
+use smr_replica::swap::{Standby, StandbyReport};
+use smr_replica::{Event, Scheduling};
+use tracing::{info, warn};
+
+use self::passes::Passes;
+use super::hosts::{Hosted, Outlet, host_config};
+use crate::alarm::caught;
+use crate::dir::{delivered, program};
+use crate::run::applications::Applications;
+use crate::run::next_program::NextProgram;
+use crate::runtime::Runtime;
+
+/// Between two passes.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// A program whose process has ended so often in a switch has failed. Once, its machine may have restarted.
+const ATTEMPTS_MAX: u32 = 2;
+
+/// The current host, unless it restores a state.
+#[derive(Clone, Default)]
+pub(super) struct Current(Arc<Mutex<Option<Weak<dyn AnyHost>>>>);
+
+/// Dropping it ends the thread after its current batch.
+pub(super) struct Preparation {
+    task: Task,
+    state: Sender<Result<Roots, String>>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Clone)]
+struct Task {
+    runtime: Arc<Runtime>,
+    turn: u64,
+    standby: Standby,
+    /// `None` if the machine has no build of the release.
+    program: Option<Digest>,
+}
+
+#[derive(Default)]
+struct Shared {
+    rows: AtomicU64,
+    switched: OnceLock<(Hosted, Applications)>,
+}
+
+impl Current {
+    pub(super) fn set(&self, host: Option<&Arc<dyn AnyHost>>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = host.map(Arc::downgrade);
+    }
+
+    /// No restore begins meanwhile.
+    fn with<T>(&self, look: impl FnOnce(&dyn AnyHost) -> T) -> Option<T> {
+        let current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(look(&*current.as_ref()?.upgrade()?))
+    }
+}
+
+impl Preparation {
+    pub(super) fn start(
+        runtime: Arc<Runtime>,
+        (turn, standby): (u64, Standby),
+        (applications, current): (Applications, Current),
+        outlet: Outlet,
+    ) -> Preparation {
+        let own = Some(standby.current).filter(|own| standby.plan.builds.contains(own));
+        let program = delivered::among(&runtime.addresses.dir, &standby.plan.builds).or(own);
+        let (task, shared) = (Task { runtime, turn, standby, program }, Arc::<Shared>::default());
+        let ((state, states), own, weak) = (channel(), task.clone(), Arc::downgrade(&shared));
+        let run = move || {
+            let mut ran = Ok(());
+            let caught = caught(|| ran = own.run((&applications, &current), outlet, &states, &weak));
+            caught
+                .and(ran)
+                .err()
+                .filter(|_| weak.strong_count() > 0)
+                .into_iter()
+                .for_each(|why| own.fail(why));
+        };
+        if let Err(error) = thread::Builder::new().name("standby".into()).spawn(run) {
+            task.fail(format!("the system starts no thread for it: {error}"));
+        }
+        Preparation { task, state, shared }
+    }
+
+    /// See [`smr_replica::swap::SwapEffect::Switch`]. Returns the program that has to replace this process.
+    pub(super) fn switch(
+        &self,
+        current: &dyn AnyHost,
+        chunks: Option<Vec<Chunk>>,
+        is_released: bool,
+    ) -> Option<Digest> {
+        let Task { runtime, standby, .. } = &self.task;
+        if let Some(program) = self.task.replacement() {
+            match delivered::count_attempt(&runtime.addresses.dir, standby.order) {
+                Ok(earlier) if earlier < ATTEMPTS_MAX || is_released => return Some(program),
+                Ok(_) => self.task.fail("its process ends again and again; see `smrcloud logs`".to_owned()),
+                Err(error) => self.task.fail(error.to_string()),
+            }
+            return None;
+        }
+        // A thread that has ended has reported why.
+        match (chunks, swappable(current)) {
+            (Some(chunks), _) => drop(self.state.send(Roots::read(&chunks).map_err(|it| it.to_string()))),
+            (None, Ok(current)) => current.export(self.state.clone()),
+            (None, Err(why)) => self.task.fail(why),
+        }
+        None
+    }
+
+    pub(super) fn rows(&self) -> u64 {
+        self.shared.rows.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn into_switched(self) -> (Hosted, Applications, Scheduling) {
+        let (hosted, applications) =
+            self.shared.switched.get().cloned().expect("the standby has reported that");
+        (hosted, applications, self.task.standby.scheduling)
+    }
+}
+
+impl Task {
+    fn replacement(&self) -> Option<Digest> {
+        self.program
+            .filter(|it| self.standby.plan.process == Process::IsReplaced && *it != self.standby.current)
+    }
+
+    fn run(
+        &self,
+        (applications, current): (&Applications, &Current),
+        outlet: Outlet,
+        states: &Receiver<Result<Roots, String>>,
+        shared: &Weak<Shared>,
+    ) -> Result<(), String> {
+        let program = self.program.ok_or("its file has not reached this machine")?;
+        if self.replacement().is_some() {
+            return probe(program).map(|()| self.report(StandbyReport::Ready));
+        }
+        let (genesis, standby) = (&self.runtime.genesis, &self.standby);
+        let (name, config) = (genesis.application.as_str(), host_config(genesis, &standby.scheduling));
+        let mut next =
+            NextProgram::start((applications, name), program, standby, &config, outlet.sink.clone())?;
+        let shared = || shared.upgrade().ok_or_else(|| "the release has ended".to_owned());
+        let on_batch =
+            |_: &dyn AnyHost, rows| shared().map(|it| _ = it.rows.fetch_add(rows, Ordering::Relaxed));
+        let mut passes = Some(Passes::default());
+        let roots = loop {
+            match states.recv_timeout(PAUSE) {
+                Ok(roots) => break roots?,
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+            let began = Instant::now();
+            let Some(is_whole) = current.with(|host| next.transition.glance(host)) else { continue };
+            next.transition.catch_up(&on_batch)?;
+            if passes.take_if(|passes| passes.has_caught_up(began.elapsed(), is_whole)).is_some() {
+                info!(%program, last_pass = ?began.elapsed(), "the next program is ready");
+                self.report(StandbyReport::Ready);
+            }
+        };
+        let began = Instant::now();
+        let state = next.transition.take_over(roots, &on_batch)?;
+        info!(%program, took = ?began.elapsed(), "the next program has the state");
+        shared()?.switched.get_or_init(|| (Hosted::of(next.host.clone(), outlet), next.applications.clone()));
+        self.report(StandbyReport::Switched { program, state });
+        // Freeing the passes, or a cancelled host, takes time. So it happens here, once the switch is over.
+        let _ = states.recv();
+        Ok(())
+    }
+
+    fn fail(&self, why: String) {
+        warn!(?why, "the next program fails");
+        self.report(StandbyReport::Failed(why));
+    }
+
+    fn report(&self, report: StandbyReport) {
+        self.runtime.sources.results.put(Event::Standby { turn: self.turn, report });
+    }
+}
+
+/// Checks that this machine can run the program.
+fn probe(program: Digest) -> Result<(), String> {
+    let output = program::command(&delivered::file(program)).arg("name").stdin(Stdio::null()).output();
+    let output = output.map_err(|error| format!("it does not start: {error}"))?;
+    let failure = || format!("it ends with {}: {}", output.status, String::from_utf8_lossy(&output.stderr));
+    output.status.success().then_some(()).ok_or_else(failure)
+}
