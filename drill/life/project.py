@@ -28,6 +28,14 @@ def create(folder: Path) -> None:
     _install(folder, _MODULES)
 
 
+def create_for_node(folder: Path, tool: str) -> None:
+    sdk = Path(__file__).parents[2] / "sdk/typescript"
+    shutil.copy(sdk / ".build/js/sdk/typescript/tools" / tool, folder)
+    (folder / "package.json").write_text('{"type": "module", "dependencies": {"smrcloud": "*"}}')
+    (folder / "node_modules").mkdir()
+    (folder / "node_modules/smrcloud").symlink_to(sdk)
+
+
 def _install(folder: Path, modules: tuple[str, ...]) -> None:
     [site] = folder.glob("venv/lib/*/site-packages")
     for link in filter(Path.is_symlink, list(site.iterdir())):

@@ -33,11 +33,7 @@ def _python(folder: Path) -> list[str]:
 
 
 def _typescript(folder: Path) -> list[str]:
-    sdk = Path(__file__).parents[2] / "sdk/typescript"
-    shutil.copy(sdk / ".build/js/sdk/typescript/tools/orders.js", folder)
-    (folder / "package.json").write_text('{"type": "module", "dependencies": {"smrcloud": "*"}}')
-    (folder / "node_modules").mkdir()
-    (folder / "node_modules/smrcloud").symlink_to(sdk)
+    project.create_for_node(folder, "orders.js")
     return ["node", "orders.js"]
 
 

@@ -1,0 +1,1 @@
+"""Times the calls of clients during releases."""
