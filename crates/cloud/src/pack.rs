@@ -23,6 +23,7 @@ mod jar;
 mod java;
 mod manifest;
 mod node;
+pub(crate) mod paced;
 mod python;
 mod rootfs;
 mod scratch;
@@ -47,6 +48,7 @@ use archive::{BYTES_MAX, ENTRIES_MAX};
 pub(crate) use draft::{Draft, Packer};
 pub use image::Image;
 pub use manifest::{CommandLine, Manifest, Pinned};
+use paced::Paced;
 pub use scratch::Scratch;
 pub use unpacked::Unpacked;
 
@@ -137,8 +139,8 @@ impl Pack {
 
     /// Writes the same pack with other `rules`.
     pub(crate) fn write_under(&self, rules: Rules, to: &Path) -> io::Result<()> {
-        let mut pack = draft::create(to)?;
-        io::copy(&mut self.part(&(0..self.files.end))?, &mut pack)?;
+        let mut pack = Paced::create(to)?;
+        pack.append(self.part(&(0..self.files.end))?)?;
         Stored { manifest: self.manifest.clone(), rules: Some(rules) }
             .finish(self.files.end - self.files.start, pack)
     }
@@ -155,14 +157,14 @@ impl Pack {
     /// Writes the same application with `binary` as its `smrcloud`.
     pub(crate) fn repack(&self, binary: &Path, to: &Path) -> io::Result<()> {
         let rest = self.packages.start..self.file.metadata()?.len();
-        io::copy(&mut self.part(&rest)?, &mut draft::begin(binary, to)?).map(drop)
+        draft::begin(binary, Paced::create(to)?)?.append(self.part(&rest)?)
     }
 
     /// Writes the same application with the `smrcloud` of `other`.
     pub(crate) fn write_with_runtime_of(&self, other: &Pack, to: &Path) -> io::Result<()> {
-        let mut pack = draft::create(to)?;
-        io::copy(&mut other.part(&(0..other.packages.start))?, &mut pack)?;
-        io::copy(&mut self.part(&(self.packages.start..self.file.metadata()?.len()))?, &mut pack).map(drop)
+        let mut pack = Paced::create(to)?;
+        pack.append(other.part(&(0..other.packages.start))?)?;
+        pack.append(self.part(&(self.packages.start..self.file.metadata()?.len()))?)
     }
 
     pub(crate) fn has_runtime_of(&self, other: &Pack) -> io::Result<bool> {

@@ -60,6 +60,9 @@ use startup::{Shortfalls, Startup};
 use step::{Action, Outcome, Step};
 use wait::Wait;
 
+/// How often `up` repeats a failed delivery of a program, before it continues without that machine.
+const REDELIVERIES_MAX: u32 = 2;
+
 /// What a planner works towards.
 pub(crate) enum Goal {
     /// The service runs with the described program, clients and settings.
@@ -194,6 +197,13 @@ impl Planner {
             (_, Step::EraseUnrecorded(replica, Some(place))) => {
                 let (replica, place, why) = (*replica, place.name.clone(), error.to_string());
                 Some(Progress::MayBeLeft { replica, place, why }.into())
+            }
+            // A replica without the file would vote against the release, so its order waits.
+            (Goal::Up(_), Step::Replica(_, Action::Deliver))
+                if self.memory.failed_deliveries < REDELIVERIES_MAX =>
+            {
+                self.memory.failed_deliveries += 1;
+                return Ok(Recovery::Replan);
             }
             (Goal::Supervise | Goal::Zone, _) => Some(News::Failed(error.to_string())),
             // A later round, or the next command, repeats these.

@@ -15,6 +15,7 @@ mod executor;
 mod faults;
 mod handover;
 mod homes;
+mod staging;
 mod world;
 
 use std::cell::RefCell;
@@ -102,6 +103,7 @@ fn command(model: Model) -> Actor {
         let Ok(lock) = model.lock() else { return };
         let mut record = model.world().record.clone();
         let choice = model.world().random.below(10);
+        let choice = if model.world().log.staging.is_some() { 3 * choice } else { choice };
         let wish = match choice {
             3 | 4 | 7 if model.world().has_places => model.world().drain(),
             0..3 => Wish::Group(Box::new(model.world().other_group())),
@@ -165,6 +167,18 @@ fn an_old_record_does_no_harm_after_another_machine_has_adopted_the_service() {
 #[ignore = "takes seconds; .ci/run runs it"]
 fn a_replica_that_only_the_administrator_reaches_does_not_count_as_working() {
     run_all(world::LINK_SEEDS_FROM..world::LINK_SEEDS_FROM + 100);
+}
+
+#[test]
+#[ignore = "takes seconds; .ci/run runs it"]
+fn a_release_without_a_stop_ends_wherever_its_command_is_killed() {
+    run_all(staging::FIRST_SEED..staging::FIRST_SEED + 40);
+}
+
+#[test]
+#[ignore = "takes minutes; .ci/full runs it"]
+fn extended_further_seeds_of_releases_without_a_stop() {
+    run_all(staging::FIRST_SEED + 40..staging::FIRST_SEED + 1000);
 }
 
 #[test]

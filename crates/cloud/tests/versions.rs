@@ -189,7 +189,8 @@ async fn no_old_process_runs_beside_the_new_program() {
     let old = site.process(2);
     site.build("built", "2");
     assert_eq!(call(&site.up().await, "2 a").await, "booked");
-    assert!(!site.provider.reaches(&old));
+    let runs = digest(format!("/proc/{}/exe", old.pid()).as_ref()).unwrap();
+    assert_eq!(runs, digest(&site.dir.path().join("built")).unwrap(), "the process has replaced itself");
     // The first release leaves no record of the running program.
     std::fs::remove_dir_all(site.programs()).unwrap();
     let old = site.process(2);
@@ -207,7 +208,7 @@ async fn an_interrupt_does_not_leave_a_service_between_two_programs() {
     site.build("built", "2");
     let changing = Notify::new();
     let on_progress = |progress: Progress| {
-        if progress == Progress::Changing {
+        if progress == Progress::Staging {
             changing.notify_one();
         }
     };

@@ -44,6 +44,7 @@ mod project;
 mod rescues;
 mod restores;
 mod returns;
+mod rolls;
 mod rust_trials;
 mod scattered;
 mod schedules;

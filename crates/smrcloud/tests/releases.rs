@@ -134,9 +134,9 @@ async fn ten_releases_change_no_acknowledged_booking() {
         let victim = release % REPLICAS;
         match release % 5 {
             1 => site.kill(victim),
-            2 => site.harm_during("finishing under the old program", |_| site.kill(victim)).await,
+            2 => site.harm_during("beside the old one", |_| site.kill(victim)).await,
             3 => site.harm_during("continuing with the new program", |_| site.kill(victim)).await,
-            4 => site.harm_during("continuing with the new program", |up| up.kill().unwrap()).await,
+            4 => site.harm_during("beside the old one", |up| up.kill().unwrap()).await,
             _ => {}
         }
         site.up();

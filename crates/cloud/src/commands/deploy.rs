@@ -185,9 +185,11 @@ pub async fn deploy(
     }
     let before = releases::note(&service, provider, options.rollback_to).await;
     let (is_renewing, on_progress) = (Cell::new(false), RefCell::new(on_progress));
-    let is_rolling = Cell::new(false);
+    // Whether a release has begun while the replicas serve.
+    let is_in_service = Cell::new(false);
     let mut on_progress = &|progress: Progress| {
-        is_rolling.set(is_rolling.get() || matches!(progress, Progress::Rolling { .. }));
+        is_in_service
+            .set(is_in_service.get() || matches!(progress, Progress::Staging | Progress::Rolling { .. }));
         is_renewing.set(is_renewing.get() || matches!(progress, Progress::RenewingAgent { .. }));
         on_progress.borrow_mut()(progress);
     };
@@ -219,7 +221,7 @@ pub async fn deploy(
     };
     let interrupted = async {
         interrupted.await;
-        if is_releasing.get() || is_rolling.get() {
+        if is_releasing.get() || is_in_service.get() {
             pending::<()>().await;
         }
     };
@@ -258,7 +260,7 @@ pub async fn deploy(
             });
         }
         // The service runs on the replicas that were started here.
-        Err(error) if is_rolling.get() => return Err(error),
+        Err(error) if is_in_service.get() => return Err(error),
         // This machine may be shutting down, and the service may depend on these replicas by now.
         Err(error)
             if (is_renewing.get() || matches!(error, DeployError::Interrupted))

@@ -79,6 +79,12 @@ impl Rollback {
         let programs = Programs::of(service);
         let releases = programs.releases(&record.blueprint)?;
         let current = releases.kept.last().ok_or(NoRollback::NoEarlier)?;
+        // The previous release is another one if the replicas have finished the staged one.
+        if number.or(releases.returning_to).is_none()
+            && programs.runs()?.is_some_and(|it| it.staged.is_some())
+        {
+            return Err(NoRollback::Staged.into());
+        }
         let is_unfinished =
             releases.is_returning() || programs.runs()?.is_some_and(|runs| runs.before.is_some());
         let unfinished = current.rollback_to.filter(|_| is_unfinished);

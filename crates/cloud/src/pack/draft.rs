@@ -1,9 +1,8 @@
 //! A pack that is not written yet. A comparison with an existing pack needs no more than that.
 
 use std::ffi::OsStr;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
@@ -14,6 +13,7 @@ use smr_transport::untrusted::one_line;
 
 use super::archive::Archive;
 use super::manifest::Tar;
+use super::paced::Paced;
 use super::rootfs::Mismatch;
 use super::{Manifest, Pack, PackError, Pinned, Stored, command, image, rootfs};
 
@@ -97,10 +97,12 @@ impl Draft {
         let same =
             earlier.iter().filter_map(|pack| Pack::open(pack).ok()).find(|pack| self.has_stamp_of(pack));
         let write = || {
-            let mut pack = BufWriter::with_capacity(1 << 20, begin(binary, to)?);
+            let pack =
+                Paced::create(to).map(|it| if earlier.is_empty() { it.without_syncs() } else { it })?;
+            let mut pack = BufWriter::with_capacity(1 << 20, begin(binary, pack)?);
             let packages = match &same {
                 Some(same) => {
-                    io::copy(&mut same.part(&same.packages)?, pack.get_mut())?;
+                    pack.get_mut().append(same.part(&same.packages)?)?;
                     same.manifest.packages()
                 }
                 None => self.write_packages(&mut pack)?,
@@ -130,15 +132,8 @@ impl Pack {
     }
 }
 
-/// Creates a pack, with `binary` at its beginning.
-pub(super) fn begin(binary: &Path, to: &Path) -> io::Result<File> {
+/// Writes `binary` at the beginning of a pack.
+pub(super) fn begin(binary: &Path, mut pack: Paced) -> io::Result<Paced> {
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", binary.display()));
-    let mut binary = File::open(binary).map_err(named)?;
-    let mut pack = create(to)?;
-    io::copy(&mut binary, &mut pack)?;
-    Ok(pack)
-}
-
-pub(super) fn create(pack: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create_new(true).mode(0o700).open(pack)
+    pack.append(File::open(binary).map_err(named)?).map(|()| pack)
 }

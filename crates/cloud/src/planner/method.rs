@@ -32,7 +32,7 @@ pub(super) struct Change<'a> {
     pub(super) next: (&'a Blueprint, &'a Builds),
     pub(super) fitness: &'a Fitness,
     pub(super) reverses: bool,
-    /// Whether the service can spare each of its replicas.
+    /// Whether the service can spare a replica.
     pub(super) may_roll: bool,
 }
 

@@ -41,10 +41,10 @@ impl Round<'_> {
     pub(super) fn await_roll(&mut self, up: &mut Startup) -> Planned {
         up.fallback = Fallback::RollBack;
         let diagnosis = self.observe();
-        self.readmit_all(&diagnosis);
         if let Some(replica) = self.returning().filter(|it| self.replicas[it.index()].has_ended()) {
             return Err(up.not_started.take().map_or_else(|| self.report_exit(replica), Halt::from));
         }
+        self.restart_exited(&diagnosis);
         match self.roll() {
             Ok(()) if self.order_builds()? => self.wait_in_time(Wait::Ordered, up),
             Ok(()) => up.enter(Phase::Serve),

@@ -31,6 +31,7 @@ pub(super) struct Memory {
     pub(super) restarts: Restarts,
     pub(super) links: LinkWatch,
     pub(super) transfers: Transfers,
+    pub(super) failed_deliveries: u32,
     /// During a roll, the replicas that this planner has restarted.
     pub(super) rolled: Option<BTreeSet<ReplicaId>>,
     /// The steps of the last plan that a change does not depend on.
@@ -48,6 +49,10 @@ pub(super) enum Condition {
     Dissents(ReplicaId),
     LacksShares,
     Votes(ReplicaId),
+    Silent {
+        replica: ReplicaId,
+        pid: u32,
+    },
     PartnerExited,
     SuccessorFails,
     /// The successor has got this far.

@@ -24,15 +24,17 @@ use super::startup::{Phase, Startup};
 use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::replica_health::ReplicaHealth;
+use crate::provider::machine::Location;
 use crate::provider::rehearsal::{READ_BYTES_PER_SECOND, Rehearsal};
+use crate::state::blueprint::needed;
 use crate::state::builds::{Runs, Staged};
 use crate::state::error::DeployError;
 
 /// Time for a switch, besides that for reading the state and for conversions at rest.
 const SWITCH_MS: u64 = 10_000;
 
-/// Time for the next application to start, besides that for its conversions.
-const PREPARE_MS: u64 = 90_000;
+/// Time for the next application to start and for late replicas, besides that for its conversions.
+const PREPARE_MS: u64 = 180_000;
 
 /// A replica beside its clients may be so much slower than the rehearsal.
 const SLOWER: u64 = 3;
@@ -50,8 +52,10 @@ impl<'a> Round<'a> {
         let candidate = up.candidate.as_ref().expect("the program was copied");
         let reports = self.reports();
         let order = reports.reached(|status| Some(self.staging(status)?.order)).flatten();
-        // A service that takes no checkpoint could not switch either.
+        // A service that takes no checkpoint could not switch either. Replicas that may execute all commands
+        // would also take those of the next program.
         let is_fit = candidate.rehearsal != Some(Rehearsal::NoState)
+            && !kept.replaces
             && self.named().is_superset(&kept.program.digests());
         let Some(order) = order.filter(|_| is_fit) else { return Ok(()) };
         let change = Change {
@@ -59,7 +63,7 @@ impl<'a> Round<'a> {
             next: (&up.asked, &candidate.builds),
             fitness: &candidate.fitness,
             reverses: candidate.reverses().is_some(),
-            may_roll: self.record.blueprint.faults > 0 && self.replicas.iter().all(ReplicaHealth::serves),
+            may_roll: self.those(ReplicaHealth::serves).len() > needed(&self.record.blueprint),
         };
         let process = match change.method() {
             Method::Stop => return Ok(()),
@@ -76,7 +80,7 @@ impl<'a> Round<'a> {
             rules: up.asked.rules.or(self.record.blueprint.rules),
         };
         candidate.reverses().into_iter().for_each(|migration| self.report(Progress::Reversing { migration }));
-        self.push(Step::Select(Runs { staged: Some(Box::new(staged)), replaces: false, ..kept.clone() }));
+        self.push(Step::Select(Runs { staged: Some(Box::new(staged)), ..kept.clone() }));
         up.selection = Some(Progress::Staging);
         up.enter(Phase::Staged)
     }
@@ -106,7 +110,9 @@ impl<'a> Round<'a> {
             if self.outlasts(Condition::Waits(Wait::Staged), after) {
                 return Err(DeployError::TooSlow {
                     after,
-                    waiting: format!("it still waits until {}", Wait::Staged),
+                    waiting:
+                        "too few replicas report how the release has ended, and it may still take effect"
+                            .to_owned(),
                 }
                 .into());
             }
@@ -140,6 +146,9 @@ impl<'a> Round<'a> {
     }
 
     fn follow(&mut self, standing: &Standing, runs: &Runs, staged: &Staged) -> Planned {
+        if staged.plan.process == Process::IsReplaced {
+            self.restart_silent(Duration::from_millis(staged.plan.switch_ms));
+        }
         match standing {
             Standing::Unordered => {
                 self.deliver_programs();
@@ -161,6 +170,21 @@ impl<'a> Round<'a> {
             Standing::Cancelled(_) => self.push(Step::Select(Runs { staged: None, ..runs.clone() })),
         }
         Ok(())
+    }
+
+    /// The next program may hang before its replica begins. A restart brings back the selected one.
+    fn restart_silent(&mut self, timeout: Duration) {
+        for (health, seen) in self.replicas.iter().zip(&self.inventory.machines) {
+            if seen.location == Location::Here
+                && seen.has_genesis
+                && health.status().is_none()
+                && self.outlasts(Condition::Silent { replica: health.replica, pid: seen.pid }, timeout)
+            {
+                for action in [Action::CheckStart, Action::Stop, Action::Start] {
+                    self.act(health.replica, action);
+                }
+            }
+        }
     }
 
     fn deliver_programs(&mut self) {

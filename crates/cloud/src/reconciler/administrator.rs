@@ -66,7 +66,7 @@ pub(crate) struct Administrator<'a> {
     pub(crate) on_progress: &'a dyn Fn(Progress),
     /// The ports that new replicas of this machine got.
     pub(super) ports: BTreeMap<ReplicaId, u16>,
-    /// Set once a release has begun. An interruption would leave replicas stopped, or its result unknown.
+    /// Set once running replicas were stopped for a release. An interruption would leave them stopped.
     pub(crate) is_releasing: Rc<Cell<bool>>,
 }
 
@@ -184,7 +184,6 @@ impl Executor for Administrator<'_> {
                 stop_all(provider, &record.handles_without(spared), RELEASE_STOP_TIMEOUT).await?;
             }
             Step::Select(runs) => {
-                self.is_releasing.set(self.is_releasing.get() || runs.staged.is_some());
                 let is_there =
                     |before: &Before| before.program.all().all(|build| programs.file(build).is_ok());
                 programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;

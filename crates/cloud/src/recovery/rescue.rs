@@ -139,7 +139,7 @@ pub struct Outcome {
 pub struct Examined {
     pub report: Report,
     found: Option<Snapshot>,
-    /// The program with this release of SMRCloud, if the service continues with that.
+    /// The program with which the service continues, unless it is the selected one.
     upgraded: Option<Builds>,
     genesis: Genesis,
     record: Record,
@@ -243,7 +243,7 @@ pub async fn examine(
         false => None,
     };
     let state = if report.judgement.is_needed {
-        let program = |index| execution::program(service, options, upgraded.as_ref(), index);
+        let program = |index, needs| execution::program(service, options, upgraded.as_ref(), index, needs);
         let found = execution::state(program, &stores, &report.judgement, choices.log, &draft.0);
         found.await.map_err(|why| report.obstacle = Some(why)).ok()
     } else {
@@ -259,6 +259,7 @@ pub async fn examine(
         }
     }
     let found = state.map(|state| state.snapshot);
+    let upgraded = upgraded.or_else(|| execution::newly_released(service, found.as_ref()?, &stores.genesis));
     Ok(Examined {
         report,
         found,

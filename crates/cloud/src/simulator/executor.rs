@@ -20,6 +20,7 @@ use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::{Detail, Inventory};
 use crate::planner::Now;
+use crate::planner::method::Fitness;
 use crate::planner::step::{Action, Outcome, Step};
 use crate::provider::ProviderError;
 use crate::provider::machine::{Location, Seen, Store};
@@ -212,6 +213,7 @@ impl World {
         let mut health = ReplicaHealth::new(replica, state);
         if health.status().is_some() {
             (health.vitals.pairing, health.vitals.inherited) = machine.handover();
+            health.vitals.staging = machine.known.as_ref().and_then(|log| log.staging_vitals());
         }
         (health, seen)
     }
@@ -295,7 +297,7 @@ impl World {
                 return Ok(Outcome::Rehearsed {
                     rehearsal: Rehearsal::Passed,
                     took: std::time::Duration::ZERO,
-                    fitness: Default::default(),
+                    fitness: Fitness { pause_ms: Some(0), ..Fitness::default() },
                 });
             }
             Step::Finish | Step::Reverse { .. } if self.voting() < finished_needed(&record.blueprint) => {
@@ -322,6 +324,7 @@ impl World {
                     is_safe || runs.program == self.runs.program,
                     "another program would execute commands again"
                 );
+                self.check_forgotten(runs);
                 self.runs = runs.clone();
             }
             Step::DeleteReplaced | Step::DeletePrograms | Step::RefuseCopy(_) => {}
@@ -382,7 +385,11 @@ impl World {
                 return Err(out_of_reach());
             }
             Action::Start if !is_informed && self.has_agents && self.machines[index].runs => {}
+            Action::Deliver => self.deliver(index),
             Action::Start => {
+                if self.runs.is_changing() {
+                    self.deliver(index);
+                }
                 record.replicas[index].restarted(self.start(replica), None);
                 self.listen(replica, &record.blueprint);
                 record.unconfigured.remove(&replica);

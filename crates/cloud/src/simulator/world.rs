@@ -10,7 +10,7 @@ use smr_crypto::{Digest, PublicKey};
 use smr_node::operator::{self, NodePhase};
 use smr_node::{NodeStatus, Public};
 use smr_plan::place::Host;
-use smr_plan::{Blueprint, Description, Facts, FaultModel};
+use smr_plan::{Application, Blueprint, Description, Facts, FaultModel};
 use smr_replica::programs::{Begins, Programs, Released};
 use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, of_kind};
 use smr_replica::{
@@ -21,6 +21,7 @@ use smr_wire::{ConfigurationNumber, Descriptor, Epoch, ReplicaId, Slot};
 
 use super::faults::{Lie, Random};
 use super::homes::Home;
+use super::staging::{self, Staging};
 use crate::inventory::diagnosis::tests::up;
 use crate::inventory::links::tests::unlink;
 use crate::planner::drain::tests::at_places;
@@ -86,6 +87,8 @@ pub(super) struct Log {
     pub(super) rights: Rights,
     scheduling: Scheduling,
     pub(super) programs: Programs,
+    /// `None` if the replicas do not report it.
+    pub(super) staging: Option<Staging>,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -100,6 +103,7 @@ pub(super) struct Machine {
     pub(super) public: Public,
     pub(super) pid: u32,
     pub(super) program: Digest,
+    pub(super) delivered: Vec<Digest>,
     pub(super) runs: bool,
     pub(super) is_cut_off: bool,
     /// The administrator reaches it, and its peers do not.
@@ -143,7 +147,8 @@ impl World {
     pub(super) fn new(seed: u64, is_traced: bool) -> World {
         let mut random = Random(seed);
         let (groups, liars) = &GROUPS[random.below(GROUPS.len())];
-        let has_places = seed >= super::FIRST_SEED_WITH_PLACES;
+        let stages = seed >= staging::FIRST_SEED;
+        let has_places = seed >= super::FIRST_SEED_WITH_PLACES && !stages;
         let blueprint =
             &at_places(groups[0].clone(), if has_places && seed.is_multiple_of(2) { PLACES } else { "" });
         let builds = builds(1);
@@ -188,7 +193,7 @@ impl World {
             faults: 0,
             is_calm: false,
             has_places,
-            has_agents: seed >= FIRST_WITH_AGENTS && seed.is_multiple_of(2) && !has_places,
+            has_agents: seed >= FIRST_WITH_AGENTS && seed.is_multiple_of(2) && !has_places && !stages,
             homes: vec![None],
             home: 0,
             cuts_links: seed % 1000 >= LINK_SEEDS_FROM,
@@ -215,6 +220,7 @@ impl World {
                 rights: Rights::default(),
                 scheduling,
                 programs,
+                staging: stages.then_some((0, None)),
             },
             proposals: Vec::new(),
             groups,
@@ -233,6 +239,9 @@ impl World {
             world.record.created(replica, handle);
             world.record.replicas[replica.index()].public = Some(public);
         }
+        if stages && seed.is_multiple_of(2) {
+            world.record.blueprint.application = Application::Program("kv".to_owned());
+        }
         world.first = world.log.voters.clone();
         for machine in &mut world.machines {
             (machine.has_genesis, machine.known) = (true, Some(world.log.clone()));
@@ -248,6 +257,7 @@ impl World {
             public: Public { identity, channel, encryption: *ENCRYPTION, incarnation, boot: None, address },
             pid: 0,
             program: Digest::default(),
+            delivered: Vec::new(),
             runs: false,
             is_cut_off: false,
             is_isolated: false,
@@ -332,6 +342,7 @@ impl World {
             }
         }
         self.tick_handover();
+        self.tick_staging();
         let partner = self.partner.as_mut().map(|(index, machine)| (*index, machine));
         for (index, machine) in self.machines.iter_mut().enumerate().chain(partner) {
             let is_named = self.log.voters.keys.get(index) == Some(&machine.public.identity);
@@ -434,6 +445,8 @@ impl World {
         };
         let differences = [
             (record.change.is_some(), "the change has not ended"),
+            (self.runs.staged.is_some(), "the staged release has not ended"),
+            (log.programs.last().is_some_and(|last| last.builds.len() > 1), "the roll has not ended"),
             (record.handover.is_some(), "a surplus replica is left"),
             (
                 record.replicas.iter().any(crate::state::record::ReplicaRecord::is_interim),
@@ -527,6 +540,7 @@ impl Log {
             Proposal::Order(Order::Rights(order)) if order.rights.order > self.rights.order => {
                 self.rights = order.rights;
             }
+            Proposal::Order(Order::Stage(order)) => self.stage(&order),
             Proposal::Order(Order::Upgrade(order)) => self.version = self.version.max(order.version),
             Proposal::Order(Order::Release(order)) if order.number >= self.programs.next_number() => {
                 assert!(

@@ -11,9 +11,9 @@
 //!                               releases.json  the last releases, whose copies stay for a rollback
 //! ```
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
@@ -22,6 +22,7 @@ use smr_node::program::{digest, note, note_file};
 use smr_plan::{Application, Blueprint};
 use smr_wire::Timestamp;
 
+use crate::pack::paced::Paced;
 use crate::pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack};
 use crate::state::builds::{Builds, Program, Runs};
 use crate::state::error::DeployError;
@@ -217,8 +218,8 @@ fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o700).open(to)?;
-    let copied = io::copy(&mut File::open(from)?, &mut copy).and_then(|_| copy.sync_all());
+    let mut copy = Paced::create(to)?;
+    let copied = copy.append(File::open(from)?).and_then(|()| copy.file.sync_all());
     copied.inspect_err(|_| drop(fs::remove_file(to)))
 }
 

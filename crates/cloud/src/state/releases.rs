@@ -118,6 +118,11 @@ pub enum NoRollback {
         "this machine keeps no earlier release of the service; a rollback counts as the release that it brought back"
     )]
     NoEarlier,
+    #[error(
+        "the last release is under way, or was interrupted, so the previous one is not known yet. Complete it \
+         with `smrcloud up`, or name a release with `--to`"
+    )]
+    Staged,
     #[error("this machine keeps no release {number} of the service")]
     Unknown { number: u32 },
     #[error("release {number} ran in its own place, because a copy of it does not work")]

@@ -22,6 +22,10 @@ pub(crate) const HEARTBEAT: Duration = Duration::from_millis(250);
 /// The longest pause of a link to a running peer.
 const USUAL_PAUSE: Duration = Duration::from_millis(300);
 
+/// A peer that was never reached may be starting for so long. Then it counts as silent: it may have stopped
+/// before this replica became a member.
+const STARTING: Duration = Duration::from_secs(5);
+
 const REPORT: Duration = Duration::from_millis(REPORT_MS);
 
 /// The state of both links to one peer, shared by their tasks.
@@ -101,18 +105,23 @@ pub(crate) struct Detector {
     /// The time until the next sample.
     pause: Duration,
     silence: Duration,
+    /// The time without any link, if there has been none yet.
+    unreached: Duration,
 }
 
 impl Detector {
     pub(crate) fn new(now: Instant) -> Detector {
-        Detector { sampled: now, pause: USUAL_PAUSE, silence: Duration::ZERO }
+        Detector { sampled: now, pause: USUAL_PAUSE, silence: Duration::ZERO, unreached: Duration::ZERO }
     }
 
     fn step(&mut self, links: Links, now: Instant) -> Option<Absence> {
         let before = std::mem::replace(&mut self.sampled, now);
         // The delay of a sample is a stall of this replica, in which bytes may have arrived.
+        let is_unreached = links.outgoing == Outgoing::Unreached && !links.has_incoming;
+        self.unreached =
+            if is_unreached { self.unreached + (now - before).min(self.pause) } else { Duration::ZERO };
         self.silence = match links.waits_since.filter(|_| links.outgoing != Outgoing::Unreached) {
-            None => Duration::ZERO,
+            None => self.unreached.saturating_sub(STARTING),
             Some(since) if since > before => (now - since).min(self.pause),
             Some(_) => self.silence + (now - before).min(self.pause),
         };
@@ -169,6 +178,15 @@ mod tests {
         assert_eq!(reports(0, |_| {}), silent);
         assert_eq!(reports(60_000, |_| {}), silent);
         assert_eq!(reports(0, |links| links.waits_since = None), [None; 3]);
+    }
+
+    #[test]
+    fn a_peer_that_was_never_reached_is_silent_once_it_has_had_time_to_start() {
+        let began = Instant::now();
+        let mut detector = Detector::new(began);
+        let first =
+            (1..100).find(|tenths| detector.step(Links::default(), began + REPORT * *tenths).is_some());
+        assert_eq!(first, Some(54));
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub(crate) struct NextProgram {
     _workers: Vec<Workers>,
     pub(crate) transition: Transition,
     pub(crate) host: Arc<dyn AnyHost>,
+    reverser: Option<Arc<dyn AnyHost>>,
     pub(crate) applications: Applications,
 }
 
@@ -44,7 +45,12 @@ impl NextProgram {
         };
         let (host, migrating) = (start(&applications, sink)?, standby.plan.migrating.clone());
         let reverser = migrating.reverses.as_ref().map(|_| start(current, Arc::new(drop))).transpose()?;
-        let transition = Transition::new(host.clone(), reverser, migrating, standby.time);
-        Ok(NextProgram { _workers: workers, transition, host, applications })
+        let transition = Transition::new(host.clone(), reverser.clone(), migrating, standby.time);
+        Ok(NextProgram { _workers: workers, transition, host, reverser, applications })
+    }
+
+    /// Whether its hosts have their processes. Those of the current build start only with a host.
+    pub(crate) fn has_started(&self) -> bool {
+        self.reverser.iter().chain([&self.host]).all(|host| host.process().is_none_or(|it| it.id.is_some()))
     }
 }

@@ -8,6 +8,7 @@ mod rehearsal;
 mod releases;
 pub(super) mod sdk;
 mod service;
+mod staged;
 mod trial;
 mod typed;
 

@@ -20,7 +20,6 @@ use smr_node::serve::GENESIS_FILE;
 use smr_node::trusted::tpm::Device;
 use smr_node::{ExitReport, running};
 use smr_plan::Place;
-use smr_replica::programs::Right;
 use smr_transport::dial::prepare;
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::{ChannelKey, ServerConfig, ServerStream, accept, server_config};
@@ -404,7 +403,7 @@ impl Shared {
             perform(&self.processes, &handle, &self.replica(), request).await?;
             let programs = delivered::programs(&self.replica());
             if let Some((last, first)) = last.as_mut().zip(programs.first()) {
-                (last.start.program, last.start.right) = (*first, Right::Released);
+                last.start.program = *first;
                 self.keep(last)?;
                 let _ = self.programs.keep_only(&programs);
             }

@@ -29,6 +29,7 @@ use tokio::time::timeout;
 use super::programs::Programs;
 use super::protocol::Answer;
 use super::server::{self, Failure};
+use crate::pack::paced::UNSYNCED_BYTES_MAX;
 
 /// Bytes of each part but the last one.
 const PART_BYTES: u64 = 1 << 20;
@@ -205,13 +206,17 @@ impl Incoming {
         from: &mut (impl AsyncRead + Unpin),
         on_part: OnPart<'_>,
     ) -> Result<(), TransferError> {
-        let mut written = Ok(());
+        let (mut written, mut unsynced) = (Ok(()), 0);
         for length in parts(bytes) {
             let part = in_time(read_frame(from, length)).await?.filter(|part| part.len() == length);
             let part = part.ok_or_else(|| TransferError::Broken(io::ErrorKind::UnexpectedEof.into()))?;
             // After an error the other parts are still read, or they would pass for questions.
             if written.is_ok() {
                 written = self.file.write_all(&part).await;
+            }
+            unsynced += length as u64;
+            if written.is_ok() && unsynced >= UNSYNCED_BYTES_MAX {
+                (written, unsynced) = (self.file.sync_data().await, 0);
             }
             on_part(length as u64);
         }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::statvfs;
+use smr_node::delivered;
 use smr_node::files::{FileError, Secrecy, is_gone, write_atomically};
 use smr_node::identity::sealed_seeds;
 use smr_node::log::LOG_FILE;
@@ -14,8 +15,6 @@ use smr_node::serve::{GENESIS_FILE, PublicFile};
 use smr_node::store::{adopt, discard, is_copy, stored_bytes, waits_for_disk};
 use smr_node::trusted::boots::BOOTS_FILE;
 use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
-use smr_node::{delivered, program};
-use smr_replica::programs::Right;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -69,8 +68,6 @@ pub(crate) async fn perform(
         Request::Deposited => return Ok(Reply::Deposited(deposit::read(dir)?)),
         Request::Deposit { text, instead_of } => deposit::replace(dir, &text, instead_of)?,
         Request::Deliver(files) => {
-            // With the right to execute all commands, it would take the slots of the other program, too.
-            files.iter().take(1).try_for_each(|_| program::give(dir, Right::Released))?;
             delivered::set(dir, files.iter().filter_map(|file| digest_in_name(file)).collect())?;
         }
         Request::Adopt => adopt(dir)?,

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use smr_consensus::Batch;
 use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_consensus::{Batch, Entry, EntryBody};
 use smr_crypto::Digest;
 use smr_node::identity::stored_identity;
 use smr_node::replay::{DIFFERS, Draft, Endless, VERB, accept_changes, endless, result};
 use smr_replica::system::SystemState;
-use smr_replica::{Configuration, Snapshot, Version};
+use smr_replica::{Configuration, Genesis, Order, Snapshot, Version};
 use smr_transport::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 use tokio::process::Command;
@@ -42,7 +42,7 @@ type Found = (CheckpointCertificate, Snapshot);
 
 /// The newest proven state, or in words why there is none. `dir` is used for drafts.
 pub(super) async fn state(
-    program: impl FnOnce(usize) -> Result<PathBuf, String>,
+    program: impl FnOnce(usize, Option<Digest>) -> Result<PathBuf, String>,
     stores: &Stores,
     judgement: &Judgement,
     log: Log,
@@ -65,6 +65,7 @@ pub(super) async fn state(
             let stored = if log == Log::Executed { stores.results() } else { Vec::new() };
             let expected = Expected::of(stored, system.history, &slots);
             let dispute = expected.dispute();
+            let needs = first_program(&system, &slots);
             let draft = Draft { genesis: &stores.genesis, me, keys, state: certified, slots };
             remove_tree(dir).map_err(|error| error.to_string())?;
             draft.write_with(dir, expected.results).map_err(|error| error.to_string())?;
@@ -77,7 +78,7 @@ pub(super) async fn state(
                 let answered = if is_known { stored } else { last };
                 accept_changes(dir, answered).map_err(|error| error.to_string())?;
             }
-            run(&program(me.index())?, dir, me.index(), keys, dispute).await?;
+            run(&program(me.index(), needs)?, dir, me.index(), keys, dispute).await?;
             let found = result(dir, &stores.genesis).map_err(|error| error.to_string())?;
             let found = found.filter(|(certificate, _)| certificate.checkpoint.slot >= last);
             (found.ok_or("the program has left no state")?, endless(dir).map_err(|error| error.to_string())?)
@@ -131,16 +132,39 @@ fn slots(stores: &Stores, proven: &Proven) -> Vec<(Slot, Batch)> {
     proven.log.iter().map(|(slot, digest)| (*slot, batch(digest))).collect()
 }
 
+/// The program with which a log begins, if a staged release may change it on the way.
+fn first_program(system: &SystemState, slots: &[(Slot, Batch)]) -> Option<Digest> {
+    let stages = |entry: &Entry| match entry.body() {
+        EntryBody::System(entry) => matches!(Order::read(&entry.payload), Some(Order::Stage(_))),
+        EntryBody::Client(_) => false,
+    };
+    let may_change =
+        system.staging.staged.is_some() || slots.iter().flat_map(|(_, batch)| batch.entries()).any(stages);
+    system.programs.last().filter(|_| may_change)?.builds.first().copied()
+}
+
+/// The program of a staged release that has taken effect in `state`, and that no planner has selected.
+pub(super) fn newly_released(service: &ServiceDir, state: &Snapshot, genesis: &Genesis) -> Option<Builds> {
+    let staged = Programs::of(service).runs().ok()??.staged?;
+    (state.read(genesis).ok()?.0.programs.last()?.builds == staged.plan.builds).then_some(staged.program)
+}
+
 /// The program of a replica, which executes its slots as before.
 pub(super) fn program(
     service: &ServiceDir,
     options: &DeployOptions,
     upgraded: Option<&Builds>,
     index: usize,
+    needs: Option<Digest>,
 ) -> Result<PathBuf, String> {
     let programs = Programs::of(service);
-    match upgraded.cloned().map(Runs::only).or(programs.runs().map_err(|error| error.to_string())?) {
-        Some(runs) => programs.file_for(index, &runs, None).map_err(|error| error.to_string()),
+    match upgraded
+        .filter(|_| needs.is_none())
+        .cloned()
+        .map(Runs::only)
+        .or(programs.runs().map_err(|error| error.to_string())?)
+    {
+        Some(runs) => programs.file_for(index, &runs, needs).map_err(|error| error.to_string()),
         None => Ok(options.binary.clone()),
     }
 }

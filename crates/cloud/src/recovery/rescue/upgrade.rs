@@ -21,7 +21,8 @@ pub(super) fn repacked(
     binary: &Path,
     dir: &Path,
 ) -> Result<Option<Builds>, RescueError> {
-    let Some(runs) = programs.runs()? else { return Ok(None) };
+    // Only the log shows which program runs then. Both have the current rules.
+    let Some(runs) = programs.runs()?.filter(|runs| runs.staged.is_none()) else { return Ok(None) };
     private_dir(dir)?;
     let repack = |build: &Program| -> Result<Program, RescueError> {
         let (old, new) = (programs.file(build)?, dir.join("program"));

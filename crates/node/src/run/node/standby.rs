@@ -1,7 +1,7 @@
 //! The thread that prepares the next program of a staged release; see [`smr_replica::swap`].
 //!
 //! ```text
-//!   start it --> passes --Ready--> further passes --the final state--> Switched --> the replica takes its host
+//!   start it --> passes --Ready--> further passes --the final state--> Switched --> taken over
 //! ```
 
 mod passes;
@@ -166,7 +166,8 @@ impl Task {
             match states.recv_timeout(PAUSE) {
                 Ok(roots) => break roots?,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Timeout) if next.has_started() => {}
+                Err(RecvTimeoutError::Timeout) => continue,
             }
             let began = Instant::now();
             let Some(is_whole) = current.with(|host| next.transition.glance(host)) else { continue };

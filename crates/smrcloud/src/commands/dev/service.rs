@@ -89,10 +89,11 @@ impl Service {
     ) -> Result<Release, Trouble> {
         let options =
             up::with_variables(&options(project.dir())?, &project.blueprint, self.record().as_ref())?;
-        let (mut has_tried_state, mut marked) = (false, Ok(()));
+        let (mut has_tried_state, mut has_changed, mut marked) = (false, false, Ok(()));
         let on_progress = |progress| match progress {
             Progress::Prepared { dir } => marked = fs::write(dir.join(MARK), ""),
             Progress::Rehearsing => has_tried_state = true,
+            Progress::Changing => has_changed = true,
             _ => {}
         };
         let (home, blueprint) = (&self.home, &project.blueprint);
@@ -112,7 +113,7 @@ impl Service {
         Ok(match deployed.unchanged {
             Some(why) => Release::Refused(down::trouble(why, advice)),
             None if !shortfalls.is_empty() => Release::Refused(Trouble::new(shortfalls.join("\n"))),
-            None if deployed.started == 0 => Release::Same,
+            None if deployed.started == 0 && !has_changed => Release::Same,
             None => Release::Done,
         })
     }

@@ -44,8 +44,7 @@ async fn a_release_passes_a_hanging_command_and_one_whose_migration_differs_is_c
     until("the command hangs", || mark.exists()).await;
     write("pass", "");
     service.up_again();
-    let refusal = hanging.await.unwrap().unwrap_err().to_string();
-    assert!(refusal.contains("may be repeated later"), "{refusal}");
+    assert_eq!(hanging.await.unwrap().expect("the corrected program answers it").outcome, b"ok");
     assert_eq!([service.call("work").await, service.call("get").await], ["ok", "1"]);
 
     write("pass", MIGRATION);
