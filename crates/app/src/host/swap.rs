@@ -47,8 +47,8 @@ pub struct Transition {
     migrating: Migrating,
     time: Timestamp,
     seen: Stored,
-    /// By the position of the migration. None runs in both directions.
-    conversions: BTreeMap<usize, OnlineConversion>,
+    /// Of the reverser and of the next host, each by the position of the migration.
+    conversions: [BTreeMap<usize, OnlineConversion>; 2],
 }
 
 impl Transition {
@@ -60,7 +60,14 @@ impl Transition {
         migrating: Migrating,
         time: Timestamp,
     ) -> Transition {
-        Transition { next, reverser, migrating, time, seen: Stored::default(), conversions: BTreeMap::new() }
+        Transition {
+            next,
+            reverser,
+            migrating,
+            time,
+            seen: Stored::default(),
+            conversions: Default::default(),
+        }
     }
 
     /// Notes the rows that `current` has now. Returns false if a command has kept some of them locked.
@@ -101,12 +108,14 @@ impl Transition {
     /// The migrated state, with its digest unless it is unchanged.
     fn migrate(&mut self, mut stored: Stored, on_batch: OnBatch<'_>) -> Result<(Stored, Digest), String> {
         let (record, Migrating { reverses, is_online }) = (stored.record.len(), &self.migrating);
-        let back = self.reverser.iter().map(|host| (host, reverses.as_deref()));
-        for (host, reverses) in back.chain([(&self.next, None)]) {
-            let conversions = is_online.then_some(&mut self.conversions);
+        let [reversed, forward] = &mut self.conversions;
+        let back = self.reverser.as_ref().map(|host| (host, reverses.as_deref(), reversed));
+        for (host, reverses, conversions) in back.into_iter().chain([(&self.next, None, forward)]) {
+            let conversions = is_online.then_some(conversions);
             stored = run(&**host, (stored, self.time), reverses, conversions, on_batch)?;
         }
-        let digest = if stored.record.len() == record { Digest::default() } else { stored.digest()? };
+        let is_unchanged = self.reverser.is_none() && stored.record.len() == record;
+        let digest = if is_unchanged { Digest::default() } else { stored.digest()? };
         Ok((stored, digest))
     }
 }
