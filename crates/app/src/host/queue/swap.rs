@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smr_wire::{Slot, Timestamp};
 
-use super::{ExecutionQueue, Exported, Operation, PendingCommand};
+use super::{ExecutionQueue, Exported, Operation, PendingCommand, Stored};
 
 impl ExecutionQueue {
     /// A host without a state, or with a full queue, closes the channel.
@@ -12,6 +12,10 @@ impl ExecutionQueue {
         if self.next_slot.is_some() {
             let _ = self.give(Operation::Export(to));
         }
+    }
+
+    pub(in crate::host) fn dormant_state(&self) -> Option<Stored> {
+        self.dormant.as_ref().map(|dormant| dormant.stored.clone())
     }
 
     pub(in crate::host) fn import(&mut self, time: Timestamp, waiting: Vec<Arc<PendingCommand>>) {
