@@ -48,6 +48,7 @@ impl Replica {
 
     fn admit(&mut self, slot: Slot, batch: &Batch) {
         let was_switching = self.system.staging.switches_after().is_some();
+        let was_staged = self.system.staging.staged.is_some();
         self.conclude_before(slot);
         let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
@@ -116,6 +117,10 @@ impl Replica {
             self.system.staging.cancel(Cancellation::Interrupted);
         } else if was_switching {
             self.system.confirmation.hold_tasks();
+        }
+        // A third program is barred from these slots, so it must begin with a later checkpoint.
+        if was_staged || self.system.staging.staged.is_some() {
+            self.note_tasks(slot);
         }
         self.advance_staging();
         if was_switching {

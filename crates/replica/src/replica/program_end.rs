@@ -110,14 +110,14 @@ pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
     })
 }
 
-/// Whether the batch names a program that executes already, or may reverse migrations. Another program may be
-/// named only after a later checkpoint; see [`crate::programs`].
+/// Whether the batch names a program that executes already, stages one, or may reverse migrations. Another
+/// program may be named only after a later checkpoint; see [`crate::programs`].
 fn changes_program_or_state(batch: &Batch) -> bool {
     batch.entries().iter().any(|entry| match entry.body() {
         EntryBody::Client(_) => false,
         EntryBody::System(entry) => match Order::read(&entry.payload) {
             Some(Order::Release(release)) => release.begins == Begins::AtOnce,
-            order => matches!(order, Some(Order::Reversal(_))),
+            order => matches!(order, Some(Order::Reversal(_) | Order::Stage(_))),
         },
     })
 }
@@ -212,6 +212,7 @@ impl Replica {
     /// no later state is being installed.
     pub fn finished(&self) -> Option<Slot> {
         let ((_, kept), last) = (self.keeping.kept, self.finishing.commands.max(self.finishing.cut));
-        (self.restoring.is_none() && last <= kept && self.system.confirmation.is_idle()).then_some(kept)
+        let is_idle = self.system.confirmation.is_idle() && self.system.staging.staged.is_none();
+        (self.restoring.is_none() && last <= kept && is_idle).then_some(kept)
     }
 }

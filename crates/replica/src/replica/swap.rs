@@ -59,7 +59,10 @@ impl Replica {
         let is_replaced = self.replaces_program();
         let system = &mut self.system;
         let Some(staged) = &system.staging.staged else { return };
-        if staged.plan.release != system.programs.next_number() || system.confirmation.is_release_tentative {
+        // Until the log names a program, a restart would let the next one execute the earlier commands.
+        let is_next =
+            system.programs.last().is_some() && staged.plan.release == system.programs.next_number();
+        if !is_next || system.confirmation.is_release_tentative {
             system.staging.cancel(Cancellation::Interrupted);
         }
         // The barrier would interrupt a switch that begins now.
