@@ -178,6 +178,7 @@ impl Replica {
         let (_, kept) = self.keeping.kept;
         match self.other_program() {
             Some(other) if kept >= self.system.programs.checkpoint() => {
+                self.effects.extend(self.follow(&self.system));
                 self.halt(Halt::OtherProgram(other));
             }
             _ => self.want_state(self.system.slot.next()),

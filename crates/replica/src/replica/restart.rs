@@ -90,7 +90,7 @@ impl Replica {
     pub(super) fn try_restart(&mut self) {
         let Some(certificate) = &self.restarting.certificate else { return };
         let is_there = self.system.slot == certificate.slot;
-        let is_free = self.draining.is_none() && self.restoring.is_none() && self.healing.is_none();
+        let is_free = self.draining.is_none() && self.has_own_state();
         if !is_there || !is_free || self.is_at_the_end() {
             return;
         }
