@@ -29,6 +29,8 @@ pub(super) struct Releasing {
     running: Running,
     /// The application's part of the restored state, while another program is named.
     resting: Option<Vec<Chunk>>,
+    /// The slot of a staged release that this replica has followed with another state than the agreed one.
+    disputed: Option<Slot>,
 }
 
 impl Replica {
@@ -71,10 +73,15 @@ impl Replica {
     }
 
     /// Whether this replica takes no commands: it has to finish, or another program executes them, or it does
-    /// not know that yet, or its replay is not confirmed.
+    /// not know that yet, or its replay or its migrated state is not confirmed.
     pub(super) fn takes_no_commands(&self) -> bool {
         let replays = self.replaying.withholds_votes() || self.confirming.is_outvoted();
-        self.finishing.is_asked() || self.restoring.is_some() || self.is_unreleased() || replays
+        let is_disputed = self.releasing.disputed > Some(self.checkpoints.stable());
+        self.finishing.is_asked()
+            || self.restoring.is_some()
+            || self.is_unreleased()
+            || replays
+            || is_disputed
     }
 
     /// Notes the state that the application restores. It rests if another program is named there.
@@ -91,8 +98,10 @@ impl Replica {
         self.releasing.resting.clone()
     }
 
-    pub(super) fn note_swapped(&mut self, program: Digest) {
-        self.releasing = Releasing { running: Running { program, right: Right::Released }, resting: None };
+    pub(super) fn note_swapped(&mut self, program: Digest, disputed: Option<Slot>) {
+        let disputed = disputed.or(self.releasing.disputed);
+        self.releasing =
+            Releasing { running: Running { program, right: Right::Released }, resting: None, disputed };
     }
 
     /// Whether `system` switches to the program of this process, which needs no code of the current one.

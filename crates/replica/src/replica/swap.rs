@@ -28,7 +28,7 @@ pub(super) struct Swapping {
     has_offered: bool,
     /// The release in the last admitted slot, with its digest, until this replica has followed it.
     released: Option<(Staged, Digest)>,
-    /// Since then, or since the transfer of the state last made progress.
+    /// Since then, since the last report, or since the transfer of the state last made progress.
     waited_ms: u64,
 }
 
@@ -87,6 +87,7 @@ impl Replica {
     pub(super) fn on_standby(&mut self, turn: u64, report: StandbyReport) {
         if turn == self.swapping.turn {
             (self.swapping.report, self.swapping.has_offered) = (Some(report), false);
+            self.swapping.waited_ms = 0;
         }
     }
 
@@ -134,13 +135,15 @@ impl Replica {
         self.swapping.waited_ms =
             if is_fetching { 0 } else { self.swapping.waited_ms + self.config.repeat_ms };
         let (slot, is_late) = (self.system.slot, self.swapping.waited_ms >= FETCH_MS);
+        let switch_ms = self.staged().map_or(0, |staged| staged.plan.switch_ms);
+        let hangs = self.swapping.waited_ms >= FETCH_MS.saturating_add(switch_ms);
         let why = match &self.swapping.report {
             Some(StandbyReport::Failed(_)) if is_late => return self.set_standby(None),
             Some(StandbyReport::Failed(why)) => why.clone(),
             Some(StandbyReport::Switched { .. }) if !self.has_agreed_state() => {
                 "its migrations differ".to_owned()
             }
-            _ if is_late && !self.swapping.has_switched => "it has missed the release".to_owned(),
+            _ if hangs || (is_late && !self.swapping.has_switched) => "it has missed the release".to_owned(),
             _ => return,
         };
         self.replace_state(Flaw::NoState(slot, why), slot);
@@ -207,7 +210,8 @@ impl Replica {
     }
 
     /// If no peer has the agreed state, the own one is the best there is. A replay still finds each answer
-    /// that it would change, and the checkpoint shows whether the others have the same one.
+    /// that it would change, and the checkpoint shows whether the others have the same one. Until then the
+    /// replica serves no client: it may only be cut off from the peers.
     fn take_over(&mut self) {
         let is_usable =
             self.has_agreed_state() || self.offline.is_some() || self.swapping.waited_ms >= FETCH_MS;
@@ -224,9 +228,13 @@ impl Replica {
         else {
             return;
         };
+        let disputed = (!self.has_agreed_state()).then_some(slot);
+        if disputed.is_some() {
+            self.send_away();
+        }
         self.swapping = Swapping { turn: turn + 1, ..Swapping::default() };
         self.hosted = standby.scheduling;
-        self.note_swapped(program);
+        self.note_swapped(program, disputed);
         self.confirming.note_swapped(state);
         self.swap(SwapEffect::TakeOver(slot));
         self.take_snapshot(slot);
