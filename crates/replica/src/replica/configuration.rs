@@ -406,7 +406,7 @@ impl Replica {
     /// Continues from a stable checkpoint that is on disk: in the next configuration, if it begins with that
     /// state.
     pub(super) fn on_stable(&mut self, certificate: CheckpointCertificate) {
-        if !self.enter_configuration(&certificate) {
+        if self.awaits_host() || !self.enter_configuration(&certificate) {
             self.inbox.push_back(EngineEvent::Stable(certificate));
         }
     }

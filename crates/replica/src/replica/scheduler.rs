@@ -24,6 +24,13 @@ impl Replica {
         WhichHost::Scheduled(needed.clone())
     }
 
+    /// Whether another host is due while a fetched state is being installed. [`Replica::replace_host`] would
+    /// lose that state, which brings its own host and configuration.
+    pub(super) fn awaits_host(&self) -> bool {
+        matches!(self.restoring, Some(Restoring::Keeping { .. } | Restoring::Application { .. }))
+            && self.hosted != self.system.configurations.current().scheduling
+    }
+
     /// Replaces the host if the configuration that begins after `slot` has another scheduler.
     pub(super) fn replace_host(&mut self, slot: Slot) {
         let needed = self.system.configurations.current().scheduling.clone();
