@@ -220,8 +220,10 @@ mod tests {
     use crate::orders::reversal::Reversal;
     use crate::state::confirmation::{Command, Confirm, Doubt, Interrupted, Mistake, Observed, Work};
     use crate::state::programs::{Begins, Release, Right};
+    use crate::state::staging::{StageVote, tests::plan};
     use crate::state::system::SystemCommand;
-    use crate::{Interruption, Version};
+    use crate::swap::StandbyReport;
+    use crate::{Interruption, Stage, Version};
 
     const fn build(seed: u8) -> Digest {
         Digest([seed; 32])
@@ -373,6 +375,73 @@ mod tests {
         assert!(matches!(carried(Interrupted::RunAgain)[..], [Work::Command(_), Work::Timers { .. }]));
         let refused = carried(Interrupted::AreRefused);
         assert!(matches!(&refused[..], [Work::Refused { why, .. }] if why.starts_with(TRY_LATER)));
+    }
+
+    #[test]
+    fn a_fetched_state_is_installed_though_a_configuration_with_another_scheduler_could_begin() {
+        let mut replica = restored(Version::LATEST, 1);
+        replica.system.next_configuration(&replica.genesis);
+        let end = replica.system.configurations.barrier().unwrap().slot;
+        replica.system.configurations.end_slot(end);
+        (replica.system.slot, replica.hosted.steps) = (end, 99);
+        let checkpoint = |slot| Checkpoint { slot, digest: Digest::default() };
+        let at = |slot| CheckpointCertificate { checkpoint: checkpoint(slot), votes: Vec::new() };
+        replica.keep_fetched(at(end.next()), crate::Snapshot::new(&replica.system, Vec::new()));
+        replica.on_stable(at(end));
+        assert!(replica.is_at_the_end() && replica.awaits_host());
+    }
+
+    /// Program 1 after the order to stage program 2.
+    fn staged() -> Replica {
+        let mut replica = restored(Version::LATEST, 1);
+        replica.on_kept(Slot(8));
+        let order = Stage::sign(
+            &key(ADMINISTRATOR),
+            replica.service,
+            1,
+            Some(crate::staging::StagePlan { awaited: 2, ..plan() }),
+        );
+        orders(&mut replica, &[1], &Order::from(order));
+        replica
+    }
+
+    fn votes(replica: &mut Replica, vote: StageVote) {
+        orders(replica, &[0, 2], &SystemCommand::Staged { order: 1, vote });
+    }
+
+    #[test]
+    fn no_other_program_begins_with_a_checkpoint_before_a_cancelled_release() {
+        let mut replica = staged();
+        votes(&mut replica, StageVote::Failed(String::new()));
+        assert!(replica.system.staging.cancelled.is_some());
+        assert_eq!((replica.finished(), replica.system.programs.rests_after()), (None, None));
+    }
+
+    #[test]
+    fn a_late_standby_with_another_state_waits_for_a_transfer_and_then_serves_no_client() {
+        let mut replica = staged();
+        votes(&mut replica, StageVote::Ready);
+        replica.draining = None;
+        votes(&mut replica, StageVote::Switched(build(7)));
+        (9..=11).for_each(|slot| replica.on_executed(Slot(slot), Report::default(), None));
+        replica.continue_confirming();
+        let after = |replica: &mut Replica, ms: u64| {
+            for _ in 0..ms / replica.config.repeat_ms {
+                replica.tick_swapping();
+                replica.continue_swapping();
+            }
+            (replica.status().program, replica.transfer.is_wanted(), replica.takes_no_commands())
+        };
+        assert_eq!(after(&mut replica, 20_000), (build(1), true, true));
+        replica.on_standby(
+            1,
+            StandbyReport::Switched {
+                program: build(2),
+                state: smr_app::host::tentative::SlotEnd::default(),
+            },
+        );
+        assert_eq!(after(&mut replica, 5000), (build(1), true, true));
+        assert_eq!(after(&mut replica, 6000), (build(2), true, true));
     }
 
     #[test]

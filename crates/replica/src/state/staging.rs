@@ -230,3 +230,67 @@ impl Staged {
         })
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use smr_consensus::ProtocolName;
+
+    use super::*;
+    use crate::common::genesis;
+
+    pub(crate) fn plan() -> StagePlan {
+        let (builds, migrating, process) = (vec![Digest([2; 32])], Migrating::default(), Process::Stays);
+        StagePlan { release: 2, builds, migrating, process, awaited: 4, prepare_ms: 9000, switch_ms: 2000 }
+    }
+
+    /// Slots of four replicas, a second apart. Each votes `r`eady, `f`ailed, a digit as its state, or not at
+    /// all. A checkpoint follows a slot with `!`.
+    fn after(slots: &str) -> Result<&'static str, Cancellation> {
+        let (mut staging, group) = (Staging::default(), genesis(ProtocolName::Pbft, 1).group());
+        staging.stage(2, Some(plan()), Timestamp(0), Timestamp(0));
+        for (votes, second) in slots.split(' ').zip(0..) {
+            for (vote, voter) in votes.bytes().zip((0..).map(ReplicaId)) {
+                match vote {
+                    b'r' => staging.vote(voter, 2, StageVote::Ready),
+                    b'f' => staging.vote(voter, 2, StageVote::Failed(String::new())),
+                    b'0'..=b'9' => staging.vote(voter, 2, StageVote::Switched(Digest([vote; 32]))),
+                    // Votes for an earlier order do not count.
+                    _ => staging.vote(voter, 1, StageVote::Ready),
+                }
+            }
+            staging.advance(Timestamp(second * 1000), &group);
+            if votes.ends_with('!') {
+                staging.note_checkpoint(Slot(second), Timestamp(second * 1000));
+            }
+        }
+        match staging.staged.map(|staged| staged.phase) {
+            Some(Phase::Preparing { .. }) => Ok("preparing"),
+            Some(_) => Ok("pausing"),
+            None => staging.cancelled.map_or(Ok("released"), Err),
+        }
+    }
+
+    #[test]
+    fn ready_replicas_wait_a_while_for_the_others() {
+        assert_eq!(["rrr- - - - !", "rrr-r", "1111"].map(after), [const { Ok("preparing") }; 3]);
+        assert_eq!(["rrrr", "rrrf - - - - -"].map(after), [const { Ok("pausing") }; 2]);
+    }
+
+    #[test]
+    fn a_release_takes_equal_states_of_all_but_f_replicas_after_the_checkpoint() {
+        assert_eq!(["rrrr 1111!", "rrrr! 112"].map(after), [const { Ok("pausing") }; 2]);
+        assert_eq!(["rrrr! 2111", "rrrr! f11 -rr1"].map(after), [const { Ok("released") }; 2]);
+    }
+
+    #[test]
+    fn failures_differences_deadlines_and_a_further_checkpoint_cancel() {
+        let failed = Err(Cancellation::Failed { replica: ReplicaId(1), why: String::new() });
+        assert_eq!(["ff", "rrrr! 1f2"].map(after), [failed.clone(), failed]);
+        assert_eq!(after("rrrr! 1122"), Err(Cancellation::Differs));
+        assert_eq!(
+            ["rr - - - - - - - - -", "rrrr! 11 -"].map(after),
+            [const { Err(Cancellation::Overdue) }; 2]
+        );
+        assert_eq!(after("rrrr! 11!"), Err(Cancellation::Interrupted));
+    }
+}

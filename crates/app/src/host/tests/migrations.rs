@@ -7,6 +7,7 @@ use super::tentative::under;
 use super::*;
 use crate::application::declared::Origin;
 use crate::host::release::{self, Driven, Report, StateCopy};
+use crate::host::swap::{Migrating, Transition, swappable};
 use crate::host::tentative::SlotMode;
 use crate::state::{BATCH_ENTRIES_MAX, Converter, Counter, Migration, MigrationReport, Table, Unconverted};
 
@@ -198,6 +199,19 @@ fn the_end_of_a_slot_with_migrations_or_their_reversal_covers_the_whole_state() 
     let (one, other) = (changes("set a 1", false), changes("set a 2", false));
     assert_eq!(one, changes("set a 1", true));
     assert_eq!([0, 1, 2, 3].map(|slot| one[slot] == other[slot]), [false, true, false, false]);
+}
+
+#[test]
+fn a_swap_passes_on_the_state_that_dormant_migrations_have_not_changed() {
+    let before = state_of(first(), &["set a 1"]);
+    let (mut node, (to, roots)) =
+        (Node::restoring(second(), 1, &before).unwrap(), std::sync::mpsc::channel());
+    swappable(node.host()).unwrap().export(to);
+    node.bench.run();
+    let mut transition =
+        Transition::new(Node::new(first(), 1).bench.host.into(), None, Migrating::default(), before.time);
+    let end = transition.take_over(roots.try_recv().unwrap().unwrap(), &|_, _| Ok(())).unwrap();
+    assert_eq!(end.chunks().unwrap(), before.chunks);
 }
 
 #[test]
