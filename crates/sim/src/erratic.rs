@@ -13,6 +13,8 @@
 //!
 //! The mistake occurs `always`, on the `first` replica, on the `others`, or by `luck` in each execution.
 
+pub(crate) mod build;
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_app::host::tentative::{Call, Root};
@@ -20,6 +22,7 @@ use smr_app::state::{State, Table};
 use smr_app::{AnyHost, Application, Context, EventSink, Host, HostConfig, RestoreError};
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
 
+use self::build::{Build, Rows};
 use crate::rng::Rng;
 
 /// The name of this application in a setting.
@@ -29,6 +32,9 @@ pub const ERRATIC: &str = "erratic";
 /// result covers the value that a timer writes, so only a checkpoint shows such a difference.
 pub const ERRATIC_SNAPSHOT: &str = "erratic-snapshot";
 
+/// The same in builds with migrations. Its runs make no mistake but `hang`, so replicas must not differ.
+pub(crate) const VERSIONED: &str = "versioned";
+
 /// The number of a timer is that of the command that has set it, plus this.
 pub(crate) const TIMER: u64 = 10_000;
 
@@ -36,12 +42,14 @@ const DELAY_MS: u64 = 200;
 
 pub(crate) struct Erratic {
     store: Store,
+    rows: Option<Rows>,
     process: Process,
 }
 
 /// All that differs between executions.
 pub(crate) struct Process {
     pub(crate) replica: usize,
+    pub(crate) program: smr_crypto::Digest,
     pub(crate) luck: Mutex<Rng>,
     /// The command ends at once all the same. The simulated runtime holds its result back.
     pub(crate) stall: Arc<dyn Fn(Stall) + Send + Sync>,
@@ -72,13 +80,18 @@ impl Erratic {
         sink: EventSink,
     ) -> Box<dyn AnyHost> {
         let mut state = State::new();
+        let rows =
+            (name == VERSIONED).then(|| Build::of(process.program).declare(&mut state, process.replica));
         let store = match name {
-            ERRATIC => {
+            ERRATIC | VERSIONED => {
                 Store::Tables { journal: state.table("journal"), numbers: state.table("numbers"), state }
             }
             _ => Store::Own(Mutex::default()),
         };
-        Box::new(Host::new(Erratic { store, process }, config, sink).expect("the default settings are valid"))
+        Box::new(
+            Host::new(Erratic { store, rows, process }, config, sink)
+                .expect("the default settings are valid"),
+        )
     }
 
     /// Returns the whole journal.
@@ -124,6 +137,9 @@ impl Application for Erratic {
             }
             (verb, _, rest) = parts(rest);
         }
+        if let ("audit", Some(rows)) = (verb, &self.rows) {
+            return rows.journal().await;
+        }
         let deviation = self.deviation(rest);
         match (verb, &self.store) {
             ("audit", _) => return self.append("").await,
@@ -144,6 +160,9 @@ impl Application for Erratic {
         let only_in = |part| if verb == part { deviation } else { 0 };
         let entry = format!("{number}={:03} ", only_in("value"));
         let position = self.append(&entry).await.len() - entry.len();
+        if let Some(rows) = &self.rows {
+            rows.insert(position, &entry).await;
+        }
         format!("{position} {entry}{}", only_in("reply")).into_bytes()
     }
 

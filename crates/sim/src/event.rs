@@ -28,6 +28,8 @@ pub(crate) enum SimEvent {
     Look { machine: usize, look_us: u64 },
     /// A worker thread converts a snapshot to chunks.
     Chunk { machine: usize, slot: Slot, turn: u64, system: Box<SystemState>, application: Taken },
+    /// The standby of a staged release continues.
+    Standby { machine: usize, turn: u64 },
     /// A disk operation is complete.
     Disk { machine: usize, work: DiskWork },
     /// The administrator checks a replica with a new incarnation.
@@ -167,6 +169,7 @@ impl SimEvent {
             | SimEvent::Timer { machine, .. }
             | SimEvent::Event { machine, .. }
             | SimEvent::Look { machine, .. }
+            | SimEvent::Standby { machine, .. }
             | SimEvent::Chunk { machine, .. }
             | SimEvent::Disk { machine, .. } => Some(*machine),
             SimEvent::Arrival(Letter::ToClient { .. })

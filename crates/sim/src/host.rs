@@ -8,7 +8,7 @@ use smr_app::state::{Chunk, Section};
 use smr_app::{AnyHost, Computing, EventSink, Host, HostEvent, Strategy, builtin};
 use smr_consensus::LocalReplica;
 use smr_consensus::trusted_core::SoftwareCore;
-use smr_crypto::PublicKey;
+use smr_crypto::{Digest, PublicKey};
 use smr_replica::{
     Event, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica, Scheduling, Secrets, Timer,
 };
@@ -19,10 +19,11 @@ use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
 use crate::adversary::Adversary;
 use crate::careless::{CARELESS, Careless};
 use crate::durable::Durable;
-use crate::erratic::{Erratic, Process, Stall, is_erratic, lock};
+use crate::erratic::{Erratic, Process, Stall, VERSIONED, is_erratic, lock};
 use crate::events::{EVENTS, Events};
 use crate::rng::Rng;
 use crate::transfers::{TRANSFERS, Transfers};
+use crate::world::standby::Preparation;
 
 /// A replica with the other parts of its machine.
 pub(crate) struct Machine {
@@ -30,7 +31,12 @@ pub(crate) struct Machine {
     /// Its keys, which survive the loss of its disk.
     pub(crate) secrets: Secrets,
     pub(crate) replica: Replica,
-    pub(crate) host: Box<dyn AnyHost>,
+    pub(crate) host: Arc<dyn AnyHost>,
+    /// The build of the host.
+    pub(crate) program: Digest,
+    pub(crate) standby: Option<Preparation>,
+    /// The build that replaces this process.
+    pub(crate) replacement: Option<Digest>,
     /// The scheduler of the host, and of later ones.
     pub(crate) scheduling: Scheduling,
     /// The executor of the application's tasks.
@@ -78,6 +84,14 @@ pub(crate) struct Machine {
     pub(crate) is_stuck: bool,
 }
 
+/// A host that does not execute yet.
+pub(crate) struct NextHost {
+    pub(crate) host: Arc<dyn AnyHost>,
+    pub(crate) program: Digest,
+    scheduling: Scheduling,
+    reported: Arc<Mutex<Reported>>,
+}
+
 #[derive(Default)]
 struct Reported {
     /// Each with the first command before it that has not ended in time.
@@ -87,6 +101,7 @@ struct Reported {
 
 fn new_host(
     machine: usize,
+    program: Digest,
     genesis: &Genesis,
     scheduling: &Scheduling,
     reported: &Arc<Mutex<Reported>>,
@@ -99,12 +114,12 @@ fn new_host(
         reported.events.push((event, stall));
     });
     let config = genesis.host_config_for(scheduling);
-    if is_erratic(&genesis.application) {
+    if is_erratic(&genesis.application) || genesis.application == VERSIONED {
         let stall = Arc::new(move |stall: Stall| {
             let ends = stall.ends;
             lock(&stalls).stall.get_or_insert(stall).ends &= ends;
         });
-        let process = Process { replica: machine, luck: Mutex::new(luck), stall };
+        let process = Process { replica: machine, program, luck: Mutex::new(luck), stall };
         return Erratic::start(&genesis.application, process, config, sink);
     }
     if genesis.application == CARELESS {
@@ -145,7 +160,8 @@ impl Machine {
         seed: u64,
     ) -> Machine {
         let (reported, mut luck) = (Arc::default(), Rng::new(seed));
-        let host = new_host(local.me.index(), genesis, &genesis.scheduling, &reported, luck.fork());
+        let program = replica.status().program;
+        let host = new_host(local.me.index(), program, genesis, &genesis.scheduling, &reported, luck.fork());
         let known = Arc::new(replica.known_replicas());
         let named = genesis.members.get(local.me.index());
         Machine {
@@ -159,7 +175,10 @@ impl Machine {
             local,
             secrets,
             replica,
-            host,
+            host: host.into(),
+            program,
+            standby: None,
+            replacement: None,
             scheduling: genesis.scheduling.clone(),
             executor: Seeded::new(seed),
             reported,
@@ -183,9 +202,25 @@ impl Machine {
 
     /// Replaces the host, in which some command never ends, or which has another scheduler.
     pub(crate) fn renew_host(&mut self, genesis: &Genesis, now_us: u64) {
-        self.reported = Arc::default();
-        self.host =
-            new_host(self.local.me.index(), genesis, &self.scheduling, &self.reported, self.luck.fork());
+        let next = self.start_host(genesis, self.scheduling.clone(), self.program);
+        self.take_host(next, now_us);
+    }
+
+    pub(crate) fn start_host(
+        &mut self,
+        genesis: &Genesis,
+        scheduling: Scheduling,
+        program: Digest,
+    ) -> NextHost {
+        let reported = Arc::default();
+        let host =
+            new_host(self.local.me.index(), program, genesis, &scheduling, &reported, self.luck.fork());
+        NextHost { host: host.into(), program, scheduling, reported }
+    }
+
+    pub(crate) fn take_host(&mut self, next: NextHost, now_us: u64) {
+        (self.host, self.program, self.scheduling, self.reported) =
+            (next.host, next.program, next.scheduling, next.reported);
         (self.busy_until_us, self.is_stuck) = (now_us, false);
         self.computing.clear();
     }

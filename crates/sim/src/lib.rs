@@ -7,6 +7,7 @@
 //! - [`campaign`]: many runs, each determined by its seed;
 //! - [`changes`]: runs through every kind of change, with faults in each;
 //! - [`mistakes`]: runs of a program whose commands differ between replicas, or never end;
+//! - [`releases`]: runs in which replicas swap their program while they serve;
 //! - [`run`]: the checks of a single run;
 //! - [`world`]: the simulated system of replicas, clients, network and clock;
 //! - [`network`], [`regions`]: faults and latencies of the network;
@@ -37,6 +38,7 @@ pub mod network;
 pub mod observe;
 mod panics;
 pub mod regions;
+pub mod releases;
 pub mod rng;
 pub mod rounds;
 pub mod run;

@@ -125,6 +125,7 @@ impl Words {
                 format!("{from} -> {to}  {}", self.letter(letter))
             }
             SimEvent::Timer { machine, timer, .. } => format!("r{machine} {}", self::timer(*timer)),
+            SimEvent::Standby { machine, .. } => format!("r{machine}'s standby continues"),
             SimEvent::Look { machine, .. } => format!("somebody looks after r{machine}'s application"),
             SimEvent::Chunk { machine, slot, .. } => format!("r{machine} makes chunks of s{slot}"),
             SimEvent::Disk { machine, work: DiskWork::Synced(_) } => format!("r{machine}'s disk is in step"),
@@ -238,6 +239,9 @@ impl Words {
             Event::Combined { statement, signature, culprits, .. } => {
                 let whole = signature.is_some();
                 format!("combined {}: {whole}, bad shares of {culprits:?}", self::statement(statement))
+            }
+            Event::Standby { report: smr_replica::swap::StandbyReport::Switched { state, .. }, .. } => {
+                format!("has a standby with the state {}", state.changes)
             }
             Event::Start => "starts".into(),
             other => format!("{other:?}"),

@@ -20,6 +20,7 @@ mod restart;
 pub mod restore;
 pub mod set_back;
 pub(crate) mod stage;
+pub(crate) mod standby;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -215,6 +216,7 @@ impl World {
             self.now_us = due;
             self.happened += 1;
             self.happen(sim_event);
+            (0..self.machines.len()).for_each(|machine| self.replace_process(machine));
             if let Some(violation) = self.violation.take() {
                 return Err(violation);
             }
@@ -365,7 +367,7 @@ impl World {
         }
     }
 
-    fn is_correct(&self, machine: usize) -> bool {
+    pub(crate) fn is_correct(&self, machine: usize) -> bool {
         let Machine { adversary, local, .. } = &self.machines[machine];
         adversary.is_none() && self.setting.twin != Some(local.me)
     }

@@ -23,7 +23,7 @@ fn turn(seed: u64) -> usize {
 }
 
 /// `SEED` selects one run, and prints its steps. `SEEDS` sets the number of runs.
-fn seeds(usual: u64) -> (RangeInclusive<u64>, Trace) {
+pub(crate) fn seeds(usual: u64) -> (RangeInclusive<u64>, Trace) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
     match number("SEED") {
         Some(seed) => (seed..=seed, Trace::on()),

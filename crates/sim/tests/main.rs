@@ -18,6 +18,7 @@ mod predictions;
 mod reads;
 mod regressions;
 mod rejoin;
+mod releases;
 mod replay;
 mod rescheduling;
 mod restores;

@@ -5,7 +5,7 @@ use smr_replica::{Adopt, AgreedSettings, Event, NewSettings, Observation, Status
 use smr_wire::Slot;
 
 use super::World;
-use crate::erratic::{ERRATIC_SNAPSHOT, Stall, is_erratic};
+use crate::erratic::{ERRATIC_SNAPSHOT, Stall, VERSIONED, is_erratic};
 use crate::event::SimEvent;
 use crate::observe::Violation;
 use crate::rng::Rng;
@@ -49,10 +49,12 @@ impl World {
     }
 
     /// The limits of the ordering. Replicas extend the log to adopt a state: by themselves if their own
-    /// snapshots differ, and otherwise on the order of the administrator.
+    /// snapshots differ, and otherwise on the order of the administrator. So they do for a staged release.
     pub(crate) fn limits(&self) -> smr_consensus::Config {
         let mut limits = self.genesis.config.consensus.clone();
-        if self.setting.application == ERRATIC_SNAPSHOT || (self.is_erratic() && self.has_mistakes) {
+        if [ERRATIC_SNAPSHOT, VERSIONED].contains(&&*self.setting.application)
+            || (self.is_erratic() && self.has_mistakes)
+        {
             limits.log_slots_max += limits.log_slots_max / 2;
         }
         limits
@@ -89,7 +91,9 @@ impl World {
         if self.genesis.config.confirm > 0 || status.agreed.contains_key(CONFIRM) {
             self.observer.may_make_room(machine, self.replica(machine).system().slot);
         }
-        if !self.is_erratic() && self.replica(machine).system().confirmation.faults().next().is_some() {
+        // The audit of a release demands the effect of each command that does not hang.
+        let may_blame = self.is_erratic() || self.setting.application == VERSIONED;
+        if !may_blame && self.replica(machine).system().confirmation.faults().next().is_some() {
             self.fail(Err(Violation::Wronged { replica: machine, wrong: "blames a correct program" }));
         }
     }

@@ -120,6 +120,7 @@ impl World {
                 return self.forget(machine);
             }
         };
+        self.select_program(machine);
         let Back { disk, found, fresh } = back;
         fresh.iter().for_each(|written| self.watch_record(machine, written));
         self.note(|_| Note::says(Party::Replica(machine), "comes back with what is on its disk".into()));
@@ -170,6 +171,7 @@ impl World {
                 SimEvent::Event { .. }
                     | SimEvent::Timer { .. }
                     | SimEvent::Look { .. }
+                    | SimEvent::Standby { .. }
                     | SimEvent::Chunk { .. }
                     | SimEvent::Disk { .. }
             );

@@ -12,7 +12,7 @@ use smr_replica::config::{COMMAND_MS, ENDLESS_MS};
 use smr_replica::effect::{Observation, WhichHost};
 use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemState;
-use smr_replica::{Effect, Event, Message, Snapshot};
+use smr_replica::{Effect, Event, Halt, Message, Snapshot};
 use smr_wire::client::{FaultModel, WIRE_VERSION, channel_statement};
 use smr_wire::stream::Push;
 use smr_wire::{Call, FromContact, Hint, ReplicaId, Reply, Slot, ToContact};
@@ -99,6 +99,7 @@ impl World {
                     self.fail(self.executes_in_time(&work));
                     let by_one_program = self.programs.executes(machine, &work);
                     self.fail(by_one_program);
+                    self.fail(self.is_named(machine, &work));
                 }
                 self.apply_code(machine, &mut work);
                 let computing = careless::computing(&work);
@@ -114,6 +115,7 @@ impl World {
                 host.checkpoint(slot, strategy).expect("within the host's limits");
                 self.run_host(machine);
             }
+            Effect::Restore { .. } if self.machines[machine].replacement.is_some() => {}
             Effect::Restore { slot, chunks, host } => {
                 if self.is_correct(machine) {
                     self.observer.installs(machine, slot);
@@ -141,7 +143,7 @@ impl World {
                 self.note(|_| Note::says(Party::Replica(machine), says));
                 self.report_later(machine, 10, Event::Read { slot, requests, answers });
             }
-            Effect::Swap(_) => {}
+            Effect::Swap(effect) => self.swap(machine, effect),
             Effect::Measure => {
                 let growth = self.machines[machine].host.growth();
                 self.report_later(machine, 10, Event::Growth(growth));
@@ -266,12 +268,15 @@ impl World {
             self.watch_views(machine, observation);
             self.watch_verdicts(machine, observation);
         }
+        if let Observation::Halted(Halt::OtherProgram(other)) = observation {
+            self.follow(machine, other.needs);
+        }
         if let Observation::Halted(why) = observation
             && (self.notices(machine, why) || self.has_left(machine, why) || self.programs.explain(why))
         {
             return;
         }
-        if self.watch_replay(machine, observation) {
+        if self.watch_replay(machine, observation) || self.has_missed_release(machine, observation) {
             return;
         }
         // A checkpoint may be stable before the log has settled a result that differs on one replica.
@@ -425,7 +430,7 @@ impl World {
     }
 
     /// Runs the application, and schedules its reports in their order.
-    fn run_host(&mut self, machine: usize) {
+    pub(super) fn run_host(&mut self, machine: usize) {
         let reported = self.machines[machine].run_host();
         for (event, stall) in reported {
             if let HostEvent::Executed { slot, .. } = &event {
@@ -480,7 +485,7 @@ impl World {
     }
 
     /// Drops the events of a host that is replaced.
-    fn drop_reports(&mut self, machine: usize) {
+    pub(super) fn drop_reports(&mut self, machine: usize) {
         self.queue.retain(|_, sim_event| {
             let SimEvent::Event { machine: at, event } = sim_event else { return true };
             *at != machine

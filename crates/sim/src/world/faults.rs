@@ -248,6 +248,12 @@ impl World {
             && self.status(machine).healing.is_some()
     }
 
+    /// Whether no fault is still to begin or end, and no application of a correct replica has a timer.
+    pub(crate) fn is_at_peace(&self) -> bool {
+        !self.queue.values().any(|event| matches!(event, SimEvent::Fault(_)))
+            && self.survivors().iter().all(|machine| self.machines[*machine].host.due().is_none())
+    }
+
     /// Correct replicas that run.
     pub fn survivors(&self) -> Vec<usize> {
         (0..self.machines.len())

@@ -1,5 +1,5 @@
 //! The administrator releases a new program; see [`smr_replica::programs`]. Simulated programs differ only in
-//! their digests.
+//! their digests, except for those of [`crate::releases`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -7,10 +7,11 @@ use std::ops::RangeInclusive;
 use smr_app::SlotWork;
 use smr_crypto::Digest;
 use smr_replica::programs::{Begins, Release, Right, Running};
-use smr_replica::{Event, Halt};
+use smr_replica::{Event, Flaw, Halt, Observation};
 use smr_wire::Slot;
 
 use super::World;
+use crate::erratic::build::Build;
 use crate::event::SimEvent;
 use crate::host::Health;
 use crate::observe::Violation;
@@ -24,7 +25,11 @@ pub(super) struct Programs {
     /// The program of the last complete release.
     released: Digest,
     /// The programs that machines got during the current release.
-    installed: BTreeMap<usize, Digest>,
+    pub(super) installed: BTreeMap<usize, Digest>,
+    /// The builds of staged releases.
+    pub(super) delivered: BTreeSet<Digest>,
+    /// How often each machine has replaced its process for each order.
+    pub(super) attempts: BTreeMap<(usize, u32), u32>,
     /// The program that executed the commands of each slot.
     executed: BTreeMap<Slot, Digest>,
     /// Machines whose code outside the release was changed, with the slots in which it differs now.
@@ -85,6 +90,28 @@ impl World {
             self.roster().into_iter().for_each(|machine| self.finish(machine));
         }
         false
+    }
+
+    /// Checks that the log names the build of the host that gets commands or timers.
+    pub(super) fn is_named(&self, machine: usize, work: &SlotWork) -> Result<(), Violation> {
+        let named = self.replica(machine).system().programs.released.iter().rfind(|it| it.from <= work.slot);
+        let is_named = named.is_none_or(|it| it.builds.contains(&self.machines[machine].program));
+        let wrong = Violation::Wronged { replica: machine, wrong: "executes a slot of another program" };
+        if is_named || (work.commands.is_empty() && !work.timers) { Ok(()) } else { Err(wrong) }
+    }
+
+    /// Whether a replica replaces its state because it could not follow a staged release.
+    pub(super) fn has_missed_release(&self, machine: usize, observation: &Observation) -> bool {
+        let (slot, why) = match observation {
+            Observation::Flawed(Flaw::NoState(slot, why)) => (*slot, &**why),
+            Observation::Flawed(Flaw::Diverged(slot)) => (*slot, ""),
+            _ => return false,
+        };
+        let released = &self.replica(machine).system().programs.released;
+        let build = released.iter().rfind(|it| it.from <= slot.next()).map(|it| it.builds[0]);
+        build.filter(|build| self.programs.delivered.contains(build)).is_some_and(|build| {
+            why == "it has missed the release" || (machine == 0 && Build::of(build).spoils_first())
+        })
     }
 
     fn have_finished(&self, machines: &[usize]) -> bool {

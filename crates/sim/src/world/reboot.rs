@@ -59,6 +59,7 @@ impl World {
             Err(CannotResume::Left(_)) => return,
             replica => replica.expect("a disk that does what it should keeps all that matters"),
         };
+        self.select_program(machine);
         let replica = replica.running(self.programs.running(machine));
         self.observer.returns(machine, replica.status().decided);
         let mut fresh = Machine::new(local, secrets, replica, &self.genesis, None, seed);

@@ -42,6 +42,7 @@ impl World {
             SimEvent::Chunk { machine, slot, turn, system, application } => {
                 self.chunk(machine, slot, turn, &system, application);
             }
+            SimEvent::Standby { machine, turn } => self.run_standby(machine, turn),
             SimEvent::Disk { machine, work } => self.on_disk(machine, work),
             SimEvent::Operator { machine } => self.operate(machine),
             SimEvent::Administrator => self.administer(),

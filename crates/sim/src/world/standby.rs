@@ -1,0 +1,167 @@
+//! The runtime's part in a [staged release](smr_replica::staging), with the hosts and the transition of
+//! production.
+
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+
+use smr_app::AnyHost;
+use smr_app::host::swap::{Roots, Transition, swappable};
+use smr_app::state::Chunk;
+use smr_crypto::Digest;
+use smr_replica::staging::{Process, StagePlan};
+use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
+use smr_replica::{Event, Stage};
+use smr_uds::Seeded;
+
+use super::World;
+use crate::event::SimEvent;
+use crate::host::{Health, NextHost};
+
+/// Maximum time of a pass, and of the replacement of a process, in microseconds.
+const WORK_US: u64 = 100_000;
+
+/// As in production: most replacements of a process before the log has decided.
+const ATTEMPTS_MAX: u32 = 2;
+
+pub(crate) struct Preparation {
+    turn: u64,
+    standby: Standby,
+    next: NextHost,
+    transition: Transition,
+    roots: Option<Receiver<Result<Roots, String>>>,
+    is_ready: bool,
+}
+
+impl World {
+    /// The administrator delivers the builds of `plan`, and sends the order to all members.
+    pub(crate) fn order_stage(&mut self, number: u32, plan: Option<StagePlan>) {
+        self.programs.delivered.extend(plan.iter().flat_map(|plan| &plan.builds));
+        let order = Stage::sign(&self.administrator, self.service(), number, plan);
+        for machine in self.roster() {
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Order(order.clone().into()) });
+        }
+    }
+
+    pub(super) fn swap(&mut self, machine: usize, effect: SwapEffect) {
+        match effect {
+            SwapEffect::Prepare { turn, standby } => self.prepare(machine, turn, *standby),
+            SwapEffect::Switch { chunks, is_released } => {
+                let attempts_max = if is_released { u32::MAX } else { ATTEMPTS_MAX };
+                self.pass_state(machine, chunks, attempts_max);
+            }
+            SwapEffect::TakeOver(slot) => {
+                let Preparation { next, .. } =
+                    self.machines[machine].standby.take().expect("it has switched");
+                swappable(&*next.host).expect("it has imported a state").continue_after(slot);
+                self.drop_reports(machine);
+                self.observer.installs(machine, slot);
+                self.programs.installed.insert(machine, next.program);
+                self.machines[machine].take_host(next, self.now_us);
+            }
+            SwapEffect::Drop => self.machines[machine].standby = None,
+            SwapEffect::Follow(builds) => self.follow(machine, builds[0]),
+        }
+    }
+
+    /// Ends the process after its current step, if staged releases have delivered programs.
+    pub(super) fn follow(&mut self, machine: usize, program: Digest) {
+        if !self.programs.delivered.is_empty() {
+            self.machines[machine].replacement.get_or_insert(program);
+        }
+    }
+
+    pub(super) fn replace_process(&mut self, machine: usize) {
+        if self.machines[machine].replacement.is_some() && self.machines[machine].health != Health::Dead {
+            self.machines[machine].disk.iter_mut().for_each(|disk| disk.settle());
+            let down_us = self.rng.within(1_000, WORK_US);
+            self.crash(machine, down_us, false);
+            // A faulty replica has no disk to restart from.
+            self.machines[machine].health = Health::Dead;
+        }
+    }
+
+    /// Selects the program of the next process. The agent of a machine may start any delivered one.
+    pub(super) fn select_program(&mut self, machine: usize) {
+        if !self.programs.delivered.is_empty() {
+            let own = self.machines[machine].program;
+            let any = Vec::from_iter(self.programs.delivered.iter().rev().take(2).copied().chain([own]));
+            let program = self.machines[machine].replacement.unwrap_or(*self.rng.pick(&any));
+            self.programs.installed.insert(machine, program);
+        }
+    }
+
+    /// Lets the standby of `turn` make a pass, or take the final state.
+    pub(super) fn run_standby(&mut self, machine: usize, turn: u64) {
+        let own = &mut self.machines[machine];
+        let Some(standby) = own.standby.as_mut().filter(|it| it.turn == turn) else { return };
+        let report =
+            standby.work(&*own.host, self.rng.draw()).unwrap_or_else(|why| Some(StandbyReport::Failed(why)));
+        if matches!(report, None | Some(StandbyReport::Ready)) {
+            self.plan_pass(machine, turn);
+        }
+        if let Some(mut report) = report {
+            // A faulty replica lies in some of its votes.
+            match &mut report {
+                _ if self.is_correct(machine) || self.rng.chance(500) => {}
+                StandbyReport::Switched { state, .. } => state.changes = Digest(self.rng.bytes32()),
+                _ => report = StandbyReport::Failed("a lie".into()),
+            }
+            self.plan(self.now_us, SimEvent::Event { machine, event: Event::Standby { turn, report } });
+        }
+    }
+
+    fn prepare(&mut self, machine: usize, turn: u64, standby: Standby) {
+        let (own, migrating) = (&mut self.machines[machine], standby.plan.migrating.clone());
+        let mut start = |program| own.start_host(&self.genesis, standby.scheduling.clone(), program);
+        let (next, reverser) =
+            (start(standby.plan.builds[0]), migrating.reverses.as_ref().map(|_| start(standby.current).host));
+        let transition = Transition::new(Arc::clone(&next.host), reverser, migrating, standby.time);
+        own.standby = Some(Preparation { turn, standby, next, transition, roots: None, is_ready: false });
+        self.plan_pass(machine, turn);
+    }
+
+    fn plan_pass(&mut self, machine: usize, turn: u64) {
+        let due_us = self.now_us + self.rng.within(100, WORK_US) * self.machines[machine].speed;
+        self.plan(due_us, SimEvent::Standby { machine, turn });
+    }
+
+    fn pass_state(&mut self, machine: usize, chunks: Option<Vec<Chunk>>, attempts_max: u32) {
+        let (own, (sender, roots)) = (&mut self.machines[machine], channel());
+        let preparation = own.standby.as_mut().expect("it was prepared");
+        preparation.roots = Some(roots);
+        if preparation.needs_process() && own.disk.is_some() {
+            let attempts = self.programs.attempts.entry((machine, preparation.standby.order)).or_default();
+            *attempts += 1;
+            own.replacement = Some(preparation.next.program).filter(|_| *attempts <= attempts_max);
+            drop(sender.send(Err("its process ends again and again".into())));
+        } else if let Some(chunks) = chunks {
+            drop(sender.send(Roots::read(&chunks).map_err(|error| error.to_string())));
+        } else {
+            swappable(&*own.host).expect("it wraps no other host").export(sender);
+            self.run_host(machine);
+        }
+    }
+}
+
+impl Preparation {
+    fn needs_process(&self) -> bool {
+        self.standby.plan.process == Process::IsReplaced && self.next.program != self.standby.current
+    }
+
+    fn work(&mut self, current: &dyn AnyHost, seed: u64) -> Result<Option<StandbyReport>, String> {
+        let poll = |host: &dyn AnyHost, _| {
+            Seeded::new(seed).run(host.scheduler());
+            Ok(())
+        };
+        if let Some(roots) = self.roots.as_ref().and_then(|roots| roots.try_recv().ok()) {
+            let state = self.transition.take_over(roots?, &poll)?;
+            return Ok(Some(StandbyReport::Switched { program: self.next.program, state }));
+        }
+        if !self.needs_process() {
+            self.transition.glance(current);
+            self.transition.catch_up(&poll)?;
+        }
+        let becomes_ready = seed.is_multiple_of(2) && !std::mem::replace(&mut self.is_ready, true);
+        Ok(becomes_ready.then_some(StandbyReport::Ready))
+    }
+}
