@@ -75,6 +75,8 @@ struct Client {
     /// If it calls [`crate::events`].
     subscriber: Option<Subscriber>,
     asked: u64,
+    /// The time of the first call of each command without a key.
+    first_asked_us: BTreeMap<Vec<u8>, u64>,
     next_ask_us: u64,
     armed_us: Option<u64>,
     /// Contacts that have not sent a welcome yet, with the end of the timeout.
@@ -170,6 +172,7 @@ impl Clients {
                 transfers: setting.application == TRANSFERS,
                 subscriber: (setting.application == EVENTS).then(Subscriber::new),
                 asked: 0,
+                first_asked_us: BTreeMap::new(),
                 next_ask_us: rng.within(0, setting.pause_us_max * 5 / 2),
                 armed_us: None,
                 greeting: BTreeMap::new(),
@@ -281,9 +284,7 @@ impl Clients {
         let client = self.clients.iter().find(|client| client.invocation.client() == *caller)?;
         // A repeat with a later deadline may run in place of a call with a key.
         let client = Some(client).filter(|client| client.role == Role::Plain)?;
-        let is_it = |record: &&Record| record.client == client.index && record.command() == command;
-        let record = self.history.iter().find(is_it)?;
-        Some(START.plus_ms(record.asked_us / 1000 + client.limit_ms))
+        Some(START.plus_ms(client.first_asked_us.get(command)? / 1000 + client.limit_ms))
     }
 
     /// Runs the due timers of a client, and sends its next commands.
@@ -407,6 +408,7 @@ impl Client {
         let ticket = Ticket(self.asked);
         self.in_flight.insert(ticket, history.len());
         let command = record.command();
+        self.first_asked_us.entry(command.clone()).or_insert(now_us);
         history.push(record);
         self.step(Event::Call { ticket, command }, now_us, history);
     }

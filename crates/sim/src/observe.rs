@@ -6,11 +6,10 @@ use std::fmt;
 
 use smr_app::host::tentative::SlotMode;
 use smr_app::{HostCommand, SlotWork};
-use smr_consensus::Config;
 use smr_consensus::pbft::ViewChange;
 use smr_consensus::quorum::{Ballot, Phase};
+use smr_consensus::{Config, EngineStatus};
 use smr_crypto::Digest;
-use smr_replica::Status;
 use smr_wire::client::{CommandId, Outcome, Reply, ReplyProof};
 use smr_wire::{ClientId, ConfigurationNumber, SessionId, Slot, Timestamp, View};
 
@@ -448,17 +447,16 @@ impl Observer {
     pub fn keeps(
         &mut self,
         replica: usize,
-        status: &Status,
-        stable: Slot,
+        &EngineStatus { stable, decided, .. }: &EngineStatus,
+        executed: Slot,
         config: &Config,
     ) -> Result<(), Violation> {
         self.stable = self.stable.max(stable);
         let found = self.found.get(&replica).copied().unwrap_or_default();
         let limits = [
             ("the log", self.stable.plus(config.log_slots_max)),
-            ("the backlog", status.executed.max(found).plus(config.backlog_slots_max)),
+            ("the backlog", executed.max(found).plus(config.backlog_slots_max)),
         ];
-        let decided = status.decided;
         match limits.into_iter().find(|(_, most)| decided > *most) {
             Some((limit, most)) => Err(Violation::Limit { replica, decided, limit, most }),
             None => Ok(()),

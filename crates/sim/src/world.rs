@@ -23,6 +23,7 @@ pub(crate) mod stage;
 pub(crate) mod standby;
 mod steps;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -66,7 +67,8 @@ pub use crate::setting::{Setting, cramped_config, hasty_config};
 pub struct World {
     setting: Setting,
     now_us: u64,
-    queue: BTreeMap<(u64, u64), SimEvent>,
+    /// Events are large, and the map moves its values at each insertion and removal.
+    queue: BTreeMap<(u64, u64), Box<SimEvent>>,
     happened: u64,
     machines: Vec<Machine>,
     clients: Clients,
@@ -215,7 +217,7 @@ impl World {
             let ((due, _), sim_event) = self.queue.pop_first().expect("looked at just now");
             self.now_us = due;
             self.happened += 1;
-            self.happen(sim_event);
+            self.happen(*sim_event);
             (0..self.machines.len()).for_each(|machine| self.replace_process(machine));
             if let Some(violation) = self.violation.take() {
                 return Err(violation);
@@ -355,10 +357,13 @@ impl World {
     fn plan(&mut self, due_us: u64, sim_event: SimEvent) {
         let sequence = self.happened.wrapping_shl(20) + self.queue.len() as u64;
         let mut key = (due_us, sequence);
-        while self.queue.contains_key(&key) {
+        loop {
+            if let Entry::Vacant(place) = self.queue.entry(key) {
+                place.insert(Box::new(sim_event));
+                return;
+            }
             key.1 += 1;
         }
-        self.queue.insert(key, sim_event);
     }
 
     fn fail(&mut self, result: Result<(), Violation>) {

@@ -1,7 +1,7 @@
 //! The runtime's and the administrator's part in [confirmation](smr_replica::confirmation), and its checks.
 
 use smr_replica::settings::CONFIRM;
-use smr_replica::{Adopt, AgreedSettings, Event, NewSettings, Observation, Status};
+use smr_replica::{Adopt, AgreedSettings, Event, NewSettings, Observation};
 use smr_wire::Slot;
 
 use super::World;
@@ -87,8 +87,9 @@ impl World {
     }
 
     /// Checks that a correct program has no culprit.
-    pub(super) fn watch_culprits(&mut self, machine: usize, status: &Status) {
-        if self.genesis.config.confirm > 0 || status.agreed.contains_key(CONFIRM) {
+    pub(super) fn watch_culprits(&mut self, machine: usize) {
+        let agreed = &self.replica(machine).system().configurations.current().agreed.settings;
+        if self.genesis.config.confirm > 0 || agreed.contains_key(CONFIRM) {
             self.observer.may_make_room(machine, self.replica(machine).system().slot);
         }
         // The audit of a release demands the effect of each command that does not hang.

@@ -167,7 +167,7 @@ impl World {
     pub(super) fn drop_own_work(&mut self, machine: usize) {
         self.queue.retain(|_, sim_event| {
             let is_own = matches!(
-                sim_event,
+                **sim_event,
                 SimEvent::Event { .. }
                     | SimEvent::Timer { .. }
                     | SimEvent::Look { .. }

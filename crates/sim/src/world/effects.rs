@@ -487,7 +487,7 @@ impl World {
     /// Drops the events of a host that is replaced.
     pub(super) fn drop_reports(&mut self, machine: usize) {
         self.queue.retain(|_, sim_event| {
-            let SimEvent::Event { machine: at, event } = sim_event else { return true };
+            let SimEvent::Event { machine: at, event } = &**sim_event else { return true };
             *at != machine
                 || !matches!(
                     event,

@@ -228,8 +228,8 @@ impl World {
         let mine = |sim_event: &SimEvent| sim_event.machine() == Some(machine);
         let (waited, other) = std::mem::take(&mut self.queue).into_iter().partition(|(_, h)| mine(h));
         self.queue = other;
-        let waited: std::collections::BTreeMap<(u64, u64), SimEvent> = waited;
-        waited.into_values().for_each(|sim_event| self.plan(self.now_us, sim_event));
+        let waited: std::collections::BTreeMap<(u64, u64), Box<SimEvent>> = waited;
+        waited.into_values().for_each(|sim_event| self.plan(self.now_us, *sim_event));
     }
 
     /// Running replicas whose only fault is their memory.
@@ -250,7 +250,7 @@ impl World {
 
     /// Whether no fault is still to begin or end, and no application of a correct replica has a timer.
     pub(crate) fn is_at_peace(&self) -> bool {
-        !self.queue.values().any(|event| matches!(event, SimEvent::Fault(_)))
+        !self.queue.values().any(|event| matches!(**event, SimEvent::Fault(_)))
             && self.survivors().iter().all(|machine| self.machines[*machine].host.due().is_none())
     }
 

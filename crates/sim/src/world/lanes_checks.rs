@@ -5,7 +5,7 @@ use smr_consensus::quorum::Ballot;
 use smr_consensus::registry::{Began, Proof};
 use smr_consensus::trusted_core::{Item, Register};
 use smr_consensus::verified::Rules;
-use smr_consensus::{Group, Message as Ordering, Record, Written};
+use smr_consensus::{Group, Message as Ordering, Protocol as _, Record, Written};
 use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Message};
 use smr_wire::client::FaultModel;
@@ -30,7 +30,7 @@ impl World {
             return None;
         }
         // A faulty replica may be the first one in a configuration, and its trusted core votes there.
-        let decided = replica.status().decided;
+        let decided = replica.engine().status().decided;
         let entered =
             self.watch.as_mut().map_or(Ok(()), |watch| watch.enters(lanes, replica.group(), decided));
         let disk = self.machines[machine].disk.as_ref();
@@ -81,7 +81,8 @@ impl World {
         if self.machines[machine].model() != FaultModel::Crash {
             return;
         }
-        let (who, decided) = (self.machines[machine].local.me, self.status(machine).decided);
+        let (who, decided) =
+            (self.machines[machine].local.me, self.replica(machine).engine().status().decided);
         self.watched(machine, |watch, _| watch.stays_within(who, decided, ballot.slot));
     }
 
@@ -156,7 +157,11 @@ impl World {
     }
 
     fn voter(&self, machine: usize) -> Voter {
-        if self.is_correct(machine) { Voter::Correct(self.status(machine).decided) } else { Voter::Faulty }
+        if self.is_correct(machine) {
+            Voter::Correct(self.replica(machine).engine().status().decided)
+        } else {
+            Voter::Faulty
+        }
     }
 
     /// Calls the checks of the configuration of a machine.

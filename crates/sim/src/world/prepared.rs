@@ -63,7 +63,7 @@ impl World {
         let stands: Vec<Status> = self.machines.iter().map(|machine| machine.replica.status()).collect();
         stands.iter().all(|status| status.phase == Phase::Ready && status.waiting == 0)
             && stands.windows(2).all(|pair| pair[0].executed == pair[1].executed)
-            && self.queue.values().all(SimEvent::is_wait)
+            && self.queue.values().all(|event| event.is_wait())
             && self.machines.iter().filter_map(|machine| machine.disk.as_ref()).all(Durable::rests)
     }
 }

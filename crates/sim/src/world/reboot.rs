@@ -80,7 +80,10 @@ impl World {
         let host = &self.machines[machine];
         let is_check =
             |event: &SimEvent| matches!(event, SimEvent::Operator { machine: at } if *at == machine);
-        if host.model() == FaultModel::Hybrid && !host.replica.votes() && !self.queue.values().any(is_check) {
+        if host.model() == FaultModel::Hybrid
+            && !host.replica.votes()
+            && !self.queue.values().any(|event| is_check(event))
+        {
             self.plan(self.now_us + OPERATOR_US, SimEvent::Operator { machine });
         }
     }

@@ -74,7 +74,7 @@ impl World {
         let keys = (0..).map(ReplicaId).zip(keys);
         let (certificate, snapshot) = certified(system, &backup.application, &self.genesis, keys);
         // All connections end with the old processes.
-        self.queue.retain(|_, event| matches!(event, SimEvent::Client { .. }));
+        self.queue.retain(|_, event| matches!(**event, SimEvent::Client { .. }));
         self.observer.restores(backup.system.slot);
         self.restart_certificates.clone_from(&backup.restart_certificates);
         self.watch = None;

@@ -146,7 +146,7 @@ impl World {
         {
             let ((due_us, _), sim_event) = self.queue.pop_first().expect("looked at just now");
             self.now_us = self.now_us.max(due_us);
-            match sim_event {
+            match *sim_event {
                 SimEvent::Timer { machine, timer, due_us } => {
                     if self.machines[machine].timers.get(&timer) == Some(&due_us) {
                         self.run_out(machine, timer);
@@ -164,7 +164,7 @@ impl World {
         let own = |sim_event: &SimEvent| matches!(sim_event, SimEvent::Event { .. } | SimEvent::Chunk { .. });
         while let Some(key) = self.queue.iter().find(|(_, h)| own(h)).map(|(key, _)| *key) {
             let sim_event = self.queue.remove(&key).expect("found just now");
-            self.happen(sim_event);
+            self.happen(*sim_event);
         }
     }
 

@@ -162,20 +162,24 @@ impl World {
         }
         self.look_after(machine, outline);
         self.announce_contacts(machine);
-        if self.is_correct(machine) {
-            let status = self.machines[machine].replica.status();
-            // Results differ on purpose until the log settles them, and execution may wait for that.
-            if !self.has_mistakes {
-                self.watch_culprits(machine, &status);
-                if !self.had_other_code(machine) {
-                    let stands = self.observer.stands(machine, status.executed, status.digest);
-                    self.fail(stands);
-                }
-                let known = self.machines[machine].replica.engine().status().stable;
-                let keeps = self.observer.keeps(machine, &status, known, &self.limits());
-                self.fail(keeps);
-            }
+        // Results differ on purpose until the log settles them, and execution may wait for that.
+        if self.is_correct(machine) && !self.has_mistakes {
+            self.watch_culprits(machine);
+            self.watch_progress(machine);
         }
+    }
+
+    /// Checks a correct replica's results against those of the others, and its log against the limits.
+    fn watch_progress(&mut self, machine: usize) {
+        let replica = self.replica(machine);
+        let executed = replica.status().executed;
+        let (results, ordering) = (replica.system().results, replica.engine().status());
+        if !self.had_other_code(machine) {
+            let stands = self.observer.stands(machine, executed, results);
+            self.fail(stands);
+        }
+        let keeps = self.observer.keeps(machine, &ordering, executed, &self.limits());
+        self.fail(keeps);
     }
 }
 
