@@ -130,6 +130,7 @@ impl Run {
             process: if may_replace && self.rng.chance(400) { Process::IsReplaced } else { Process::Stays },
             awaited: u16::try_from(self.world.survivors().len()).expect("few")
                 - u16::from(self.rng.chance(500)),
+            grace_ms: 5_000,
             prepare_ms: 20_000,
             switch_ms: 8_000,
         };

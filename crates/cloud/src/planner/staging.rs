@@ -36,6 +36,9 @@ const SWITCH_MS: u64 = 10_000;
 /// Time for the next application to start and for late replicas, besides that for its conversions.
 const PREPARE_MS: u64 = 180_000;
 
+/// An application may take so long to start. The service has less to spare if it leaves a replica behind.
+const GRACE_MS: u64 = 60_000;
+
 /// A replica beside its clients may be so much slower than the rehearsal.
 const SLOWER: u64 = 3;
 
@@ -229,6 +232,7 @@ impl<'a> Round<'a> {
             migrating: Migrating { reverses: candidate.reverses(), is_online: pause_ms == 0 },
             process,
             awaited: u16::try_from(self.those(ReplicaHealth::serves).len()).unwrap_or(replicas),
+            grace_ms: GRACE_MS,
             prepare_ms: PREPARE_MS + SLOWER * 1000 * rehearsing.as_secs(),
             switch_ms: SWITCH_MS
                 + SLOWER * u64::from(replicas) * pause_ms

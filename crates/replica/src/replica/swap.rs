@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   staged --Prepare--> Ready --switching: Switch--> Switched --released: TakeOver--> checkpoint c
-//!                                                       \--failed, or another state--> it fetches checkpoint c
+//!                                                       \--failed, or another state--> it fetches c
 //! ```
 
 use smr_crypto::Digest;

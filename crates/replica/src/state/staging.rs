@@ -15,9 +15,6 @@ use smr_consensus::Group;
 use smr_crypto::Digest;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-/// Least time for which n-f ready replicas wait for the others, in ms. They add the time that they have needed.
-const GRACE_MS: u64 = 5000;
-
 /// Most characters of the reason for a failure.
 pub const REASON_CHARS_MAX: usize = 600;
 
@@ -41,6 +38,8 @@ pub struct StagePlan {
     pub process: Process,
     /// With so many ready replicas, and at least n-f, the others are not waited for.
     pub awaited: u16,
+    /// Otherwise n-f ready replicas wait for so long, plus the time that they have needed.
+    pub grace_ms: u64,
     pub prepare_ms: u64,
     /// The longest time for which clients wait.
     pub switch_ms: u64,
@@ -200,7 +199,7 @@ impl Staged {
             *grace_ends = None;
             return Ok(None);
         }
-        let grace_ends = *grace_ends.get_or_insert(now.plus_ms(GRACE_MS + now.since(self.since)));
+        let grace_ends = *grace_ends.get_or_insert(now.plus_ms(self.plan.grace_ms + now.since(self.since)));
         Ok((ready >= self.plan.awaited.into() || grace_ends <= now).then(|| {
             self.phase = Phase::Draining;
             Advance::Drains
@@ -240,7 +239,16 @@ pub(crate) mod tests {
 
     pub(crate) fn plan() -> StagePlan {
         let (builds, migrating, process) = (vec![Digest([2; 32])], Migrating::default(), Process::Stays);
-        StagePlan { release: 2, builds, migrating, process, awaited: 4, prepare_ms: 9000, switch_ms: 2000 }
+        StagePlan {
+            release: 2,
+            builds,
+            migrating,
+            process,
+            awaited: 4,
+            grace_ms: 5000,
+            prepare_ms: 9000,
+            switch_ms: 2000,
+        }
     }
 
     /// Slots of four replicas, a second apart. Each votes `r`eady, `f`ailed, a digit as its state, or not at

@@ -195,6 +195,7 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
                 migrating: Migrating { reverses: Some("m".into()), is_online: true },
                 process: Process::Stays,
                 awaited: 3,
+                grace_ms: 7,
                 prepare_ms: 7,
                 switch_ms: 7,
             }),
