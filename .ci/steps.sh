@@ -53,18 +53,22 @@ run_steps() {
 # Exits if a step has failed.
 verdict() { [ ! -s "$failures" ] || exit 1; }
 
-# beside "NAME..." "NAME...": runs two lists at once, for steps that leave cores idle. Prints their output in turn.
+# Gives the rest of a step the processor time that other steps leave. For steps that need no clock.
+give_way() { renice --priority 19 --pid "$BASHPID" >/dev/null; }
+
+# beside "NAME..."...: runs several lists at once, for steps that leave cores idle. Prints their output in turn.
 # shellcheck disable=SC2086 # The arguments are lists.
 beside() {
-    local logs=("$(mktemp)" "$(mktemp)") first second failed=0
-    run_steps $1 >>"${logs[0]}" 2>&1 &
-    first=$!
-    run_steps $2 >>"${logs[1]}" 2>&1 &
-    second=$!
-    tail --lines +1 --follow --pid "$first" "${logs[0]}"
-    wait "$first" || failed=1
-    wait "$second" || failed=1
-    cat "${logs[1]}"
+    local list logs=() jobs=() job failed=0
+    for list; do
+        logs+=("$(mktemp)")
+        run_steps $list >>"${logs[-1]}" 2>&1 &
+        jobs+=($!)
+    done
+    for job in "${!jobs[@]}"; do
+        tail --lines +1 --follow --pid "${jobs[job]}" "${logs[job]}"
+        wait "${jobs[job]}" || failed=1
+    done
     grep --text --no-filename --before-context 40 ' of processor .*: FAILED$' "${logs[@]}" >>"$endings" || true
     rm "${logs[@]}"
     return "$failed"
