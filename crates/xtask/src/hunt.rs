@@ -8,6 +8,7 @@
 
 mod bugs;
 mod copy;
+mod filters;
 mod hints;
 mod search;
 

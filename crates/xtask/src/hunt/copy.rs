@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::Trouble;
 use super::bugs::{Bug, with_bugs};
+use super::filters::Filters;
 use super::search::{COMMAND, Programs, Search};
 use crate::{process, root, target};
 
@@ -68,6 +69,9 @@ fn write(copy: &Path, bugs: &[Bug]) -> Result<(), Trouble> {
         let mut bytes = fs::read(&path).map_err(|error| Trouble::File { path: path.clone(), error })?;
         if edited.contains(file) {
             bytes = with_bugs(&String::from_utf8_lossy(&bytes), file, bugs)?.into_bytes();
+        }
+        if let Some(filters) = Filters::of(file, bugs) {
+            bytes = filters.apply(&String::from_utf8_lossy(&bytes)).into_bytes();
         }
         if file == "Cargo.toml" {
             bytes = String::from_utf8_lossy(&bytes).replace(VERSION.0, VERSION.1).into_bytes();
