@@ -576,6 +576,15 @@ impl Replica {
         self.local.votes
     }
 
+    /// As in [`Replica::status`], which may verify signatures.
+    pub fn executed(&self) -> Slot {
+        self.executed
+    }
+
+    pub fn is_healing(&self) -> bool {
+        self.healing.is_some()
+    }
+
     pub fn halted(&self) -> Option<&Halt> {
         self.halted.as_ref()
     }

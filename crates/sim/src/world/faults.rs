@@ -243,9 +243,7 @@ impl World {
 
     /// Whether a replica with failing memory knows that its state is wrong.
     pub(super) fn heals(&self, machine: usize) -> bool {
-        !self.is_correct(machine)
-            && self.machines[machine].means_well()
-            && self.status(machine).healing.is_some()
+        !self.is_correct(machine) && self.machines[machine].means_well() && self.replica(machine).is_healing()
     }
 
     /// Whether no fault is still to begin or end, and no application of a correct replica has a timer.

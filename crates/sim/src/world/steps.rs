@@ -172,7 +172,7 @@ impl World {
     /// Checks a correct replica's results against those of the others, and its log against the limits.
     fn watch_progress(&mut self, machine: usize) {
         let replica = self.replica(machine);
-        let executed = replica.status().executed;
+        let executed = replica.executed();
         let (results, ordering) = (replica.system().results, replica.engine().status());
         if !self.had_other_code(machine) {
             let stands = self.observer.stands(machine, executed, results);
