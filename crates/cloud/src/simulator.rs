@@ -172,13 +172,13 @@ fn a_replica_that_only_the_administrator_reaches_does_not_count_as_working() {
 #[test]
 #[ignore = "takes seconds; .ci/run runs it"]
 fn a_release_without_a_stop_ends_wherever_its_command_is_killed() {
-    run_all(staging::FIRST_SEED..staging::FIRST_SEED + 40);
+    run_all(staging::FIRST_SEED..staging::FIRST_SEED + 80);
 }
 
 #[test]
 #[ignore = "takes minutes; .ci/full runs it"]
 fn extended_further_seeds_of_releases_without_a_stop() {
-    run_all(staging::FIRST_SEED + 40..staging::FIRST_SEED + 1000);
+    run_all(staging::FIRST_SEED + 80..staging::FIRST_SEED + 1000);
 }
 
 #[test]

@@ -81,27 +81,24 @@ pub(crate) fn both(
     replicas: &[ReplicaHealth],
     next: &BTreeSet<Digest>,
 ) -> Result<Option<Due>, DeployError> {
-    let reports = Reports::of(replicas, faults);
-    let last = reports.released().and_then(<[Released]>::last);
-    if last.is_some_and(|last| last.builds.iter().any(|it| next.contains(it))) {
-        beside(&reports, next)
-    } else {
-        Ok(None)
-    }
-}
-
-/// As [`both`], also if no build stays.
-pub(super) fn beside(reports: &Reports<'_>, next: &BTreeSet<Digest>) -> Result<Option<Due>, DeployError> {
-    let Some(last) = reports.released().and_then(<[Released]>::last) else { return Ok(None) };
+    let Some(last) = Reports::of(replicas, faults).released().and_then(<[Released]>::last) else {
+        return Ok(None);
+    };
     let named: BTreeSet<Digest> = last.builds.iter().copied().collect();
-    if named.is_superset(next) {
+    if named.is_disjoint(next) || named.is_superset(next) {
         return Ok(None);
     }
+    beside(last, next).map(Some)
+}
+
+/// The release that adds the `next` builds to those of the `last` one.
+pub(super) fn beside(last: &Released, next: &BTreeSet<Digest>) -> Result<Due, DeployError> {
+    let named: BTreeSet<Digest> = last.builds.iter().copied().collect();
     let builds: Vec<Digest> = named.union(next).copied().collect();
     if builds.len() > BUILDS_MAX {
         return Err(DeployError::TooManyBuilds { count: builds.len() });
     }
-    Ok(Some(Due { number: Released::number_after(Some(last)), begins: Begins::AtOnce, builds }))
+    Ok(Due { number: Released::number_after(Some(last)), begins: Begins::AtOnce, builds })
 }
 
 #[cfg(test)]

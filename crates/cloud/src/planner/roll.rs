@@ -26,9 +26,13 @@ use crate::state::error::DeployError;
 
 impl Round<'_> {
     pub(super) fn begin_roll(&mut self, builds: Builds, kept: &Runs, up: &mut Startup) -> Planned {
-        if let Some(due) = beside(&self.reports(), &builds.digests())? {
+        let last = self.reports().released().and_then(<[Released]>::last).ok_or(Wait::Reported)?;
+        // An earlier planner may have signed the next number for fewer builds, so that has to be used up.
+        if last.number <= *up.rolls_after.get_or_insert(last.number)
+            || !self.named().is_superset(&builds.digests())
+        {
             up.phase = Phase::Finish;
-            self.order_release(due)?;
+            self.order_release(beside(last, &builds.digests())?)?;
             return self.wait_in_time(Wait::Ordered, up);
         }
         // A restarted replica executes the slots above its last checkpoint, so that must name its build.
@@ -45,7 +49,8 @@ impl Round<'_> {
             return Err(up.not_started.take().map_or_else(|| self.report_exit(replica), Halt::from));
         }
         self.restart_exited(&diagnosis);
-        match self.roll() {
+        // The order that drops the previous builds cannot be withdrawn.
+        match self.roll().inspect(|()| up.rolls_after = None) {
             Ok(()) if self.order_builds()? => self.wait_in_time(Wait::Ordered, up),
             Ok(()) => up.enter(Phase::Serve),
             Err(Halt::Wait(wait)) if wait != Wait::Performed => self.wait_in_time(wait, up),
@@ -53,16 +58,26 @@ impl Round<'_> {
         }
     }
 
-    /// Selects the previous builds, unless the log has dropped them or this was the way back already.
+    /// Selects the previous builds, unless the log may drop them, or this was the way back already.
     pub(super) fn roll_back(&mut self, error: &DeployError, up: &mut Startup) -> Planned {
         let both = self.wanted.runs.as_ref().and_then(|runs| Some((runs.earlier.clone()?, &runs.program)));
-        let both = both.filter(|(earlier, _)| self.named().is_superset(&earlier.digests()));
-        let Some(((program, failed), _)) = both.zip(up.candidate.take()) else {
+        let candidate = up.candidate.take();
+        let Some(((program, failed), _)) = both.zip(up.rolls_after.take()) else {
+            if candidate
+                .zip(self.wanted.runs.as_ref())
+                .is_some_and(|(it, runs)| !it.builds.is_same(&runs.program))
+            {
+                up.shortfalls.unchanged = Some(error.to_string());
+            }
             up.shortfalls.pending.push(Pending::Roll);
             return up.enter(Phase::Order);
         };
         self.push(Step::Select(Runs { earlier: Some(failed.clone()), ..Runs::only(program) }));
-        self.returning().into_iter().for_each(|replica| self.act(replica, Action::Stop));
+        // Other replicas may have failed meanwhile, so one that still votes has to wait for its turn.
+        let useless = self.returning().filter(|it| {
+            self.replicas[it.index()].part() == Part::None && !self.replicas[it.index()].has_ended()
+        });
+        useless.into_iter().for_each(|replica| self.act(replica, Action::Stop));
         self.memory.rolled = None;
         self.note_return(error, up);
         up.enter(Phase::Start)

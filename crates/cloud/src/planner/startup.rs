@@ -45,6 +45,8 @@ pub(crate) struct Startup {
     pub(super) was_confined: Option<bool>,
     /// What follows if the last plan fails.
     pub(super) fallback: Fallback,
+    /// The last release before the roll of this command, for as long as that can be undone.
+    pub(super) rolls_after: Option<u32>,
     /// To report once a program is selected.
     pub(super) selection: Option<Progress>,
     /// To report if `confirm` is switched.
@@ -157,6 +159,7 @@ impl Startup {
             was_confined: None,
             fallback: Fallback::Fail,
             selection: None,
+            rolls_after: None,
             confirm: asked.confirm_choice().cloned(),
             holds_back_auto: false,
             is_checked: false,

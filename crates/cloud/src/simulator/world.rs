@@ -12,7 +12,7 @@ use smr_node::{NodeStatus, Public};
 use smr_plan::place::Host;
 use smr_plan::{Application, Blueprint, Description, Facts, FaultModel};
 use smr_replica::programs::{Begins, Programs, Released};
-use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, of_kind};
+use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, CONFIRM, of_kind};
 use smr_replica::{
     AgreedSettings, Config, FirstConfiguration, Genesis, Order, ReadmissionCertificate, Reconfiguration,
     Rights, Scheduling, Version, Voters,
@@ -440,6 +440,10 @@ impl World {
         let (record, log, blueprint) = (&self.record, &self.log, &self.record.blueprint);
         let mut settings = log.agreed.settings.clone();
         settings.remove(CERTIFIED_REPLIES);
+        // The planner adds it for a program of the customer.
+        if matches!(blueprint.application, Application::Program(_)) {
+            settings.remove(CONFIRM);
+        }
         let works = |index: usize| {
             self.votes(index) && log.names(self.machines[index].program) && !self.machines[index].is_endless
         };

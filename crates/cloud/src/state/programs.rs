@@ -62,6 +62,13 @@ impl Programs {
         runs: &Runs,
         needs: Option<Digest>,
     ) -> Result<PathBuf, DeployError> {
+        // A replica that has missed several releases needs a copy that is kept for a rollback.
+        let is_older = |needs: &Digest| runs.versions().all(|builds| !builds.digests().contains(needs));
+        if let Some(copy) =
+            needs.filter(is_older).map(|it| self.path(it)).filter(|it| it.exists() && !runs.replaces)
+        {
+            return Ok(copy);
+        }
         let build = runs.build_for(replica_index, needs);
         let is_current = runs.program.digests().contains(&build.digest);
         // The original of an earlier version has often been rebuilt.

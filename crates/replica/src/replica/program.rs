@@ -162,9 +162,9 @@ impl Replica {
     }
 
     /// The program that a log needs for its first slots, if it is not that of this replica.
-    pub fn barring_program(&self) -> Option<OtherProgram> {
+    pub fn barring_builds(&self) -> Option<&[Digest]> {
         let is_stuck = self.releasing.resting.is_some() && (self.is_barred() || self.halted.is_some());
-        self.other_program().filter(|_| is_stuck)
+        Some(&self.other_program().filter(|_| is_stuck).and(self.system.programs.last())?.builds)
     }
 
     /// Whether the batch may reverse migrations, which only the named program can do.

@@ -24,7 +24,7 @@ fn replicas_restart_one_at_a_time_with_another_smrcloud() {
         "--no-supervisor",
     ]);
     let output = up.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
+    let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && said.matches("restarting replica").count() == 3, "{said}");
     let status = service.status();
     let named = &status["programs"].as_array().unwrap().last().unwrap()["builds"];

@@ -144,8 +144,8 @@ impl Run {
         if let Some(difference) = status.replay_differs {
             return Err(Differs(difference).into());
         }
-        if let Some(other) = self.replica.barring_program() {
-            return Err(continue_with(copy_of(&[other.needs])?));
+        if let Some(builds) = self.replica.barring_builds() {
+            return Err(continue_with(copy_of(builds)?));
         }
         if let Some(why) = status.halted {
             return Err(format!("after slot {}: {why}", status.executed).into());

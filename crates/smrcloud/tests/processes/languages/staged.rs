@@ -44,10 +44,10 @@ async fn a_conversion_ends_without_its_command_and_is_computed_again_if_its_chec
     counting.continues().await;
     service.redescribe("'1'", "'2'");
     let mut up = service.command(&["up", &service.description(), "--detach", "--no-supervisor"]);
-    let mut up = up.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the program runs");
+    let mut up = up.stdout(Stdio::piped()).spawn().expect("the program runs");
     until("a replica starts the second version", || service.path("gate").exists()).await;
     up.kill().expect("it waits for the release");
-    let said = String::from_utf8(up.wait_with_output().expect("it has ended").stderr).expect("text");
+    let said = String::from_utf8(up.wait_with_output().expect("it has ended").stdout).expect("text");
     assert!(said.contains("migration `ids`") && !said.contains("clients will wait"), "{said}");
     counting.continues().await;
     service.write("gate.open", "");
