@@ -1,5 +1,7 @@
 //! A simulated machine: the replica of production, its application under a seeded scheduler, and its timers.
 
+mod preparation;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -16,6 +18,7 @@ use smr_uds::Seeded;
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
 
+pub(crate) use self::preparation::Preparation;
 use crate::adversary::Adversary;
 use crate::careless::{CARELESS, Careless};
 use crate::durable::Durable;
@@ -23,7 +26,6 @@ use crate::erratic::{Erratic, Process, Stall, VERSIONED, is_erratic, lock};
 use crate::events::{EVENTS, Events};
 use crate::rng::Rng;
 use crate::transfers::{TRANSFERS, Transfers};
-use crate::world::standby::Preparation;
 
 /// A replica with the other parts of its machine.
 pub(crate) struct Machine {

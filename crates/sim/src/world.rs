@@ -20,7 +20,7 @@ mod restart;
 pub mod restore;
 pub mod set_back;
 pub(crate) mod stage;
-pub(crate) mod standby;
+mod standby;
 mod steps;
 
 use std::collections::btree_map::Entry;

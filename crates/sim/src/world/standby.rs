@@ -2,35 +2,24 @@
 //! production.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::channel;
 
-use smr_app::AnyHost;
 use smr_app::host::swap::{Roots, Transition, swappable};
 use smr_app::state::Chunk;
 use smr_crypto::Digest;
-use smr_replica::staging::{Process, StagePlan};
+use smr_replica::staging::StagePlan;
 use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
 use smr_replica::{Event, Stage};
-use smr_uds::Seeded;
 
 use super::World;
 use crate::event::SimEvent;
-use crate::host::{Health, NextHost};
+use crate::host::{Health, Preparation};
 
 /// Maximum time of a pass, and of the replacement of a process, in microseconds.
 const WORK_US: u64 = 100_000;
 
 /// As in production: most replacements of a process before the log has decided.
 const ATTEMPTS_MAX: u32 = 2;
-
-pub(crate) struct Preparation {
-    turn: u64,
-    standby: Standby,
-    next: NextHost,
-    transition: Transition,
-    roots: Option<Receiver<Result<Roots, String>>>,
-    is_ready: bool,
-}
 
 impl World {
     /// The administrator delivers the builds of `plan`, and sends the order to all members.
@@ -140,28 +129,5 @@ impl World {
             swappable(&*own.host).expect("it wraps no other host").export(sender);
             self.run_host(machine);
         }
-    }
-}
-
-impl Preparation {
-    fn needs_process(&self) -> bool {
-        self.standby.plan.process == Process::IsReplaced && self.next.program != self.standby.current
-    }
-
-    fn work(&mut self, current: &dyn AnyHost, seed: u64) -> Result<Option<StandbyReport>, String> {
-        let poll = |host: &dyn AnyHost, _| {
-            Seeded::new(seed).run(host.scheduler());
-            Ok(())
-        };
-        if let Some(roots) = self.roots.as_ref().and_then(|roots| roots.try_recv().ok()) {
-            let state = self.transition.take_over(roots?, &poll)?;
-            return Ok(Some(StandbyReport::Switched { program: self.next.program, state }));
-        }
-        if !self.needs_process() {
-            self.transition.glance(current);
-            self.transition.catch_up(&poll)?;
-        }
-        let becomes_ready = seed.is_multiple_of(2) && !std::mem::replace(&mut self.is_ready, true);
-        Ok(becomes_ready.then_some(StandbyReport::Ready))
     }
 }
