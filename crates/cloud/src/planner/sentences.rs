@@ -73,6 +73,7 @@ impl Progress {
             ms.div_ceil(100) % 10
         ),
         Progress::Staging => "starting the new program beside the old one".to_owned(),
+        Progress::Converting { rows: 1, .. } => "1 row converted".to_owned(),
         Progress::Converting { percent, rows } => format!("{percent} % of {rows} rows converted"),
         Progress::Rolling { replica } => format!("restarting replica {replica} with the other smrcloud"),
         Progress::Finishing => "finishing under the old program before the new one starts".to_owned(),

@@ -250,5 +250,5 @@ impl<'a> Round<'a> {
 
 fn cancelled(why: &Cancellation) -> String {
     let why = one_line(&why.to_string());
-    format!("the replicas have cancelled the release of the new one, and the state is unchanged: {why}")
+    format!("the new one did not take over. The replicas cancelled its release, and kept the state: {why}")
 }
