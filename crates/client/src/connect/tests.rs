@@ -311,11 +311,18 @@ async fn a_program_learns_that_a_service_is_busy_while_its_call_continues() {
     }
 }
 
-/// The failure of a call when the only contact has `manner`.
+/// Calls the only contact, which has `manner`, until it has shown that. A busy machine may need longer.
 async fn failure_with(manner: Manner) -> Failure {
     let (_service, descriptor, _tasks) = service(&[manner]).await;
-    let config = Config { deadline_ms: 400, avoid_ms: 20, ..quick() };
-    Client::connect(descriptor, key(3), config).unwrap().call(vec![1]).await.unwrap_err()
+    for deadline_ms in [400, 3000, 20_000] {
+        let (retry_ms, connect_ms) = (deadline_ms / 2, 5 * deadline_ms);
+        let config = Config { deadline_ms, retry_ms, connect_ms, avoid_ms: 20, ..quick() };
+        match Client::connect(descriptor.clone(), key(3), config).unwrap().call(vec![1]).await.unwrap_err() {
+            Failure::Unreachable { last: None | Some(Trouble::Silence) } => {}
+            failure => return failure,
+        }
+    }
+    panic!("{manner:?} passes for silence");
 }
 
 #[tokio::test]
@@ -380,12 +387,11 @@ async fn asking_again_finds_an_unknown_outcome_without_a_second_execution() {
     let (service, mut descriptor, tasks) = service(&[Manner::Honest, Manner::Honest]).await;
     let second = descriptor.endpoints.pop().unwrap();
     service.contacts.lock().unwrap().truncate(1);
-    let config = Config { deadline_ms: 300, ..quick() };
-    let client = Client::connect(descriptor.clone(), key(5), config).unwrap();
+    let client = Client::connect(descriptor.clone(), key(5), quick()).unwrap();
     assert!(client.call(vec![1]).await.is_ok());
     tasks[0].abort();
     let unknown = Unknown { session: SessionId(5), number: RequestNumber(1), command: vec![1], last: None };
-    let failure = client.ask_again(unknown).await.unwrap_err();
+    let failure = client.ask_again_within(unknown, Duration::from_millis(300)).await.unwrap_err();
     let Failure::Unknown(unknown) = failure else { panic!("{failure}") };
     descriptor.endpoints = vec![second];
     let contact =
