@@ -20,6 +20,11 @@
 //! nor a fifth of them if the state is large. While the next checkpoint is written, its new files add at
 //! most the bytes of the state.
 //!
+//! # Urgency
+//! Compaction and verification may take several times as long as the new chunks. Once clients wait for a
+//! checkpoint ([`Chunks::is_urgent`]), it leaves both to the next one. The dead bytes may then reach twice
+//! their bound, plus the chunks that it had already written again.
+//!
 //! # Verification
 //! Opening a store reads the chunks of the newest intact checkpoint only. The writer verifies the older ones
 //! before it builds on them, or earlier on request ([`CheckpointWriter::verify_older`]).
@@ -75,6 +80,11 @@ pub trait Chunks {
     /// Whether the bytes still match the name, since memory may fail. Called for each
     /// new chunk after it was copied.
     fn is_sound(&self, index: usize) -> bool;
+
+    /// Whether clients wait for this checkpoint. That may change while it is written.
+    fn is_urgent(&self) -> bool {
+        false
+    }
 }
 
 impl<B: AsRef<[u8]>> Chunks for Vec<(ChunkName, B)> {
@@ -173,9 +183,13 @@ impl<D: Disk> CheckpointWriter<D> {
         self.remove_leftovers()?;
         let mut base = self.base(slot)?;
         let mut plan = self.plan(&mut base, chunks)?;
-        let (verified, damage) = self.verify_next(&mut plan, base.verified);
-        let written_bytes = plan.bytes_to_write();
+        let (verified, damage) = if chunks.is_urgent() {
+            (base.verified, None)
+        } else {
+            self.verify_next(&mut plan, base.verified)
+        };
         let files = self.write_chunks(&mut plan, chunks)?;
+        let written_bytes = files[plan.files().len()..].iter().map(FileRef::chunk_bytes).sum();
         let table = table(slot, header, verified, &plan, &files);
         drop(plan);
         if let Err(error) = self.write_table(&table) {
@@ -288,6 +302,9 @@ impl<D: Disk> CheckpointWriter<D> {
         let bytes_full = plan.file_bytes(self.config.chunk_file_bytes, self.config.chunk_files_max);
         let (mut files, mut current) = (Vec::new(), None::<ChunkFileWriter>);
         for index in 0..chunks.count() {
+            if chunks.is_urgent() {
+                plan.hurry();
+            }
             if !plan.is_to_write(index) {
                 continue;
             }

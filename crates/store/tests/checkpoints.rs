@@ -1,8 +1,10 @@
 //! Checkpoints of a state that changes in part, over several restarts: which chunks
 //! are written, shared and repaired.
 
+use std::cell::Cell;
+
 use smr_store::{
-    CheckpointWriter, ChunkName, Disk as _, Found, Kept, OpenError, Store, StoreConfig, StoreError,
+    CheckpointWriter, ChunkName, Chunks, Disk as _, Found, Kept, OpenError, Store, StoreConfig, StoreError,
 };
 
 use crate::common::Memory;
@@ -190,6 +192,48 @@ fn however_long_a_state_changes_its_files_are_bounded_and_so_is_what_is_written(
     assert!(written > changed && written < 4 * changed, "{written} bytes for {changed}");
     let (_, found) = open(&disk);
     assert_is(&found, &disk, 0, 600, &state(numbers));
+}
+
+/// A state that becomes urgent once so many chunks are written.
+struct Urgent(State, Cell<usize>);
+
+impl Chunks for Urgent {
+    fn count(&self) -> usize {
+        self.0.count()
+    }
+
+    fn name(&self, index: usize) -> ChunkName {
+        self.0.name(index)
+    }
+
+    fn bytes(&self, index: usize) -> &[u8] {
+        self.0.bytes(index)
+    }
+
+    fn is_sound(&self, _: usize) -> bool {
+        self.1.set(self.1.get().saturating_sub(1));
+        true
+    }
+
+    fn is_urgent(&self) -> bool {
+        self.1.get() == 0
+    }
+}
+
+#[test]
+fn an_urgent_checkpoint_compacts_only_beyond_twice_the_bound() {
+    // The first 20 chunks fill one file. One chunk is new.
+    let chunks_written = |live: u64, urgent_after: usize| {
+        let ((disk, mut writer), first) = (begin(), state(0..20));
+        (1..=2).for_each(|slot| drop(keep(&mut writer, slot, &first)));
+        let next = Urgent(state((0..live).chain([99])), Cell::new(urgent_after));
+        let kept = writer.keep(3, &3_u64.to_le_bytes(), &next).unwrap();
+        assert_is(&open(&disk).1, &disk, 0, 3, &next.0);
+        assert_share_nothing(&disk, (3, &next.0), (2, &first));
+        kept.written_bytes / CHUNK_BYTES as u64
+    };
+    assert_eq!([usize::MAX, 3, 0].map(|after| chunks_written(8, after)), [9, 4, 1]);
+    assert_eq!(chunks_written(4, 0), 5);
 }
 
 #[test]

@@ -66,6 +66,7 @@ pub(crate) fn keep(
     snapshot: Arc<Snapshot>,
 ) -> Result<(), DiskError> {
     let mut states = store.checkpoint_writer(Files::clone(store.disk()));
-    states.keep(certificate.checkpoint.slot.0, &snapshot.header(certificate), &State(snapshot))?;
+    let state = State { image: snapshot, is_urgent: Arc::default() };
+    states.keep(certificate.checkpoint.slot.0, &state.image.header(certificate), &state)?;
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Record, Written};
@@ -23,6 +24,7 @@ use crate::net::inbox::Results;
 #[derive(Debug)]
 pub(crate) struct Keeper {
     writer: Writer,
+    is_urgent: Arc<AtomicBool>,
     pub(crate) log_wait: DiskWait,
     pub(crate) checkpoint_wait: DiskWait,
 }
@@ -56,7 +58,8 @@ impl Keeper {
             Report::Panicked(what) => alarm.raise(Ended::Panicked(what)),
         };
         let (log_wait, checkpoint_wait) = (store.disk().wait(), disk.wait());
-        Ok(Keeper { writer: Writer::start(store, disk, Arc::new(on_report))?, log_wait, checkpoint_wait })
+        let writer = Writer::start(store, disk, Arc::new(on_report))?;
+        Ok(Keeper { writer, is_urgent: Arc::default(), log_wait, checkpoint_wait })
     }
 
     /// Queues a record. If later effects have to wait for it, returns the ticket that `durable` must reach.
@@ -79,28 +82,41 @@ impl Keeper {
 
     pub(crate) fn keep(&self, certificate: &CheckpointCertificate, image: Arc<Snapshot>) {
         let header = image.header(certificate);
-        self.writer.keep(certificate.checkpoint.slot.0, header, Box::new(State(image)));
+        let (slot, is_urgent) = (certificate.checkpoint.slot.0, self.is_urgent.clone());
+        self.writer.keep(slot, header, Box::new(State { image, is_urgent }));
+    }
+
+    /// See [`Chunks::is_urgent`].
+    pub(crate) fn set_urgent(&self, is_urgent: bool) {
+        self.is_urgent.store(is_urgent, Ordering::Relaxed);
     }
 }
 
 /// A snapshot in the format of the store. The digests of its chunks are their names.
-pub(super) struct State(pub(super) Arc<Snapshot>);
+pub(super) struct State {
+    pub(super) image: Arc<Snapshot>,
+    pub(super) is_urgent: Arc<AtomicBool>,
+}
 
 impl Chunks for State {
     fn count(&self) -> usize {
-        self.0.chunk_count()
+        self.image.chunk_count()
     }
 
     fn name(&self, index: usize) -> ChunkName {
-        self.0.nth_chunk(index).digest().0
+        self.image.nth_chunk(index).digest().0
     }
 
     fn bytes(&self, index: usize) -> &[u8] {
-        self.0.nth_chunk(index).bytes()
+        self.image.nth_chunk(index).bytes()
     }
 
     fn is_sound(&self, index: usize) -> bool {
-        self.0.nth_chunk(index).is_sound()
+        self.image.nth_chunk(index).is_sound()
+    }
+
+    fn is_urgent(&self) -> bool {
+        self.is_urgent.load(Ordering::Relaxed)
     }
 }
 

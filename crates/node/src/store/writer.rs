@@ -42,6 +42,9 @@ const MARK_EVERY: Duration = Duration::from_millis(20);
 /// the first new one. At once, that would compete with the start for the disk.
 const VERIFY_AFTER: Duration = Duration::from_secs(30);
 
+/// On a busy machine, the chores thread gets a third of the time of one that serves commands; see sched(7).
+const CHORES_NICENESS: i32 = 5;
+
 /// Progress of the threads. The reports of each thread are in order.
 #[derive(Debug)]
 pub enum Report {
@@ -378,6 +381,8 @@ struct Doer<D> {
 
 impl<D: Disk> Doer<D> {
     fn run(mut self, waiting: &Receiver<Chore>, verify_after: Duration) {
+        // On Linux, this affects only the calling thread. If it fails, checkpoints delay commands a bit more.
+        let _ = rustix::process::nice(CHORES_NICENESS);
         loop {
             match waiting.recv_timeout(verify_after) {
                 Err(RecvTimeoutError::Disconnected) => return,

@@ -220,6 +220,13 @@ impl Replica {
         self.admit_decided();
     }
 
+    /// Whether this replica stands still until its snapshots are on disk, or soon will.
+    pub fn awaits_snapshot(&self) -> bool {
+        let is_fetched = self.copied().is_some() || matches!(self.restoring, Some(Restoring::Keeping { .. }));
+        let ends = self.system.configurations.barrier().is_some() || self.is_at_the_end();
+        is_fetched || ends || self.replaces_process()
+    }
+
     /// Writes the last stable snapshot to disk, unless another one is being written.
     pub(super) fn keep_newest(&mut self) {
         let (_, last) = self.keeping.kept;

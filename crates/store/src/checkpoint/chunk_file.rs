@@ -39,6 +39,10 @@ pub(super) struct FileRef {
 }
 
 impl FileRef {
+    pub(super) fn chunk_bytes(&self) -> u64 {
+        self.index_at - SHEET_BYTES as u64
+    }
+
     /// Length of the whole file.
     pub(super) fn bytes(&self) -> u64 {
         self.index_at.saturating_add(u64::from(self.chunks) * INDEX_ENTRY_BYTES as u64)

@@ -7,6 +7,7 @@
 //!
 //! Files are abandoned until the remaining ones are within [`dead_bytes_max`], and are not too many. The live
 //! chunks of an abandoned file are in the caller's memory, so nothing is read.
+//! An urgent checkpoint abandons only those that exceed [`URGENT_SLACK`] times that limit.
 
 use super::chunk_file::{FileRef, INDEX_ENTRY_BYTES, IndexEntry};
 use super::{ChunkName, Chunks};
@@ -16,6 +17,9 @@ use crate::error::StoreError;
 /// Up to this size, a state may have as many dead bytes as live ones. Their space costs less than the writes
 /// that would reclaim it.
 const SMALL_STATE_BYTES: u64 = 128 << 20;
+
+/// The factor by which urgent checkpoints may exceed [`dead_bytes_max`].
+const URGENT_SLACK: u64 = 2;
 
 /// The file of a chunk that is still to be written.
 const NOT_YET: u32 = u32::MAX;
@@ -28,6 +32,8 @@ const NONE: u32 = u32::MAX;
 pub(super) struct Plan {
     /// Files of the base checkpoint, including those that are abandoned.
     files: Vec<FileRef>,
+    /// For each of them, whether it is abandoned unless the checkpoint becomes urgent.
+    sparse: Vec<bool>,
     entries: Vec<Entry>,
     /// A hash table over the entries of missing chunks, by name. Open
     /// addressing, at most three quarters full.
@@ -59,6 +65,7 @@ impl Plan {
     pub(super) fn new(salt: u64, room: usize) -> Plan {
         Plan {
             files: Vec::new(),
+            sparse: Vec::new(),
             entries: Vec::with_capacity(room),
             slots: Vec::new(),
             salt,
@@ -165,8 +172,18 @@ impl Plan {
                 None => added += bytes,
             }
         }
-        let left = left_behind(&uses, added, files_max);
+        self.sparse = left_behind(&uses, added, files_max, 1);
+        let left = left_behind(&uses, added, files_max, URGENT_SLACK);
         self.leave(|file| left[file as usize]);
+    }
+
+    /// Lets the chunks that only compaction would still write stay in their files.
+    pub(super) fn hurry(&mut self) {
+        self.sparse.clear();
+    }
+
+    fn is_due(&self, entry: &Entry) -> bool {
+        entry.file == NOT_YET || self.sparse.get(entry.file as usize) == Some(&true)
     }
 
     /// Abandons files. Their chunks are written again.
@@ -183,7 +200,7 @@ impl Plan {
         let mut needed = vec![false; self.files.len()];
         for (entry, used) in self.entries.iter().zip(&self.used) {
             if let Some(file) = needed.get_mut(entry.file as usize) {
-                *file |= used;
+                *file |= *used && !self.is_due(entry);
             }
         }
         let files = (0..).zip(&self.files).zip(needed);
@@ -200,14 +217,14 @@ impl Plan {
         bytes_min.max(shared).max(full)
     }
 
-    pub(super) fn bytes_to_write(&self) -> u64 {
+    fn bytes_to_write(&self) -> u64 {
         let entries = self.entries.iter().zip(&self.used);
-        entries.filter(|(entry, used)| **used && entry.file == NOT_YET).map(|(e, _)| u64::from(e.bytes)).sum()
+        entries.filter(|(entry, used)| **used && self.is_due(entry)).map(|(e, _)| u64::from(e.bytes)).sum()
     }
 
     /// Whether the chunk at `index` of the state must still be written.
     pub(super) fn is_to_write(&self, index: usize) -> bool {
-        self.entries[self.order[index] as usize].file == NOT_YET
+        self.is_due(&self.entries[self.order[index] as usize])
     }
 
     /// Records that the chunk at `index` of the state is now at `place` of the new file `added`.
@@ -260,7 +277,7 @@ fn dead_bytes_max(state: u64) -> u64 {
 }
 
 /// Decides which files are abandoned, when `added` bytes are written in any case.
-fn left_behind(files: &[Use], added: u64, files_max: usize) -> Vec<bool> {
+fn left_behind(files: &[Use], added: u64, files_max: usize, slack: u64) -> Vec<bool> {
     let mut left: Vec<bool> = files.iter().map(|file| file.live == 0).collect();
     let state = added + files.iter().map(|file| file.live).sum::<u64>();
     let mut bytes = state + files.iter().map(|file| file.bytes - file.live).sum::<u64>();
@@ -270,7 +287,7 @@ fn left_behind(files: &[Use], added: u64, files_max: usize) -> Vec<bool> {
     staying.sort_by_key(|file| std::cmp::Reverse((files[*file].bytes << 16) / files[*file].live));
     let frees = |file: usize| files[file].bytes - files[file].live;
     let going = staying.iter().take_while(|file| {
-        let too_many = bytes > state + dead_bytes_max(state);
+        let too_many = bytes > state + slack * dead_bytes_max(state);
         bytes -= if too_many { frees(**file) } else { 0 };
         too_many
     });
@@ -305,31 +322,31 @@ mod tests {
     #[test]
     fn files_stay_while_at_most_half_of_all_is_dead() {
         let half_dead = files([(1000, 500), (400, 200)]);
-        assert_eq!(left_behind(&half_dead, 0, FILES_MAX), [false, false]);
+        assert_eq!(left_behind(&half_dead, 0, FILES_MAX, 1), [false, false]);
         let one_more = files([(1000, 500), (400, 199)]);
-        assert_eq!(left_behind(&one_more, 0, FILES_MAX), [false, true]);
-        assert_eq!(left_behind(&one_more, 10, FILES_MAX), [false, false], "what is added lives");
+        assert_eq!(left_behind(&one_more, 0, FILES_MAX, 1), [false, true]);
+        assert_eq!(left_behind(&one_more, 10, FILES_MAX, 1), [false, false], "what is added lives");
     }
 
     #[test]
     fn the_dead_bytes_of_a_large_state_are_at_most_a_fifth_of_it() {
         let with_dead = |bytes: u64| files([(4 << 30, 4 << 30), ((1 << 30) + bytes, 1 << 30)]);
-        assert_eq!(left_behind(&with_dead(1 << 30), 0, FILES_MAX), [false, false]);
-        assert_eq!(left_behind(&with_dead((1 << 30) + 1), 0, FILES_MAX), [false, true]);
+        assert_eq!(left_behind(&with_dead(1 << 30), 0, FILES_MAX, 1), [false, false]);
+        assert_eq!(left_behind(&with_dead((1 << 30) + 1), 0, FILES_MAX, 1), [false, true]);
     }
 
     #[test]
     fn those_go_first_of_which_least_lives() {
         let of = files([(1000, 900), (1000, 100), (1000, 0), (1000, 200)]);
-        assert_eq!(left_behind(&of, 0, FILES_MAX), [false, true, true, false]);
+        assert_eq!(left_behind(&of, 0, FILES_MAX, 1), [false, true, true, false]);
     }
 
     #[test]
     fn of_too_many_the_smallest_become_one() {
         let four = files([(10, 10), (900, 900), (30, 30), (20, 20)]);
-        assert_eq!(left_behind(&four, 5, FILES_MAX), [false; 4]);
+        assert_eq!(left_behind(&four, 5, FILES_MAX, 1), [false; 4]);
         let five = files([(10, 10), (900, 900), (30, 30), (20, 20), (40, 40)]);
-        assert_eq!(left_behind(&five, 5, FILES_MAX), [true, false, false, true, false]);
+        assert_eq!(left_behind(&five, 5, FILES_MAX, 1), [true, false, false, true, false]);
     }
 
     #[test]

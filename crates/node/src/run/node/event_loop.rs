@@ -8,6 +8,7 @@ use std::time::Duration;
 use smr_replica::vitals::Vitals;
 use smr_replica::{Effect, Event, Gate, Halt, Incoming, Input, Observation, Replica, Secrets, Snapshot};
 use smr_wire::ReplicaId;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
@@ -141,7 +142,7 @@ impl EventLoop {
             return Err(why);
         }
         if let Some(unnamed) = self.unnamed.take_if(|_| self.replica.votes()) {
-            unnamed.name()?;
+            await_disk(|| unnamed.name())?;
         }
         match self.replica.halted() {
             Some(why @ Halt::Alone(_)) if self.disk.is_some() => Err(Ended::Flawed(why.clone())),
@@ -365,6 +366,9 @@ impl EventLoop {
         let mut effects = std::mem::take(&mut self.effects);
         self.replica.step(Input { clock: clock(), event }, &mut effects);
         debug_assert_eq!(self.replica.check_invariants(), Ok(()));
+        if let Some(disk) = &self.disk {
+            disk.set_urgent(self.replica.awaits_snapshot());
+        }
         for effect in effects.drain(..) {
             self.pass(effect);
         }
@@ -438,7 +442,7 @@ impl EventLoop {
                 self.trusted.deal(attempt);
             }
             Effect::ChangeKeys(change) => {
-                match change_keys(&self.runtime.addresses.dir, &self.secrets, change) {
+                match await_disk(|| change_keys(&self.runtime.addresses.dir, &self.secrets, change)) {
                     Ok(secrets) => {
                         self.secrets = secrets.clone();
                         self.runtime.sources.results.put(Event::Secrets(secrets));
@@ -605,5 +609,13 @@ fn report(observation: &Observation) {
         | Observation::CoresBroken(_) => warn!(?observation, "this replica or another one is faulty"),
         Observation::Stable(_) => debug!(?observation, "checkpoint"),
         _ => info!(?observation, "progress"),
+    }
+}
+
+/// Blocks the event loop, but not the heartbeats that share its thread. Peers would replace a silent primary.
+fn await_disk<T>(write: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(write),
+        _ => write(),
     }
 }
