@@ -5,13 +5,17 @@
 //! first. So after a crash, the original or the copy is complete, and a part of a store never counts.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
 
 use super::LIFE_FILE;
 use crate::dir::files::{FileError, Secrecy, private_dir, sync_names, write_atomically};
+
+/// A bad sector makes at least so many bytes unreadable.
+const PAGE_BYTES: usize = 4096;
 
 /// Moves the store `from` to the place of `to`, which is deleted.
 pub(super) fn replace(from: &Path, to: &Path) -> Result<(), FileError> {
@@ -60,11 +64,28 @@ fn copy(from: &Path, to: &Path) -> Result<(), FileError> {
 }
 
 fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::copy(from, to) {
-        Err(error) if Errno::from_io_error(&error) != Some(Errno::IO) => Err(error),
-        // A bad sector ends the copy of its file. A reader reports the missing rest as damage.
-        _ => File::open(to)?.sync_all().and_then(|()| sync_names(to)),
+    let source = File::open(from)?;
+    let target = File::options().write(true).create(true).truncate(true).mode(0o600).open(to)?;
+    salvage(source.metadata()?.len(), |page, at| source.read_exact_at(page, at), BufWriter::new(&target))?;
+    target.sync_all().and_then(|()| sync_names(to))
+}
+
+/// Copies all pages that can be read. The others get ones, since zeros could pass for the end of a log.
+fn salvage(
+    bytes: u64,
+    mut read: impl FnMut(&mut [u8], u64) -> io::Result<()>,
+    mut target: impl Write,
+) -> io::Result<()> {
+    let mut page = [0; PAGE_BYTES];
+    for at in (0..bytes).step_by(PAGE_BYTES) {
+        let page = &mut page[..usize::try_from(bytes - at).map_or(PAGE_BYTES, |rest| rest.min(PAGE_BYTES))];
+        match read(page, at).or_else(|_| read(page, at)) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => page.fill(u8::MAX),
+            other => other?,
+        }
+        target.write_all(page)?;
     }
+    target.flush()
 }
 
 fn empty(dir: &Path) -> Result<(), FileError> {
@@ -80,6 +101,17 @@ fn empty(dir: &Path) -> Result<(), FileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bad_sector_costs_one_page_and_a_transient_error_none() {
+        let (mut copy, mut is_first) = (Vec::new(), true);
+        let read = |page: &mut [u8], at| {
+            page.fill(7);
+            if std::mem::take(&mut is_first) || at == 4096 { Err(Errno::IO.into()) } else { Ok(()) }
+        };
+        salvage(2 * 4096 + 5, read, &mut copy).unwrap();
+        assert_eq!(copy, [&[7; 4096][..], &[u8::MAX; 4096], &[7; 5]].concat());
+    }
 
     #[test]
     fn a_store_moves_to_another_file_system_whole_or_not_at_all() {
