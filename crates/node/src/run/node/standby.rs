@@ -6,6 +6,7 @@
 
 mod passes;
 
+use std::io;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -152,7 +153,7 @@ impl Task {
     ) -> Result<(), String> {
         let program = self.program.ok_or("its file has not reached this machine")?;
         if self.replacement().is_some() {
-            return probe(program).map(|()| self.report(StandbyReport::Ready));
+            return probe(program, shared).map(|()| self.report(StandbyReport::Ready));
         }
         let (genesis, standby) = (&self.runtime.genesis, &self.standby);
         let (name, config) = (genesis.application.as_str(), host_config(genesis, &standby.scheduling));
@@ -197,10 +198,20 @@ impl Task {
     }
 }
 
-/// Checks that this machine can run the program.
-fn probe(program: Digest) -> Result<(), String> {
-    let output = program::command(&delivered::file(program)).arg("name").stdin(Stdio::null()).output();
-    let output = output.map_err(|error| format!("it does not start: {error}"))?;
-    let failure = || format!("it ends with {}: {}", output.status, String::from_utf8_lossy(&output.stderr));
-    output.status.success().then_some(()).ok_or_else(failure)
+/// Checks that this machine can run the program. One that hangs is killed when the release has ended.
+fn probe(program: Digest, release: &Weak<Shared>) -> Result<(), String> {
+    let mut command = program::command(&delivered::file(program));
+    let child = command.arg("name").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let mut child = child.map_err(|error| format!("it does not start: {error}"))?;
+    let errors = child.stderr.take().map(|pipe| thread::spawn(|| io::read_to_string(pipe)));
+    let status = loop {
+        match child.try_wait().map_err(|error| format!("its exit is unknown: {error}"))? {
+            Some(status) => break status,
+            None if release.strong_count() == 0 => drop(child.kill()),
+            None => {}
+        }
+        thread::sleep(PAUSE);
+    };
+    let errors = || errors.and_then(|reader| reader.join().ok()?.ok()).unwrap_or_default();
+    status.success().then_some(()).ok_or_else(|| format!("it ends with {status}: {}", errors()))
 }
