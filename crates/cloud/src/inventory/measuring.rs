@@ -45,12 +45,19 @@ impl Measuring {
     pub(crate) fn step(&mut self, diagnosis: &Diagnosis, elapsed_ms: u64, now: Timestamp) {
         let last = self.last.filter(|(look, at_ms)| look.is_outage() || elapsed_ms - at_ms <= GAP_MS_MAX);
         let look = Look::of(diagnosis, last.map(|(look, _)| look));
-        if let (Some((before, at_ms)), Some(look)) = (last, look) {
-            let is_outage = before.is_outage() || matches!(look, Look::Stuck(_));
-            self.outage_ms = if is_outage { self.outage_ms + elapsed_ms - at_ms } else { 0 };
-            self.observations.note_time(now, elapsed_ms - at_ms, self.outage_ms);
-        } else {
-            self.outage_ms = look.map_or(0, |_| past_outages::note(&mut self.observations, diagnosis, now));
+        match (last, look) {
+            (_, None) => self.outage_ms = 0,
+            (Some((before, at_ms)), Some(look)) if before.is_outage() || matches!(look, Look::Stuck(_)) => {
+                self.outage_ms += elapsed_ms - at_ms;
+                self.observations.note_time(now, elapsed_ms - at_ms, self.outage_ms);
+            }
+            (_, Some(_)) => {
+                let (stalled_ms, lasting_ms) = past_outages::note(&mut self.observations, diagnosis, now);
+                self.outage_ms = lasting_ms;
+                if let Some((_, at_ms)) = last {
+                    self.observations.note_time(now, (elapsed_ms - at_ms).saturating_sub(stalled_ms), 0);
+                }
+            }
         }
         if look.is_some() {
             self.observations.note_seen(now);
@@ -262,6 +269,7 @@ mod tests {
         assert_eq!(gap("..XX|  ??X.."), 9, "outages and unobserved time add up");
         assert_eq!(gap("..|  www."), 7, "waiting commands do not show that it serves");
         assert_eq!(gap(&format!("..{:70}", "")), 71, "the supervisor is gone");
+        assert_eq!(gap("..     "), 6, "it still hangs");
     }
 
     #[test]

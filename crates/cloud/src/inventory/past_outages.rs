@@ -13,21 +13,25 @@ use crate::state::observations::Observations;
 /// A correct replica reports fewer. The work grows with the square of their number.
 const STALLS_MAX: usize = 100;
 
-/// Adds the outages since the notes last knew the service. The rest of that time stays unobserved, since a
-/// replica forgets its stalls when it exits. Returns the length of an outage that still lasts.
-pub(super) fn note(observations: &mut Observations, diagnosis: &Diagnosis, now: Timestamp) -> u64 {
-    let mut lasting_ms = 0;
-    for Stall { began_ms_ago, ended_ms_ago } in outages(diagnosis, observations.ms_since_seen(now)) {
-        let ms = began_ms_ago - ended_ms_ago;
-        observations.note_time(Timestamp(now.0.saturating_sub(ended_ms_ago)), ms, ms);
-        lasting_ms = if ended_ms_ago == 0 { ms } else { 0 };
+/// Adds the outages since the notes last knew the service, and returns their sum and the length of one that
+/// still lasts. The rest of that time stays unobserved, since a replica forgets its stalls when it exits.
+pub(super) fn note(observations: &mut Observations, diagnosis: &Diagnosis, now: Timestamp) -> (u64, u64) {
+    let (unseen_ms, mut sum_ms, mut lasting_ms) = (observations.ms_since_seen(now), 0, 0);
+    // The notes may have the beginning of an outage.
+    let outages = outages(diagnosis, observations.open_gap_ms(now).max(unseen_ms));
+    for Stall { began_ms_ago, ended_ms_ago } in outages.into_iter().filter(|it| it.ended_ms_ago < unseen_ms) {
+        let (new_ms, whole_ms) = (began_ms_ago.min(unseen_ms) - ended_ms_ago, began_ms_ago - ended_ms_ago);
+        observations.note_time(Timestamp(now.0.saturating_sub(ended_ms_ago)), new_ms, whole_ms);
+        sum_ms += new_ms;
+        lasting_ms = if ended_ms_ago == 0 { whole_ms } else { 0 };
     }
-    lasting_ms
+    (sum_ms, lasting_ms)
 }
 
 /// The outages of the last `ms`, the oldest first.
 fn outages(diagnosis: &Diagnosis, ms: u64) -> Vec<Stall> {
     let members = diagnosis.replicas.iter().take(diagnosis.n);
+    let are_all_known = members.clone().all(|health| health.status().is_some() || health.has_ended());
     let witnesses: Vec<(u64, &[Stall])> = (members.filter(|health| health.vitals.stalls.len() <= STALLS_MAX))
         .filter_map(|health| Some((health.status()?.uptime_ms, &health.vitals.stalls[..])))
         .collect();
@@ -39,7 +43,7 @@ fn outages(diagnosis: &Diagnosis, ms: u64) -> Vec<Stall> {
         let covers = |stall: &Stall| (stall.ended_ms_ago..stall.began_ms_ago).contains(&ago);
         let running = witnesses.iter().filter(|(uptime_ms, _)| ago < *uptime_ms);
         let stalled = running.clone().filter(|(_, stalls)| stalls.iter().any(covers)).count();
-        stalled > faults || stalled > liars && stalled == running.count()
+        stalled > faults || are_all_known && stalled > liars && stalled == running.count()
     };
     let moments = witnesses.iter().flat_map(|(uptime_ms, stalls)| {
         stalls.iter().flat_map(|stall| [stall.began_ms_ago, stall.ended_ms_ago]).chain([*uptime_ms])
@@ -61,7 +65,8 @@ mod tests {
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
     use crate::inventory::measuring::Measuring;
-    use crate::inventory::problem::Watch;
+    use crate::inventory::problem::{Verdict, Watch};
+    use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
     use crate::state::backups::tests::NOON;
     use crate::state::record::Record;
     use crate::state::service::tests::blueprint;
@@ -88,6 +93,36 @@ mod tests {
             let day = notes.last_days(1, NOON);
             assert_eq!([day.outage_ms, day.longest_outage_ms, notes.unobserved_ms(NOON)], [70, 70, 30]);
         }
+    }
+
+    #[test]
+    fn an_outage_between_two_looks_of_one_supervisor_counts() {
+        let mut measuring = Measuring::new(Observations::default());
+        measuring.step(&after(&[], 1000), 0, NOON);
+        measuring.step(&after(&[(90, 10), (90, 10)], 1000), 100, NOON.plus_ms(100));
+        let day = measuring.observations.last_days(1, NOON);
+        assert_eq!([day.observed_ms, day.outage_ms], [100, 80]);
+    }
+
+    #[test]
+    fn an_outage_that_outlasts_its_supervisor_is_one_outage() {
+        let mut first = Measuring::new(Observations::default());
+        for (ms, verdict) in [(0, Verdict::Healthy), (10, Verdict::Stalled), (50, Verdict::Stalled)] {
+            first.step(&Diagnosis { verdict, ..after(&[], 1000) }, ms, NOON.plus_ms(ms));
+        }
+        note(&mut first.observations, &after(&[(90, 10), (90, 10)], 1000), NOON.plus_ms(100));
+        let day = first.observations.last_days(1, NOON);
+        assert_eq!([day.outage_ms, day.longest_outage_ms], [80, 80]);
+    }
+
+    #[test]
+    fn replicas_out_of_reach_may_have_served() {
+        let mut diagnosis = Diagnosis { protocol: "paxos".to_owned(), ..after(&[(50, 10)], 1000) };
+        for health in &mut diagnosis.replicas[1..] {
+            let state = ReplicaState::Down { reason: String::new(), is_away: true };
+            *health = ReplicaHealth::new(health.replica, state);
+        }
+        assert_eq!(outages(&diagnosis, 100), []);
     }
 
     #[test]

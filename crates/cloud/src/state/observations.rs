@@ -107,8 +107,12 @@ impl Observations {
 
     /// The longest time of the period in which no look saw the service serve.
     pub(crate) fn longest_gap_ms(&self, now: Timestamp) -> u64 {
-        let open_ms = self.gap_ms().saturating_add(self.ms_since_look(self.current(now).unwrap_or(now)));
-        open_ms.max(self.last_days(PERIOD_DAYS, now).longest_gap_ms)
+        self.open_gap_ms(now).max(self.last_days(PERIOD_DAYS, now).longest_gap_ms)
+    }
+
+    /// The time since a look last saw the service serve.
+    pub(crate) fn open_gap_ms(&self, now: Timestamp) -> u64 {
+        self.gap_ms().saturating_add(self.ms_since_look(now))
     }
 
     /// A clock that is behind the last look may hide as much time.
