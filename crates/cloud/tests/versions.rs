@@ -29,6 +29,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         migrations_run_once_and_are_reversed_for_an_earlier_version,
         no_old_process_runs_beside_the_new_program,
         an_interrupt_does_not_leave_a_service_between_two_programs,
+        a_release_that_outlived_its_command_is_listed_before_the_next_one,
         a_program_that_cannot_finish_is_replaced_only_on_request,
         a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent,
         a_replica_that_is_started_with_an_earlier_program_executes_no_later_command,
@@ -216,6 +217,29 @@ async fn an_interrupt_does_not_leave_a_service_between_two_programs() {
     let deployed =
         deploy(&site.home, &site.blueprint, &site.options, &site.provider, on_progress, interrupted);
     assert_eq!(call(&deployed.await.unwrap(), "2 a").await, "booked");
+    site.down().await;
+}
+
+async fn a_release_that_outlived_its_command_is_listed_before_the_next_one() {
+    let site = Site::new("crash", PROGRAM);
+    site.build("built", "a1");
+    site.up().await;
+    site.build("built", "b1");
+    let mut at_the_kill = Vec::new();
+    let on_progress = |progress: Progress| {
+        if progress == Progress::Staging {
+            let files = std::fs::read_dir(site.programs()).unwrap().map(|file| file.unwrap().path());
+            let lists = files.filter(|path| path.extension().is_some_and(|it| it == "json"));
+            at_the_kill.extend(lists.map(|path| (std::fs::read(&path).unwrap(), path)));
+        }
+    };
+    deploy(&site.home, &site.blueprint, &site.options, &site.provider, on_progress, pending()).await.unwrap();
+    assert!(at_the_kill.len() >= 2, "the selection and the releases");
+    for (contents, path) in at_the_kill {
+        std::fs::write(path, contents).unwrap();
+    }
+    site.build("built", "c1");
+    assert_eq!(site.up().await.release, Some(3));
     site.down().await;
 }
 

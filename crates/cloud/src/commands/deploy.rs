@@ -89,9 +89,11 @@ pub struct Deployed {
     pub disks_given_up: Vec<Disk>,
     /// Other parts of the description that are not in force.
     pub pending: Vec<Pending>,
-    /// The number of replicas that were started. If it is 0, the service ran before, and does not end with
-    /// this command.
+    /// The number of replicas that were started.
     pub started: usize,
+    /// Whether running replicas have changed their program.
+    #[serde(skip)]
+    pub is_swapped: bool,
     pub took_ms: u64,
 }
 
@@ -116,6 +118,7 @@ impl Deployed {
             old_endpoints: None,
             disks_given_up: Vec::new(),
             started: 0,
+            is_swapped: false,
             took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
         })
     }
@@ -248,6 +251,7 @@ pub async fn deploy(
             }
             let (started, rehearsal) = (started.len(), report.filter(|_| unchanged.is_none()));
             return Ok(Deployed {
+                is_swapped: is_in_service.get() && unchanged.is_none(),
                 program_warnings,
                 undeclared,
                 rehearsal,

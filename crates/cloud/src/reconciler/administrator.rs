@@ -187,6 +187,10 @@ impl Executor for Administrator<'_> {
                 let is_there =
                     |before: &Before| before.program.all().all(|build| programs.file(build).is_ok());
                 programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;
+                // This command may just have completed an interrupted release, to which a rollback returns.
+                if runs.staged.is_some() {
+                    programs.keep_releases(&programs.releases(&record.blueprint)?)?;
+                }
             }
             Step::DeletePrograms => {
                 programs.runs()?.iter().try_for_each(|runs| programs.remove_others(runs))?;

@@ -247,8 +247,8 @@ pub(super) async fn run(
     atomicity::running_warning(&blueprint.name).await.iter().for_each(|warning| output.warning(warning));
     let self_test = SelfTest::run(&home.service(&blueprint.name), &deployed.descriptor, &stop).await;
     let ready = Ready { deployed: &deployed, verified: self_test.is_verified() };
-    // A service that ran before does not end with this command.
-    if options.lifetime == Lifetime::Detached || deployed.started == 0 {
+    // A service that ran before, with this program, does not end with this command.
+    if options.lifetime == Lifetime::Detached || (deployed.started == 0 && !deployed.is_swapped) {
         let runs = || format!("{0} is up; `smrcloud status {0}` shows its state", blueprint.name);
         let steps = || next_steps(&deployed, self_test, blueprint, true);
         let written = match options.lifetime {

@@ -91,6 +91,14 @@ async fn an_edited_script_is_released_by_up_and_a_broken_one_is_refused() {
     signal(up.id(), Signal::INT);
     assert!(up.wait().expect("a child").success());
     assert_eq!(service.status()["replicas"][0]["state"], "down");
+
+    // A release in the foreground becomes the supervisor, although it starts no replica.
+    service.succeeds("up kv --detach --no-supervisor");
+    service.write("clinic.py", &clinic_with("app.table(\"slots\")", "app.table('slots')"));
+    let mut up = service.attend(&service.description()).await;
+    signal(up.id(), Signal::INT);
+    assert!(up.wait().expect("a child").success());
+    assert_eq!(service.status()["replicas"][0]["state"], "down");
 }
 
 #[tokio::test(flavor = "multi_thread")]
