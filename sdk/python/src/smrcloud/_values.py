@@ -28,11 +28,15 @@ def write_value(value: object) -> str:
     return write_exactly(_plain(value))
 
 
+# `json.loads` would build one for each value.
+_DECODER = json.JSONDecoder(parse_float=lambda number: (float if float_holds(number) else Decimal)(number))
+
+
 def read_value(text: str, annotation: object = None) -> Any:
     """Without an annotation, a fraction is a `float`, or a `Decimal` if a float would round it."""
     if annotation is not None:
         return json_type(annotation, "the result").read(text)
-    return json.loads(text, parse_float=lambda number: (float if float_holds(number) else Decimal)(number))
+    return _DECODER.decode(text)
 
 
 def words_of(values: Sequence[object]) -> tuple[list[str], list[int]]:
