@@ -55,6 +55,8 @@ pub(super) enum Condition {
     },
     PartnerExited,
     SuccessorFails,
+    /// A replica lags, which the service needs while another one is away.
+    Trails,
     /// The successor has got this far.
     Inherited((u32, u32)),
 }

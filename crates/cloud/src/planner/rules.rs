@@ -20,17 +20,26 @@
 //! `administrator rekey` sends its order again.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use smr_wire::ReplicaId;
 
-use super::round::{Planned, Round};
+use super::round::{Condition, Planned, Round};
 use super::step::{Action, Step};
 use super::wait::Wait;
+use crate::inventory::diagnosis::statuses;
 use crate::inventory::given_up;
 use crate::inventory::links::BrokenLinks;
-use crate::inventory::replica_health::Part;
+use crate::inventory::replica_health::{Part, ReplicaHealth};
+use crate::inventory::reports::Reports;
 use crate::state::blueprint::needed;
 use crate::state::error::DeployError;
+
+/// Under load, the reports of replicas that keep up differ by fewer slots.
+const TRAILING_SLOTS_MAX: u64 = 16;
+
+/// A slower machine may never catch up under load. It delays clients, but is no risk to their data.
+const TRAILS_FOR_MAX: Duration = Duration::from_secs(15);
 
 /// Why a replica is taken away.
 #[derive(Clone, Copy)]
@@ -42,7 +51,13 @@ pub(super) enum Absence {
 impl Round<'_> {
     /// Restarts or replaces a replica, if the service continues without it.
     pub(super) fn take_away(&mut self, replica: ReplicaId, absence: Absence) -> Planned {
-        self.working_without(&[replica].into(), needed(&self.record.blueprint))?;
+        let needed = needed(&self.record.blueprint);
+        let staying = self.working_without(&[replica].into(), needed)?;
+        if let Some(replica) = trailing(self.replicas, self.record.blueprint.faults, &staying, needed)
+            && !self.outlasts(Condition::Trails, TRAILS_FOR_MAX)
+        {
+            return Err(Wait::CaughtUp { replica }.into());
+        }
         let actions = match absence {
             Absence::Restart => [Action::CheckStart, Action::Stop, Action::Start],
             Absence::Replacement => [Action::CheckCreate, Action::Erase, Action::Create],
@@ -92,5 +107,33 @@ impl Round<'_> {
             self.present.as_ref().is_none_or(|present| present.voters.keys.get(replica.index()) == Some(&key))
         };
         self.record.identity(replica).is_some_and(is_named)
+    }
+}
+
+/// A replica for which clients would wait, if `needed` of those `staying` had to execute their commands. One
+/// that has just restarted reports that it is ready before it learns what it has missed.
+fn trailing(all: &[ReplicaHealth], faults: u16, staying: &[ReplicaId], needed: usize) -> Option<ReplicaId> {
+    let front = Reports::of(all, faults).reached(|status| status.executed)?;
+    let behind = statuses(all).filter(|it| it.executed.0 < front.0.saturating_sub(TRAILING_SLOTS_MAX));
+    behind.map(|it| it.replica).filter(|replica| staying.contains(replica)).nth(staying.len() - needed)
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_wire::Slot;
+
+    use super::*;
+    use crate::inventory::diagnosis::tests::four_with;
+
+    #[test]
+    fn a_restart_waits_for_a_replica_that_lags_and_is_needed() {
+        let awaited = |slots: [u64; 4], needed| {
+            let replicas = four_with(|status| status.executed = Slot(slots[status.replica.index()]));
+            trailing(&replicas, 1, &[1, 2, 3].map(ReplicaId), needed)
+        };
+        assert_eq!(awaited([100, 100, 50, 100], 3), Some(ReplicaId(2)));
+        assert_eq!(awaited([100, 100, 50, 100], 2), None);
+        assert_eq!(awaited([50, 100, 90, 100], 3), None);
+        assert_eq!(awaited([100, 100, 100, u64::MAX], 3), None, "one replica may lie");
     }
 }
