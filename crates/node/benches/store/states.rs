@@ -21,7 +21,7 @@ const CHANGES: usize = CHUNKS / 100;
 const CHECKPOINTS: u64 = 160;
 
 /// The plain file is synced as often as the store syncs its files.
-const SYNC_EVERY_CHUNKS: usize = (16 << 20) / CHUNK_BYTES;
+const SYNC_EVERY_CHUNKS: usize = (4 << 20) / CHUNK_BYTES;
 
 /// Seed of the random changes.
 const SEED: u64 = 0x5a17_5a17;

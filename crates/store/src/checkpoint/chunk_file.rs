@@ -19,7 +19,7 @@ use crate::sheet::{self, SHEET_BYTES, Sheet, word};
 
 /// A file is synced each time so many bytes were written. A single sync of a whole file would delay those of
 /// the log on the same disk.
-const SYNC_EVERY_BYTES: u64 = 16 << 20;
+const SYNC_EVERY_BYTES: u64 = 4 << 20;
 
 /// Bytes per read or write, unless a single chunk is larger. A block stays in the processor's cache while its
 /// chunks are verified and copied.
