@@ -55,6 +55,14 @@ pub fn list(service: &ServiceDir, record: &Record) -> Result<Vec<Listed>, Deploy
     Ok(kept.into_iter().rev().enumerate().map(listed).collect())
 }
 
+/// Whether the replicas may run a release that [`list`] does not have yet.
+///
+/// # Errors
+/// The files of the service cannot be read.
+pub fn is_staged(service: &ServiceDir) -> Result<bool, DeployError> {
+    Ok(Programs::of(service).runs()?.is_some_and(|runs| runs.staged.is_some()))
+}
+
 /// What a deployment needs in order to return to an earlier release.
 pub struct Rollback {
     pub from: u32,
@@ -80,9 +88,7 @@ impl Rollback {
         let releases = programs.releases(&record.blueprint)?;
         let current = releases.kept.last().ok_or(NoRollback::NoEarlier)?;
         // The previous release is another one if the replicas have finished the staged one.
-        if number.or(releases.returning_to).is_none()
-            && programs.runs()?.is_some_and(|it| it.staged.is_some())
-        {
+        if number.or(releases.returning_to).is_none() && is_staged(service)? {
             return Err(NoRollback::Staged.into());
         }
         let is_unfinished =

@@ -33,6 +33,8 @@ pub struct ServiceStatus {
     pub replicas: Vec<ReplicaStatus>,
     /// The programs that execute the log, in the order of their slots. The last one executes now.
     pub programs: Vec<Released>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_program: Option<NextProgram>,
     /// What clients may do, according to the log. `None` if the service has an earlier version, or too few
     /// replicas answer.
     pub rights: Option<Rights>,
@@ -54,6 +56,12 @@ pub struct ServiceStatus {
     /// Whether the application runs in a sandbox.
     #[serde(rename = "confined")]
     pub is_confined: bool,
+}
+
+/// A release that f+1 replicas report as under way.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+pub struct NextProgram {
+    pub converted_rows: u64,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -127,12 +135,17 @@ impl ServiceStatus {
         let reports = Reports::of(&diagnosis.replicas, diagnosis.f);
         let (programs, state) = (reports.released().map(<[_]>::to_vec), StateUse::of(&reports));
         let rights = reports.rights().cloned();
+        let converted = reports.reached(|status| {
+            let staging = diagnosis.replicas.get(status.replica.index())?.vitals.staging.as_ref()?;
+            staging.is_under_way.then_some(staging.rows)
+        });
         ServiceStatus {
             consumers: consumers(&diagnosis),
             streams: streams(&diagnosis),
             group: diagnosis,
             replicas,
             programs: programs.unwrap_or_default(),
+            next_program: converted.flatten().map(|converted_rows| NextProgram { converted_rows }),
             rights,
             state,
             backups: None,

@@ -77,6 +77,7 @@ impl<'a> Round<'a> {
             // The number in between belongs to a withdrawal, which may still be on its way.
             order: order.saturating_add(2),
             plan: self.stage_plan(candidate, process, up.reading),
+            rows: candidate.fitness.rows,
             program: candidate.builds.clone(),
             application: up.asked.application.clone(),
             programs: up.asked.programs.clone(),
@@ -106,7 +107,7 @@ impl<'a> Round<'a> {
                 );
             } else {
                 self.follow(&standing, runs, staged)?;
-                up.candidate.iter().for_each(|candidate| self.report_rows(candidate.fitness.rows));
+                self.report_rows(staged.rows);
             }
             let after =
                 up.options.timeout + Duration::from_millis(staged.plan.prepare_ms + staged.plan.switch_ms);

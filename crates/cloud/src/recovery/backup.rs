@@ -178,7 +178,8 @@ pub enum BackupError {
     #[error("the members of the service are being changed; try again when that has ended")]
     Changing,
     #[error(
-        "a release is under way; try again when it has ended. `smrcloud up {name}` completes an interrupted one"
+        "a release is under way; try again when it has ended. If its command was killed, run \
+         `smrcloud up {name} --detach` first"
     )]
     Releasing { name: ServiceName },
     #[error(

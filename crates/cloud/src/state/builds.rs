@@ -48,6 +48,8 @@ pub(crate) struct Runs {
 pub(crate) struct Staged {
     pub(crate) order: u32,
     pub(crate) plan: StagePlan,
+    /// The rows that its conversions get.
+    pub(crate) rows: u64,
     pub(crate) program: Builds,
     /// With the next two fields, for the blueprint.
     pub(crate) application: Application,

@@ -228,17 +228,18 @@ fn perform(
 ) -> Result<Report, String> {
     let (rehearsal, mut other, mut online) = (task.rehearsal(), None, None);
     let converts = rehearsal.converts(tried.host(), task.reverses.as_deref());
+    let mut ordinal = "second";
+    let mut next = || std::mem::replace(&mut ordinal, "third");
     if converts && matches!(runs, Runs::BesideEachHost) && rehearsal.has_time() {
         online = tried.migrate_online(task).ok();
-        tried = Tried::start(applications, task)?;
+        tried = Tried::start(applications, task)?.again(next());
     }
     if converts && online.is_none() {
         other = Some(migrate_elsewhere(task.clone(), tried, runs)?);
-        tried = Tried::start(applications, task)?;
+        tried = Tried::start(applications, task)?.again(next());
     }
     if converts {
         sleep(PAUSE);
-        tried = tried.again("second");
     }
     let began = Instant::now();
     let reversed = tried.migrate(task).map_err(|why| {
@@ -249,8 +250,7 @@ fn perform(
     // The conversion may depend on the order of its rows, and yet be deterministic.
     if online.is_some_and(|rows| Some(rows) != swap::rows_after(tried.host(), reversed.as_deref())) {
         sleep(PAUSE);
-        other =
-            Some(migrate_elsewhere(task.clone(), Tried::start(applications, task)?.again("third"), runs)?);
+        other = Some(migrate_elsewhere(task.clone(), Tried::start(applications, task)?.again(next()), runs)?);
     }
     report.pause_ms = tried.host().swappable().map(|_| if other.is_some() { took_ms.max(1) } else { 0 });
     report.migrations = release::migrations(tried.host());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::releases::{Listed, list};
+use smr_cloud::releases::{Listed, is_staged, list};
 use smr_cloud::words::utc;
 
 use crate::output::{Output, Trouble};
@@ -25,6 +25,13 @@ impl Releases {
             let lines = releases.iter().map(|release| line(release, current));
             lines.fold(format!("release  {:19}  digest", "time (UTC)"), |all, line| all + "\n" + &line)
         })?;
+        if is_staged(&service).map_err(Trouble::new)? {
+            output.warning(&format!(
+                "a further release has begun, and may run already. If its command was killed, `smrcloud up {} \
+                 --detach` records the result",
+                service.name()
+            ));
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -29,6 +29,7 @@ pub(super) enum SelfTest {
     OverChannel,
     /// Not tried, because the service would refuse a new client.
     Unlisted,
+    Interrupted,
     Unanswered,
 }
 
@@ -52,6 +53,7 @@ impl SelfTest {
         match (is_open(), descriptor.proofs.contains(&ProofKind::Channel)) {
             (true, false) => SelfTest::Certified,
             (true, true) => SelfTest::OverChannel,
+            (false, _) if stop.is_asked() => SelfTest::Interrupted,
             (false, _) => SelfTest::Unanswered,
         }
     }
@@ -67,6 +69,7 @@ impl fmt::Display for SelfTest {
             SelfTest::Certified => "got a certified answer, and verified it with the service key",
             SelfTest::OverChannel => "got an answer from a replica that the service key certifies",
             SelfTest::Unlisted => "skipped: the service lets in only the clients of its list",
+            SelfTest::Interrupted => "skipped: this command was asked to end",
             SelfTest::Unanswered => "got no answer in time; `status` shows the state of the replicas",
         })
     }

@@ -164,6 +164,7 @@ fn render(
         group,
         replicas,
         programs,
+        next_program,
         rights,
         state: size,
         backups,
@@ -196,6 +197,11 @@ fn render(
         Some(current) if current.builds.len() == 1 => format!("program {current}\n"),
         Some(current) => format!("program in {} builds since slot {}\n", current.builds.len(), current.from),
         None => String::new(),
+    };
+    let program = match next_program.map(|next| next.converted_rows) {
+        Some(0) => format!("{program}a release is under way\n"),
+        Some(rows) => format!("{program}a release is under way; rows converted: {rows}\n"),
+        None => program,
     };
     let clients = match rights {
         Some(rights) if rights.clients.is_some() => format!("clients: {rights} (order {})\n", rights.order),

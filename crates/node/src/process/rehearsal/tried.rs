@@ -111,7 +111,7 @@ impl Tried {
     }
 
     fn report_converted(&self, rows: u64) {
-        self.report(format_args!("the {} process has converted {rows} rows", self.ordinal));
+        self.report(format_args!("the {} process has run {rows} conversions of a row", self.ordinal));
     }
 
     fn report(&self, progress: fmt::Arguments<'_>) {

@@ -50,12 +50,14 @@ async fn a_conversion_ends_without_its_command_and_is_computed_again_if_its_chec
     let said = String::from_utf8(up.wait_with_output().expect("it has ended").stdout).expect("text");
     assert!(said.contains("migration `ids`") && !said.contains("clients will wait"), "{said}");
     counting.continues().await;
+    until("`status` shows the release", || service.status()["next_program"].is_object()).await;
     service.write("gate.open", "");
     until("the log names it", || service.status()["programs"][1].is_object()).await;
     counting.continues().await;
     counting.judge().await;
     let row = service.call("get").await;
     assert!(row.contains("id") && pids() == before, "{row}");
+    assert!(service.succeeds("releases kv").contains("a further release has begun"));
 
     service.agrees().await;
     (0..3).for_each(|replica| service.kill(replica));
