@@ -1,4 +1,4 @@
-"""Changes the program of a large service under load, and times the calls of its clients."""
+"""Changes the program and the replicas of a large service under load, and times the calls of its clients."""
 
 import argparse
 import json
@@ -20,18 +20,26 @@ _KINDS = {
     "interrupt": {"interrupted release": Slots.interrupt},
     "upgrade": {"new smrcloud": Slots.upgrade},
     "migration": {"conversion": Slots.convert, "reversal": Slots.roll_back},
+    "replicas": {
+        "backup": Slots.back_up,
+        "killed primary": Slots.kill_primary,
+        "frozen primary": Slots.freeze_primary,
+        "replacement": Slots.replace,
+    },
 }
 
 # More than the longest wait without an operation, if the replicas keep their processes, and if not.
 _EXTRA_S, _EXTRA_WITH_RESTARTS_S = 0.3, 1.5
-_MIGRATION_S = 0.5
+# These kinds have limits of their own.
+_LIMITS_S = {"migration": 0.5, "replicas": 3.0}
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="drill/run releases", description=__doc__)
     parser.add_argument("--megabytes", type=int, default=100, help="of state, in rows of 100 bytes")
     parser.add_argument("--clients", type=int, default=32)
-    parser.add_argument("--rounds", type=int, default=10, help="of releases, rollbacks and interruptions")
+    parser.add_argument("--rounds", type=int, default=10, help="of releases and rollbacks")
+    parser.add_argument("--interruptions", type=int, default=10)
     parser.add_argument("--language", nargs="+", choices=LANGUAGES, default=LANGUAGES)
     parser.add_argument("--protocol", nargs="+", default=["paxos", "pbft"])
     parser.add_argument("--only", nargs="+", choices=_KINDS, default=list(_KINDS))
@@ -58,7 +66,7 @@ def _measure_all(root: Path, options: argparse.Namespace) -> None:
                 waits_s = _measure(service, kind, options)
                 usual_s = max(waits_s.get("none", [usual_s]))
                 extra_s = _EXTRA_WITH_RESTARTS_S if language == "rust" or kind == "upgrade" else _EXTRA_S
-                limit_s = _MIGRATION_S if kind == "migration" else usual_s + extra_s
+                limit_s = _LIMITS_S.get(kind, usual_s + extra_s)
                 for operation, times_s in waits_s.items():
                     case = {"language": language, "protocol": protocol, "operation": operation}
                     result = {"median_s": statistics.median_low(times_s), "longest_s": max(times_s)}
@@ -72,7 +80,7 @@ def _measure_all(root: Path, options: argparse.Namespace) -> None:
 def _measure(service: Slots, kind: str, options: argparse.Namespace) -> dict[str, list[float]]:
     """The longest wait in each round of each operation."""
     waits_s: dict[str, list[float]] = {name: [] for name in _KINDS[kind]}
-    for _ in range(options.rounds if kind in ("release", "interrupt") else 1):
+    for _ in range({"release": options.rounds, "interrupt": options.interruptions}.get(kind, 1)):
         for name, operation in _KINDS[kind].items():
             waits_s[name].append(round(service.longest_wait_s(operation, options.clients), 2))
             if kind == "migration":

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from pathlib import Path
 from threading import Barrier, Event
+from typing import Any
 from uuid import uuid4
 
 from smrcloud.client import Client
@@ -97,6 +98,21 @@ class Slots:
         time.sleep(2 * _AFTERMATH_S)
         self._command.run("apply", DESCRIPTION)
 
+    def back_up(self) -> None:
+        self._command.run("backup", NAME, uuid4().hex)
+
+    def kill_primary(self) -> None:
+        os.kill(self._primary()["pid"], signal.SIGKILL)
+
+    def freeze_primary(self) -> None:
+        pid = self._primary()["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        time.sleep(_AFTERMATH_S)
+        os.kill(pid, signal.SIGCONT)
+
+    def replace(self) -> None:
+        self._command.run("replace", NAME, str(self._primary()["id"]))
+
     def verify_rows(self) -> None:
         prefixes = (f"{part}/0{thousand}" for part in range(self._parts) for thousand in range(10))
         rows = sum(int(self._client.call("count", prefix)) for prefix in prefixes)
@@ -104,6 +120,14 @@ class Slots:
 
     def stop(self) -> None:
         self._command.run("down", NAME)
+
+    def _primary(self) -> Any:
+        """Waits until the service has recovered from the previous operation."""
+        ends_s = time.monotonic() + _DEADLINE_S
+        while (status := self._command.run("status", NAME))["group"]["verdict"] != "healthy":
+            require(time.monotonic() < ends_s, "the service does not become healthy")
+            time.sleep(0.5)
+        return next(replica for replica in status["replicas"] if replica["primary"])
 
     def _describe(self, form: str) -> None:
         if self._language == "rust":
