@@ -25,6 +25,7 @@ mod handover;
 pub(crate) mod numbered;
 mod ports;
 pub(crate) mod rehearsal;
+pub(crate) mod release_list;
 mod reversal;
 pub(crate) mod source;
 mod staging;

@@ -240,6 +240,9 @@ async fn a_release_that_outlived_its_command_is_listed_before_the_next_one() {
     }
     site.build("built", "c1");
     assert_eq!(site.up().await.release, Some(3));
+    let service = site.home.service(&site.blueprint.name);
+    let rollback = Rollback::to(&service, &service.record().unwrap().unwrap(), None, site.options.clone());
+    assert_eq!(rollback.unwrap().to, 2);
     site.down().await;
 }
 

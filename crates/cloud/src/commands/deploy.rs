@@ -37,7 +37,7 @@ use crate::reconciler::administrator::Administrator;
 use crate::reconciler::delivery::unrecorded;
 use crate::reconciler::described::{Answer, Described};
 use crate::reconciler::source::is_another;
-use crate::reconciler::{Executor, Reconciler};
+use crate::reconciler::{Executor, Reconciler, release_list};
 use crate::state::blueprint::{counts_on_tpms, differences, is_on_disk, needed};
 use crate::state::builds::Runs;
 use crate::state::disks::Disk;
@@ -186,7 +186,7 @@ pub async fn deploy(
     {
         service.keep(&noted)?;
     }
-    let before = releases::note(&service, provider, options.rollback_to).await;
+    let before = release_list::note(&service, provider, options.rollback_to).await;
     let (is_renewing, on_progress) = (Cell::new(false), RefCell::new(on_progress));
     // Whether a release has begun while the replicas serve.
     let is_in_service = Cell::new(false);
@@ -242,7 +242,7 @@ pub async fn deploy(
             if options.lifetime == Lifetime::Detached {
                 let _ = list_targets(&service, provider).await;
             }
-            if let Some((before, after)) = before.zip(releases::note(&service, provider, None).await) {
+            if let Some((before, after)) = before.zip(release_list::note(&service, provider, None).await) {
                 releases::news(&before, &after).into_iter().for_each(on_progress);
             }
             // A refused program does not run, and an earlier one cannot know the containers of later ones.

@@ -52,10 +52,13 @@ impl Measuring {
                 self.observations.note_time(now, elapsed_ms - at_ms, self.outage_ms);
             }
             (_, Some(_)) => {
-                let (stalled_ms, lasting_ms) = past_outages::note(&mut self.observations, diagnosis, now);
+                let unseen_ms =
+                    last.map_or(self.observations.ms_since_seen(now), |(_, at_ms)| elapsed_ms - at_ms);
+                let (stalled_ms, lasting_ms) =
+                    past_outages::note(&mut self.observations, diagnosis, now, unseen_ms);
                 self.outage_ms = lasting_ms;
-                if let Some((_, at_ms)) = last {
-                    self.observations.note_time(now, (elapsed_ms - at_ms).saturating_sub(stalled_ms), 0);
+                if last.is_some() {
+                    self.observations.note_time(now, unseen_ms - stalled_ms, 0);
                 }
             }
         }

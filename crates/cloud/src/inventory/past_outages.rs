@@ -13,10 +13,15 @@ use crate::state::observations::Observations;
 /// A correct replica reports fewer. The work grows with the square of their number.
 const STALLS_MAX: usize = 100;
 
-/// Adds the outages since the notes last knew the service, and returns their sum and the length of one that
-/// still lasts. The rest of that time stays unobserved, since a replica forgets its stalls when it exits.
-pub(super) fn note(observations: &mut Observations, diagnosis: &Diagnosis, now: Timestamp) -> (u64, u64) {
-    let (unseen_ms, mut sum_ms, mut lasting_ms) = (observations.ms_since_seen(now), 0, 0);
+/// Adds the outages of the last `unseen_ms`, which the notes lack, and returns their sum and the length of
+/// one that still lasts. The rest stays unobserved, since a replica forgets its stalls when it exits.
+pub(super) fn note(
+    observations: &mut Observations,
+    diagnosis: &Diagnosis,
+    now: Timestamp,
+    unseen_ms: u64,
+) -> (u64, u64) {
+    let (mut sum_ms, mut lasting_ms) = (0, 0);
     // The notes may have the beginning of an outage.
     let outages = outages(diagnosis, observations.open_gap_ms(now).max(unseen_ms));
     for Stall { began_ms_ago, ended_ms_ago } in outages.into_iter().filter(|it| it.ended_ms_ago < unseen_ms) {
@@ -102,6 +107,8 @@ mod tests {
         measuring.step(&after(&[(90, 10), (90, 10)], 1000), 100, NOON.plus_ms(100));
         let day = measuring.observations.last_days(1, NOON);
         assert_eq!([day.observed_ms, day.outage_ms], [100, 80]);
+        measuring.step(&after(&[(100, 20), (100, 20)], 1000), 110, NOON.plus_ms(60_000));
+        assert_eq!(measuring.observations.last_days(1, NOON).outage_ms, 80, "the clock has jumped");
     }
 
     #[test]
@@ -110,7 +117,7 @@ mod tests {
         for (ms, verdict) in [(0, Verdict::Healthy), (10, Verdict::Stalled), (50, Verdict::Stalled)] {
             first.step(&Diagnosis { verdict, ..after(&[], 1000) }, ms, NOON.plus_ms(ms));
         }
-        note(&mut first.observations, &after(&[(90, 10), (90, 10)], 1000), NOON.plus_ms(100));
+        note(&mut first.observations, &after(&[(90, 10), (90, 10)], 1000), NOON.plus_ms(100), 50);
         let day = first.observations.last_days(1, NOON);
         assert_eq!([day.outage_ms, day.longest_outage_ms], [80, 80]);
     }

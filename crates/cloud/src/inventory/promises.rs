@@ -84,7 +84,8 @@ impl Promise {
     pub fn read(service: &ServiceDir, record: &Record, diagnosis: &Diagnosis) -> Vec<Promise> {
         let (backups, mut observations) = (BackupStatus::read(service, record), Observations::read(service));
         observations.are_left = diagnosis.watch == super::problem::Watch::Left;
-        super::past_outages::note(&mut observations, diagnosis, clock());
+        let unseen_ms = observations.ms_since_seen(clock());
+        super::past_outages::note(&mut observations, diagnosis, clock(), unseen_ms);
         Evidence { record, diagnosis, backups: backups.as_ref(), observations: &observations, now: clock() }
             .promises()
     }

@@ -11,7 +11,7 @@ use smr_wire::ReplicaId;
 use super::Recovery;
 use super::news::Progress;
 use super::round::{Condition, Halt, Planned, Round};
-use super::rules::Absence;
+use super::rules::{Absence, TRAILS_FOR_MAX};
 use super::startup::{Pending, Startup};
 use super::step::Step;
 use super::wait::Wait;
@@ -56,7 +56,11 @@ impl Round<'_> {
         let planned = if up.renewal.has_failed { Ok(()) } else { self.renew_next(up) };
         if let Err(Halt::Wait(wait)) = &planned {
             // The time to read a store is unknown here.
-            let timeout = if up.renewal.returning.is_some() { up.options.timeout } else { SPARE_TIMEOUT };
+            let timeout = match wait {
+                _ if up.renewal.returning.is_some() => up.options.timeout,
+                Wait::CaughtUp { .. } => SPARE_TIMEOUT + TRAILS_FOR_MAX,
+                _ => SPARE_TIMEOUT,
+            };
             if *wait == Wait::Performed || !self.outlasts(Condition::Waits(wait.clone()), timeout) {
                 return planned;
             }

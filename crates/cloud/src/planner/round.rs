@@ -32,6 +32,8 @@ pub(super) struct Memory {
     pub(super) links: LinkWatch,
     pub(super) transfers: Transfers,
     pub(super) failed_deliveries: u32,
+    /// Since when a restart waits for a replica that lags. Unlike a condition, it outlasts other waits.
+    pub(super) trails_since: Option<Duration>,
     /// During a roll, the replicas that this planner has restarted.
     pub(super) rolled: Option<BTreeSet<ReplicaId>>,
     /// The steps of the last plan that a change does not depend on.
@@ -55,8 +57,6 @@ pub(super) enum Condition {
     },
     PartnerExited,
     SuccessorFails,
-    /// A replica lags, which the service needs while another one is away.
-    Trails,
     /// The successor has got this far.
     Inherited((u32, u32)),
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use smr_wire::ReplicaId;
 
-use super::round::{Condition, Planned, Round};
+use super::round::{Planned, Round};
 use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::diagnosis::statuses;
@@ -39,7 +39,7 @@ use crate::state::error::DeployError;
 const TRAILING_SLOTS_MAX: u64 = 16;
 
 /// A slower machine may never catch up under load. It delays clients, but is no risk to their data.
-const TRAILS_FOR_MAX: Duration = Duration::from_secs(15);
+pub(super) const TRAILS_FOR_MAX: Duration = Duration::from_secs(15);
 
 /// Why a replica is taken away.
 #[derive(Clone, Copy)]
@@ -54,10 +54,11 @@ impl Round<'_> {
         let needed = needed(&self.record.blueprint);
         let staying = self.working_without(&[replica].into(), needed)?;
         if let Some(replica) = trailing(self.replicas, self.record.blueprint.faults, &staying, needed)
-            && !self.outlasts(Condition::Trails, TRAILS_FOR_MAX)
+            && self.now.elapsed < *self.memory.trails_since.get_or_insert(self.now.elapsed) + TRAILS_FOR_MAX
         {
             return Err(Wait::CaughtUp { replica }.into());
         }
+        self.memory.trails_since = None;
         let actions = match absence {
             Absence::Restart => [Action::CheckStart, Action::Stop, Action::Start],
             Absence::Replacement => [Action::CheckCreate, Action::Erase, Action::Create],

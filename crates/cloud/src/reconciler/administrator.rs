@@ -189,7 +189,7 @@ impl Executor for Administrator<'_> {
                 programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;
                 // This command may just have completed an interrupted release, to which a rollback returns.
                 if runs.staged.is_some() {
-                    programs.keep_releases(&programs.releases(&record.blueprint)?)?;
+                    super::release_list::note(service, provider, self.options.rollback_to).await;
                 }
             }
             Step::DeletePrograms => {
