@@ -12,7 +12,8 @@ from .model.facts import require
 from .model.service import Model
 from .project import DESCRIPTION, NAME
 
-_GATEWAYS = 2
+# The flags of each. Only the first one knows for how long the service keeps idempotency keys.
+_GATEWAYS = (("--keys-for", "7d"), ())
 
 
 class Service:
@@ -26,7 +27,7 @@ class Service:
         self._took_s: dict[str, float] = {}
         project.create(folder)
         self.apply()
-        gateways = [command.start("gateway", NAME, "--listen", "127.0.0.1:0") for _ in range(_GATEWAYS)]
+        gateways = [command.start("gateway", NAME, "--listen", "127.0.0.1:0", *it) for it in _GATEWAYS]
         self.clients = Clients(model, [f"http://{gateway['listen']}" for gateway in gateways], seed)
 
     def note(self, text: str) -> None:

@@ -6,12 +6,16 @@ use std::time::{Duration, Instant};
 use smr_client::connect::BadClient;
 use smr_client::{Client, Failure, NO_KEYS, Proven};
 use smr_crypto::IdentityKey;
+use smr_wire::client::SESSION_KEPT_MS;
 use smr_wire::{Descriptor, Refusal};
 use tokio::task::JoinSet;
 
 use crate::keys::Key;
 use crate::quoted_keys::SpelledKey;
 use crate::windows::{SESSIONS, WINDOW};
+
+/// Exceeds the longest deadline by more than twice the largest `skew_max_ms`. Each is an hour.
+const OUTLASTS_ANY_CALL: Duration = Duration::from_hours(4);
 
 /// All sessions but the first open at their first use. Gateways with one client key share its sessions.
 pub(crate) struct Sessions {
@@ -69,6 +73,12 @@ impl Sessions {
             let left = limit.saturating_sub(began.elapsed());
             match client.call_once_within(key, self.kept, command.clone(), left).await {
                 Err(Failure::Forbidden { why: NO_KEYS }) => {}
+                outcome @ Err(Failure::Refused(Refusal::SessionGone))
+                    if may_repeat(began.elapsed(), self.kept) =>
+                {
+                    let left = limit.saturating_sub(began.elapsed());
+                    return self.ask_again(session, Ended { outcome, key: Some(key) }, command, left).await;
+                }
                 outcome => return Ended { outcome, key: Some(key) },
             }
         }
@@ -125,6 +135,12 @@ impl Ended {
     }
 }
 
+/// Whether a call with a key may continue in a new session. Either it has not run its command, since the
+/// service would still have its session, or the key of that run outlasts the call.
+fn may_repeat(after: Duration, kept: Option<Duration>) -> bool {
+    after < Duration::from_millis(SESSION_KEPT_MS) || kept >= Some(OUTLASTS_ANY_CALL)
+}
+
 fn is_lost(outcome: &Result<Proven, Failure>) -> bool {
     matches!(outcome, Err(Failure::Refused(Refusal::SessionGone | Refusal::Stale)))
 }
@@ -132,4 +148,16 @@ fn is_lost(outcome: &Result<Proven, Failure>) -> bool {
 fn connect(descriptor: &Descriptor, key: IdentityKey) -> Result<Client, BadClient> {
     let settings = smr_client::Config { window: WINDOW, ..smr_client::Config::default() };
     Client::connect(descriptor.clone(), key, settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_may_have_run_is_repeated_only_if_its_key_cannot_expire() {
+        let kept = [None, Some(Duration::from_hours(3)), Some(Duration::from_hours(24))];
+        let after = |seconds| kept.map(|kept| may_repeat(Duration::from_secs(seconds), kept));
+        assert_eq!((after(4), after(5)), ([true; 3], [false, false, true]));
+    }
 }

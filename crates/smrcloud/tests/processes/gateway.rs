@@ -277,8 +277,12 @@ impl Drop for Process {
 }
 
 pub(super) fn start(deployed: &Deployed) -> (Process, Gateway) {
+    start_with(deployed, &[])
+}
+
+fn start_with(deployed: &Deployed, flags: &[&str]) -> (Process, Gateway) {
     let mut command = deployed.command(&["gateway", "kv", "--listen", "127.0.0.1:0", "--json"]);
-    let mut process = Process(command.stdout(Stdio::piped()).spawn().expect("it starts"));
+    let mut process = Process(command.args(flags).stdout(Stdio::piped()).spawn().expect("it starts"));
     let mut line = String::new();
     BufReader::new(process.0.stdout.take().expect("piped")).read_line(&mut line).expect("a line");
     let mut ready: Value = line.parse().expect("JSON");

@@ -48,12 +48,21 @@ async fn a_repeat_in_either_spelling_runs_only_if_a_restore_has_lost_its_write()
     assert_eq!(gateway.ask(&[("idempotency-key", r#""old""#)], "cas old (none) 1").await, "ok");
     assert_eq!(gateway.ask(QUOTED, "cas k (none) 1").await, "ok");
     assert_eq!(gateway.ask(KEY, "cas k (none) 1").await, "ok");
-    let (_other_process, other) = start(&deployed);
+    let (_other_process, other) = start_with(&deployed, &["--keys-for", "1d"]);
     assert_eq!(other.ask(QUOTED, "cas k (none) 1").await, "ok");
 
+    // This call is sent before and after the restore, in a session that the backup lacks.
+    let pids = [0, 1, 2].map(|replica| deployed.pid(replica));
+    let signal_all = |which| pids.into_iter().for_each(|pid| signal(pid, which));
+    signal_all(Signal::STOP);
+    until("the replicas are frozen", || pids.into_iter().all(is_stopped)).await;
+    let outlasts = tokio::spawn(other.ask(&[("idempotency-key", "late")], "cas late (none) 1"));
+    other.reports("calls", 1).await;
+    signal_all(Signal::KILL);
     run(&["down", "kv", "--erase"]);
     run(&["restore", &backup, "--passphrase-file", &phrase]);
     let gateways = Mutex::new(vec![gateway]);
+    assert_eq!(outlasts.await.unwrap(), "ok");
     assert_eq!(until_answered(&gateways, 0, 0, "get k").await, "(none)");
     assert_eq!(gateway.ask(KEY, "cas k (none) 1").await, "ok");
     assert_eq!(gateway.ask(&[], "get k").await, "1");
