@@ -41,6 +41,9 @@ const TRAILING_SLOTS_MAX: u64 = 16;
 /// A slower machine may never catch up under load. It delays clients, but is no risk to their data.
 pub(super) const TRAILS_FOR_MAX: Duration = Duration::from_secs(15);
 
+/// An older wait belongs to a restart that became needless.
+const TRAILING_FORGOTTEN: Duration = Duration::from_secs(120);
+
 /// Why a replica is taken away.
 #[derive(Clone, Copy)]
 pub(super) enum Absence {
@@ -53,6 +56,7 @@ impl Round<'_> {
     pub(super) fn take_away(&mut self, replica: ReplicaId, absence: Absence) -> Planned {
         let needed = needed(&self.record.blueprint);
         let staying = self.working_without(&[replica].into(), needed)?;
+        self.memory.trails_since.take_if(|since| *since + TRAILING_FORGOTTEN < self.now.elapsed);
         if let Some(replica) = trailing(self.replicas, self.record.blueprint.faults, &staying, needed)
             && self.now.elapsed < *self.memory.trails_since.get_or_insert(self.now.elapsed) + TRAILS_FOR_MAX
         {
