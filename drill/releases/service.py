@@ -50,7 +50,12 @@ class Slots:
         for part in range(megabytes):
             self._client.call("fill", str(part))
         self._parts, self._rows = megabytes, megabytes * _ROWS_OF_PART
-        self._command.run("inspect", NAME)
+        # Each of the two checkpoints on disk gets all rows once. That cost belongs to no later operation.
+        for _ in range(2):
+            self._book()
+            self._rows += 1
+            self._command.run("inspect", NAME)
+        time.sleep(_AFTERMATH_S)
 
     def longest_wait_s(self, operation: Callable[["Slots"], None], clients: int) -> float:
         served, stop = Barrier(clients + 1, timeout=_DEADLINE_S), Event()
