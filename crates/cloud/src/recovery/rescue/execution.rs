@@ -42,7 +42,7 @@ type Found = (CheckpointCertificate, Snapshot);
 
 /// The newest proven state, or in words why there is none. `dir` is used for drafts.
 pub(super) async fn state(
-    program: impl FnOnce(usize, Option<Digest>) -> Result<PathBuf, String>,
+    program: impl FnOnce(usize, FirstProgram) -> Result<PathBuf, String>,
     stores: &Stores,
     judgement: &Judgement,
     log: Log,
@@ -65,7 +65,7 @@ pub(super) async fn state(
             let stored = if log == Log::Executed { stores.results() } else { Vec::new() };
             let expected = Expected::of(stored, system.history, &slots);
             let dispute = expected.dispute();
-            let needs = first_program(&system, &slots);
+            let first = first_program(&system, &slots);
             let draft = Draft { genesis: &stores.genesis, me, keys, state: certified, slots };
             remove_tree(dir).map_err(|error| error.to_string())?;
             draft.write_with(dir, expected.results).map_err(|error| error.to_string())?;
@@ -78,7 +78,7 @@ pub(super) async fn state(
                 let answered = if is_known { stored } else { last };
                 accept_changes(dir, answered).map_err(|error| error.to_string())?;
             }
-            run(&program(me.index(), needs)?, dir, me.index(), keys, dispute).await?;
+            run(&program(me.index(), first)?, dir, me.index(), keys, dispute).await?;
             let found = result(dir, &stores.genesis).map_err(|error| error.to_string())?;
             let found = found.filter(|(certificate, _)| certificate.checkpoint.slot >= last);
             (found.ok_or("the program has left no state")?, endless(dir).map_err(|error| error.to_string())?)
@@ -132,15 +132,22 @@ fn slots(stores: &Stores, proven: &Proven) -> Vec<(Slot, Batch)> {
     proven.log.iter().map(|(slot, digest)| (*slot, batch(digest))).collect()
 }
 
-/// The program with which a log begins, if a staged release may change it on the way.
-fn first_program(system: &SystemState, slots: &[(Slot, Batch)]) -> Option<Digest> {
+/// The program with which a log begins.
+#[derive(Clone, Copy)]
+pub(super) struct FirstProgram {
+    build: Option<Digest>,
+    /// Whether a staged release may change it on the way.
+    may_change: bool,
+}
+
+fn first_program(system: &SystemState, slots: &[(Slot, Batch)]) -> FirstProgram {
     let stages = |entry: &Entry| match entry.body() {
         EntryBody::System(entry) => matches!(Order::read(&entry.payload), Some(Order::Stage(_))),
         EntryBody::Client(_) => false,
     };
     let may_change =
         system.staging.staged.is_some() || slots.iter().flat_map(|(_, batch)| batch.entries()).any(stages);
-    system.programs.last().filter(|_| may_change)?.builds.first().copied()
+    FirstProgram { build: system.programs.last().and_then(|last| last.builds.first().copied()), may_change }
 }
 
 /// The program of a staged release that has taken effect in `state`, and that no planner has selected.
@@ -155,15 +162,14 @@ pub(super) fn program(
     options: &DeployOptions,
     upgraded: Option<&Builds>,
     index: usize,
-    needs: Option<Digest>,
+    first: FirstProgram,
 ) -> Result<PathBuf, String> {
     let programs = Programs::of(service);
-    match upgraded
-        .filter(|_| needs.is_none())
-        .cloned()
-        .map(Runs::only)
-        .or(programs.runs().map_err(|error| error.to_string())?)
-    {
+    let runs = programs.runs().map_err(|error| error.to_string())?;
+    // The replicas may have finished a release before the checkpoint, while no planner ran.
+    let is_staged = runs.as_ref().is_some_and(|runs| runs.staged.is_some());
+    let needs = first.build.filter(|_| first.may_change || is_staged);
+    match upgraded.filter(|_| needs.is_none()).cloned().map(Runs::only).or(runs) {
         Some(runs) => programs.file_for(index, &runs, needs).map_err(|error| error.to_string()),
         None => Ok(options.binary.clone()),
     }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Stdio;
 
 use super::sdk::PYTHON;
@@ -34,6 +35,22 @@ app.run()
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Python; .ci/run runs it"]
 async fn a_conversion_ends_without_its_command_and_is_computed_again_if_its_checkpoint_is_lost() {
+    rescue_after_a_conversion(|store| {
+        let files = fs::read_dir(store).expect("a store").flatten();
+        let checkpoints = files.filter(|file| file.file_name().to_string_lossy().starts_with("cp-"));
+        fs::remove_file(checkpoints.map(|it| it.path()).max().expect("a checkpoint")).expect("it is there");
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python; .ci/run runs it"]
+async fn a_rescue_begins_with_the_program_that_only_the_replicas_have_released() {
+    rescue_after_a_conversion(|_| {}).await;
+}
+
+/// `damage` gets the only store that is left.
+async fn rescue_after_a_conversion(damage: fn(&Path)) {
     let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'app.py', '1', 'GATE']");
     service.redescribe("GATE", &service.path("gate").display().to_string());
     symlink(PYTHON.built("venv"), service.path(".venv")).expect("a link");
@@ -62,11 +79,8 @@ async fn a_conversion_ends_without_its_command_and_is_computed_again_if_its_chec
     service.agrees().await;
     (0..3).for_each(|replica| service.kill(replica));
     let replica = |number| service.path(&format!("services/kv/replicas/{number}"));
-    let files = fs::read_dir(replica(0).join("store")).expect("a store").flatten();
-    let newest =
-        files.filter(|file| file.file_name().to_string_lossy().starts_with("cp-")).map(|it| it.path()).max();
-    fs::remove_file(newest.expect("a checkpoint")).expect("it is there");
     until("all have ended", || (0..3).all(|replica| service.applications(replica).is_empty())).await;
+    damage(&replica(0).join("store"));
     [1, 2].into_iter().for_each(|lost| fs::remove_dir_all(replica(lost)).expect("it is there"));
     service.succeeds("rescue kv --yes --new-key");
     assert_eq!(service.call("get").await, row);
