@@ -2,7 +2,7 @@
 //! the protocol.
 //!
 //! ```text
-//!   Host --> Relay: a task for each command --turn--> Link: one thread --gRPC--> Process
+//!   Host --> Relay: a task for each command --turn--> Link: one thread --socket--> Process
 //!              Run: locks, reads, writes    <--step--   Dispatcher decides
 //! ```
 //!

@@ -1,5 +1,6 @@
 //! A process of the application, from its start to its end.
 
+mod frames;
 mod group;
 mod socket;
 
@@ -14,6 +15,7 @@ use smr_commands::Builds;
 use smr_proto::v1::{FromApplication, FromHost};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
+use tokio_stream::StreamExt;
 
 use crate::declaration::Declared;
 use crate::limits::ANSWER_TIMEOUT;
@@ -108,12 +110,12 @@ impl Process {
 
     /// If the stream has ended, [`Process::receive`] reports that.
     pub(crate) fn send(&self, message: FromHost) {
-        let _ = self.stream.outgoing.send(Ok(message));
+        let _ = self.stream.outgoing.send(message);
     }
 
     /// The next message. `None` if there will be no further one.
     pub(crate) async fn receive(&mut self) -> Option<FromApplication> {
-        self.stream.incoming.message().await.ok().flatten()
+        self.stream.incoming.next().await
     }
 
     /// Cuts the connection, and gives the process this time to end by itself. Returns how it did.
@@ -131,6 +133,7 @@ fn spawn(launch: &Launch, socket: &Socket, on_note: OnNote) -> Result<Group, Str
     let mut command = Command::new(program);
     command.args(arguments).current_dir(&launch.dir).envs(&launch.variables);
     command.env("SMRCLOUD_HOST", &socket.address).env("SMRCLOUD_TOKEN", &socket.token);
+    command.env("SMRCLOUD_FRAMES", "1");
     Group::start(command, on_note).map_err(|error| format!("cannot run `{}`: {error}", program.display()))
 }
 

@@ -77,6 +77,7 @@ impl Sandbox {
         self.view.0.insert(SOCKET.into(), socket);
         self.env.insert("SMRCLOUD_HOST".to_owned(), format!("unix:{SOCKET}"));
         self.env.insert("SMRCLOUD_TOKEN".to_owned(), variable("SMRCLOUD_TOKEN")?);
+        self.env.extend(variable("SMRCLOUD_FRAMES").map(|offer| ("SMRCLOUD_FRAMES".to_owned(), offer)));
         let (command, _group) = limited_command()?;
         self.run(command, |mut printed| io::copy(&mut printed, &mut io::stderr()).map(drop))
     }

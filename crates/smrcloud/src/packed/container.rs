@@ -29,7 +29,7 @@ const SOCKET: &str = "/run/smrcloud.socket";
 /// Images that one call of `docker` describes. The newest come first, so most searches take one call.
 const IMAGES_PER_CALL: usize = 16;
 
-const OPTIONS: [&str; 11] = [
+const OPTIONS: [&str; 12] = [
     "--rm",
     "--pull=never",
     "--label=com.smrcloud.application",
@@ -44,6 +44,7 @@ const OPTIONS: [&str; 11] = [
     "--env=PYTHONUNBUFFERED=1",
     // The value comes from the environment, because other users can read a command line.
     "--env=SMRCLOUD_TOKEN",
+    "--env=SMRCLOUD_FRAMES",
 ];
 
 /// Starts the guard. Returns the command that runs its container and passes on the output.
