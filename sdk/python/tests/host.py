@@ -1,7 +1,9 @@
 """A host whose messages a test chooses, for cases that `smrcloud try` cannot bring about."""
 
+import socket
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from queue import SimpleQueue
 
 import grpc
@@ -17,14 +19,8 @@ class Host:
     def __init__(self) -> None:
         self._outbox: SimpleQueue[pb.FromHost | None] = SimpleQueue()
         self._inbox: SimpleQueue[pb.FromApplication] = SimpleQueue()
-        attach = grpc.stream_stream_rpc_method_handler(
-            self._attach, pb.FromApplication.FromString, pb.FromHost.SerializeToString
-        )
-        service = grpc.method_handlers_generic_handler("smrcloud.v1.Host", {"Attach": attach})
         self._pool = ThreadPoolExecutor(3)
-        self._server = grpc.server(self._pool, [service])
-        self.address = f"127.0.0.1:{self._server.add_insecure_port('127.0.0.1:0')}"
-        self._server.start()
+        self.address = f"127.0.0.1:{self._listen()}"
 
     def serve(self, app: Application) -> Future[None]:
         running = self._pool.submit(app.run)
@@ -49,9 +45,22 @@ class Host:
         self._outbox.put(None)
 
     def stop(self) -> None:
-        self._server.stop(grace=None).wait()
+        self._cut()
         self.end_stream()
         self._pool.shutdown()
+
+    def _listen(self) -> int:
+        attach = grpc.stream_stream_rpc_method_handler(
+            self._attach, pb.FromApplication.FromString, pb.FromHost.SerializeToString
+        )
+        service = grpc.method_handlers_generic_handler("smrcloud.v1.Host", {"Attach": attach})
+        self._server = grpc.server(self._pool, [service])
+        port = self._server.add_insecure_port("127.0.0.1:0")
+        self._server.start()
+        return port
+
+    def _cut(self) -> None:
+        self._server.stop(grace=None).wait()
 
     def _attach(self, messages: Iterator[pb.FromApplication], _: object) -> Iterator[pb.FromHost]:
         self._pool.submit(self._collect, messages)
@@ -60,6 +69,30 @@ class Host:
     def _collect(self, messages: Iterator[pb.FromApplication]) -> None:
         for message in messages:
             self._inbox.put(message)
+
+
+class FramesHost(Host):
+    def _listen(self) -> int:
+        self._sockets = [socket.create_server(("127.0.0.1", 0))]
+        self._pool.submit(self._write)
+        return int(self._sockets[0].getsockname()[1])
+
+    def _cut(self) -> None:
+        for each in self._sockets:
+            with each, suppress(OSError):
+                each.shutdown(socket.SHUT_RDWR)
+
+    def _write(self) -> None:
+        connection, _ = self._sockets[0].accept()
+        self._sockets.append(connection)
+        for message in self._attach(self._read(connection), None):
+            connection.sendall(message.ByteSize().to_bytes(4, "big") + message.SerializeToString())
+        connection.shutdown(socket.SHUT_WR)
+
+    def _read(self, connection: socket.socket) -> Iterator[pb.FromApplication]:
+        with connection.makefile("rb") as reader:
+            while length := reader.read(4):
+                yield pb.FromApplication.FromString(reader.read(int.from_bytes(length, "big")))
 
 
 def start(run: int, command: int = 0) -> pb.Turn:

@@ -45,7 +45,8 @@ def test_an_old_or_large_batch_is_sent_early(
 def test_messages_keep_their_order_when_the_watcher_reads_ahead(
     host: Host, app: Application, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("smrcloud._stream._WATCH_INTERVAL_S", 0.0001)
+    monkeypatch.setattr("smrcloud._window._PAUSE_SERIAL_S", 0.0001)
+    monkeypatch.setattr("smrcloud._relay.BATCH_BYTES_MAX", 0)
     # Hashing releases the interpreter's lock, so the watcher runs meanwhile.
     app.command("hash")(lambda ctx: hashlib.sha256(bytes(1 << 20)).digest())
     host.serve(app)

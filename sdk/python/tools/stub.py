@@ -93,6 +93,15 @@ def through(ctx: Context, *keys: str) -> str:
     return ",".join(MISSING if value is None else value.decode() for value in seen)
 
 
+@app.command("many LOCK [KEY...]")
+def many(ctx: Context, lock: str, *keys: str) -> str:
+    values = items.get_many(ctx, keys) if lock == "none" else None
+    with items.lock(ctx, keys[0]) if lock == "key" else items.lock_all(ctx):
+        if values is None:
+            values = items.get_many(ctx, keys)
+    return ",".join(MISSING if value is None else value.decode() for value in values)
+
+
 @app.command("copy KEY")
 def copy(ctx: Context, key: str) -> bytes | str:
     with items.lock(ctx, key) as source, others.lock(ctx, key) as target:

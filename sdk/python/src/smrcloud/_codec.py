@@ -13,6 +13,8 @@ from ._rules import Rules
 
 T = TypeVar("T")
 
+read_with_decimals = json.JSONDecoder(parse_float=Decimal).decode
+
 
 @dataclass(frozen=True)
 class Codec(Generic[T]):
@@ -31,7 +33,7 @@ class Codec(Generic[T]):
 
 def json_codec(*, exact_numbers: bool) -> Codec[Any]:
     write = write_exactly if exact_numbers else _ENCODER.encode
-    read = json.JSONDecoder(parse_float=Decimal if exact_numbers else _read_float).decode
+    read = read_with_decimals if exact_numbers else json.JSONDecoder(parse_float=_read_float).decode
     return Codec(lambda value: write(value).encode(), lambda data: read(data.decode()))
 
 
@@ -101,6 +103,8 @@ _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(","
 
 def write_exactly(value: object) -> str:
     """`json` is several times faster, but cannot write a Decimal as a number."""
+    if type(value) is int:
+        return str(value)
     with suppress(TypeError, ValueError):
         return _ENCODER.encode(value)
     return _write_with_decimals(value)

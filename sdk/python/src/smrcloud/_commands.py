@@ -6,13 +6,13 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from decimal import Decimal
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any
 
 from ._agreed import branch
 from ._annotations import ABSENT, Annotations, Unresolved, accepts_text, is_reply
 from ._changes import Change, changes, has_objects, report
+from ._codec import read_with_decimals
 from ._context import Context
 from ._generated import application_pb2 as pb
 from ._rules import Rules
@@ -76,7 +76,7 @@ class Command:
 
     def decode(self, start: pb.Start) -> dict[str, list[object]]:
         """The values of the typed arguments, by the name of their parameter."""
-        given = json.loads(start.typed_arguments, parse_float=Decimal)
+        given = read_with_decimals(start.typed_arguments)
         values: dict[str, list[object]] = {}
         for argument in self.arguments:
             values.setdefault(argument.parameter.name, []).extend(argument.read(given, self._rules))

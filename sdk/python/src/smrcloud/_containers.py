@@ -10,7 +10,6 @@ from ._context import Context
 from ._errors import OutOfRange
 from ._generated import application_pb2 as pb
 from ._locks import Entry, Guard
-from ._run import NOTHING
 
 T = TypeVar("T")
 
@@ -33,6 +32,12 @@ class Table(Generic[T]):
     def get(self, ctx: Context, key: str) -> T | None:
         """A copy of the value, or None. To update it in an application that is not atomic, use `lock`."""
         return self._decode(ctx._run.read(self._index, key.encode()))
+
+    def get_many(self, ctx: Context, keys: Iterable[str]) -> list[T | None]:
+        """As `get` for each key, in one request unless the command holds an explicit lock of the table."""
+        encoded = _encode_keys(keys, "get_many")
+        values = ctx._run.read_many(self._index, encoded)
+        return [self._decode(values[key]) for key in encoded]
 
     def put(self, ctx: Context, key: str, value: T) -> None:
         """Stores the value."""
@@ -79,11 +84,7 @@ class Table(Generic[T]):
     @contextmanager
     def lock_each(self, ctx: Context, keys: Iterable[str]) -> Iterator[list[Entry[T, None]]]:
         """Locks one or more different keys without a deadlock. The entries have the order of the keys."""
-        if isinstance(keys, str | set | frozenset):
-            raise TypeError(
-                f"lock_each needs keys in a fixed order, as in a list, not a {type(keys).__name__}"
-            )
-        encoded = [key.encode() for key in keys]
+        encoded = _encode_keys(keys, "lock_each")
         ctx._run.lock(self._index, encoded)
         try:
             yield [self._entry(ctx, key) for key in encoded]
@@ -93,7 +94,7 @@ class Table(Generic[T]):
     @contextmanager
     def lock_all(self, ctx: Context) -> Iterator[None]:
         """Locks the whole table, for `get`, `put`, `delete` and `scan`."""
-        ctx._run.ask(pb.Operation(container=self._index, lock_all=NOTHING))
+        ctx._run.lock_all(self._index)
         try:
             yield
         finally:
@@ -180,3 +181,9 @@ class Mutex:
             yield Guard(ctx._run, self._index, _ONLY_KEY)
         finally:
             ctx._run.unlock(self._index)
+
+
+def _encode_keys(keys: Iterable[str], method: str) -> list[bytes]:
+    if isinstance(keys, str | set | frozenset):
+        raise TypeError(f"{method} needs keys in a fixed order, as in a list, not a {type(keys).__name__}")
+    return [key.encode() for key in keys]

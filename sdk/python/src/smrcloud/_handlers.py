@@ -16,8 +16,7 @@ from ._context import Context
 from ._errors import REFUSAL_PREFIX, Aborted, LossyWrite, Refusal
 from ._generated import application_pb2 as pb
 from ._migrations import Conversion
-from ._overlap import AnyRelay
-from ._relay import Job
+from ._relay import Job, Relay
 from ._rules import Rules
 from ._run import NOTHING, Run, encode
 
@@ -41,16 +40,15 @@ class Handlers:
     fallback: Callable[[Context, bytes], Reply] | None = None
     memory: Memory | None = None
 
-    def perform(self, relay: AnyRelay, job: Job) -> None:
+    def perform(self, relay: Relay, job: Job) -> bytes:
         # Replicas reuse threads in different orders. So context variables, such as the precision of
         # `decimal`, must not reach the next job of the thread.
         variables = contextvars.Context()
         if isinstance(job, pb.Turn):
-            variables.run(self._execute, Run(relay, job))
-        else:
-            relay.post(variables.run(self._answer_memory, job))
+            return variables.run(self._execute, Run(relay, job))
+        return variables.run(self._answer_memory, job)
 
-    def _execute(self, run: Run) -> None:
+    def _execute(self, run: Run) -> bytes:
         start = run.start
         try:
             with Using(Agreed(start.now_ms, start.seed) if self.rules.is_deterministic else None):
@@ -59,7 +57,7 @@ class Handlers:
             outcome = pb.Step()
         except BaseException as error:
             outcome = pb.Step(failure=_describe_exception(), failure_type=_failure_type(error))
-        run.end(outcome)
+        return run.end(outcome)
 
     def _call(self, ctx: Context, start: pb.Start) -> pb.Step:
         if start.HasField("batch"):

@@ -7,14 +7,14 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from functools import partial
 from queue import SimpleQueue
 
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers
-from ._overlap import OverlappingRelay
 from ._relay import Relay
-from ._stream import Stream
+from ._run import RELAY_CALLS_MAX
+from ._stream import connect
+from ._window import Window
 
 
 def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
@@ -30,12 +30,12 @@ def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
 
     # Unlike an Event, a SimpleQueue is safe in a signal handler.
     ends: SimpleQueue[BaseException | None] = SimpleQueue()
-    stop = partial(ends.put, None)
-    with _on_signals(stop), closing(Stream(address, on_end=stop)) as stream:
-        stream.send(pb.FromApplication(declaration=declaration).SerializeToString())
-        relay = OverlappingRelay if declaration.atomic else Relay
-        relay(stream, handlers.perform, on_crash=ends.put).start()
-        crash = ends.get()
+    with closing(connect(address)) as stream:
+        relay = Relay(stream, Window(may_overlap=declaration.atomic), handlers.perform, on_end=ends.put)
+        with _on_signals(relay.stop), _deeper_stack():
+            stream.send(pb.FromApplication(declaration=declaration).SerializeToString())
+            relay.start()
+            crash = ends.get()
     if crash is not None:
         raise crash
 
@@ -51,3 +51,14 @@ def _on_signals(stop: Callable[[], None]) -> Iterator[None]:
     finally:
         for number, handler in earlier.items():
             signal.signal(number, handler)
+
+
+@contextmanager
+def _deeper_stack() -> Iterator[None]:
+    """The calls that a run reserves for the relay must not count against its handler."""
+    limit = sys.getrecursionlimit()
+    sys.setrecursionlimit(limit + RELAY_CALLS_MAX)
+    try:
+        yield
+    finally:
+        sys.setrecursionlimit(limit)

@@ -1,17 +1,14 @@
-"""Gives each open run a thread, and lets one of them run at a time, unless the application is atomic.
+"""Gives each open run a thread, and changes between these threads as rarely as it can.
 
-The interpreter runs one thread at a time anyway, and changes between threads are expensive. So there is no
-dispatcher. The running thread holds the *baton*. When its handler waits or ends, it takes the next job
-itself, from the stream if need be:
+The interpreter executes one thread at a time, and a change of threads costs more than most turns. So there is
+no dispatcher. A thread that has finished a turn wakes the thread of the next one. If no turn is left, it
+sends the steps and reads the stream itself. A lone command thus stays on one thread.
 
-    next job                      this thread has no run    this thread waits for a Result
-    Start, snapshot or restore    does it                   passes the baton to a free thread
-    a turn of its own run                                   continues
-    a turn of another run         passes the baton to the thread of that run
-
-Only the holder of the baton touches the relay, so the relay needs no lock.
+A *watcher* looks for handlers that block or compute for long. It then lets a *reader* take over the stream,
+so that the process notices its end. In an atomic application, it also widens the window of turns in progress.
 """
 
+import sys
 import threading
 import time
 from collections import deque
@@ -21,94 +18,193 @@ from typing import TypeAlias
 
 from ._generated import application_pb2 as pb
 from ._stream import Stream
+from ._window import Look, Window
 
 # A `FromHost` stands for its request of a snapshot or a restore.
 Job: TypeAlias = pb.Turn | pb.FromHost
 
-# A thread sleeps on its mailbox. The baton comes with the job.
 _Mailbox: TypeAlias = SimpleQueue[Job]
 
 # Steps are sent together when no job is left, or earlier if they have this size or age. Without the age,
 # the host would take a batch of slow commands for one that hangs.
 BATCH_BYTES_MAX = 1 << 20
 _BATCH_AGE_MAX_S = 0.02
+# A new process may get the turns of which one has ended the previous process. If these first steps waited for
+# each other, they would be lost again, and the host would suspect their commands, too.
+_SINGLE_STEPS = 1000
 
 
 class Relay:
+    """`perform` returns the last message of its job. `on_end` gets None at the end of the stream."""
+
     def __init__(
         self,
         stream: Stream,
-        perform: Callable[["Relay", Job], None],
-        on_crash: Callable[[BaseException], None],
+        window: Window,
+        perform: Callable[["Relay", Job], bytes],
+        on_end: Callable[[BaseException | None], None],
     ) -> None:
         self._stream = stream
         self._perform = perform
-        self._on_crash = on_crash
+        self._on_end = on_end
+        self._wake_reader: SimpleQueue[None] = SimpleQueue()
+        self._wake_watcher: SimpleQueue[None] = SimpleQueue()
+        # The threads in handlers. Without the lock, since a thread that waits for it is in no handler.
+        self._inside: set[int] = set()
+        self._has_ended = False
+        # Guards all fields below it.
+        self._lock = threading.Lock()
+        self._window = window
         self._jobs: deque[Job] = deque()
         self._waiting: dict[int, _Mailbox] = {}
         self._free: list[_Mailbox] = []
+        self._in_progress = 0
+        self._finished = 0
+        self._is_reading = True
+        self._is_watching = False
+        # Protobuf merges concatenated messages.
         self._batch = bytearray()
         self._batch_begun_s = 0.0
 
     def start(self) -> None:
-        self._start_thread(None)
+        self._start_thread("watcher", self._watch)
+        self._start_thread("reader", self._read_ahead)
 
-    def post(self, message: bytes) -> None:
-        """Adds an encoded `FromApplication` to the batch. Protobuf merges concatenated messages."""
-        self._batch += message
+    def stop(self, cause: BaseException | None = None) -> None:
+        """No further turn begins. It is safe in a signal handler."""
+        self._has_ended = True
+        self._on_end(cause)
 
-    def await_turn(self, run: int) -> pb.Turn:
-        """Lets other runs continue until the host answers this one."""
-        mailbox = self._waiting[run] = SimpleQueue()
-        try:
-            self._pass_baton()
-        except BaseException as error:
-            # A lack of threads is this replica's problem. It must not become the outcome of a command.
-            self._on_crash(error)
-        turn = mailbox.get()
+    def send_now(self, message: bytes) -> None:
+        with self._lock:
+            self._batch += message
+            self._send_batch()
+
+    def ask(self, run: int, step: bytes) -> pb.Turn:
+        """Lets other runs continue until the host answers this step."""
+        turn = self._finish_turn(step, SimpleQueue(), run)
         assert isinstance(turn, pb.Turn), f"run {run} got a request for the memory"
         return turn
 
-    def _work(self, first: Job | None) -> None:
+    def _work(self, job: Job) -> None:
         mailbox: _Mailbox = SimpleQueue()
-        try:
-            if first is not None:
-                self._perform(self, first)
-            while True:
-                self._free.append(mailbox)
-                self._pass_baton()
-                self._perform(self, mailbox.get())
-        except BaseException as error:
-            self._on_crash(error)
+        self._inside.add(threading.get_ident())
+        while True:
+            job = self._finish_turn(self._perform(self, job), mailbox, None)
 
-    def _pass_baton(self) -> None:
-        """Gives the next job to its thread, which may be this one. After the stream's end, all sleep."""
-        job = self._next_job()
-        if job is None:
-            return
+    def _finish_turn(self, message: bytes, mailbox: _Mailbox, open_run: int | None) -> Job:
+        """Returns the next job of this thread."""
+        thread = threading.get_ident()
+        self._inside.remove(thread)
+        try:
+            with self._lock:
+                if open_run is None:
+                    self._free.append(mailbox)
+                else:
+                    self._waiting[open_run] = mailbox
+                self._in_progress -= 1
+                self._finished += 1
+                self._post(message)
+                self._hand_out()
+                must_read = not (self._in_progress or self._is_reading)
+                self._is_reading |= must_read
+            while must_read:
+                must_read = self._read(ahead=False)
+        except BaseException as error:
+            # A lack of threads is this replica's problem. It must not become the outcome of a command.
+            self.stop(error)
+        job = mailbox.get()
+        self._inside.add(thread)
+        return job
+
+    def _post(self, message: bytes) -> None:
+        self._batch += message
+        is_old = time.monotonic() - self._batch_begun_s > _BATCH_AGE_MAX_S
+        is_single = self._finished <= _SINGLE_STEPS and self._window.may_overlap
+        if is_old or is_single or not self._jobs or len(self._batch) > BATCH_BYTES_MAX:
+            self._send_batch()
+
+    def _send_batch(self) -> None:
+        if self._batch:
+            self._stream.send(bytes(self._batch))
+            self._batch.clear()
+        self._batch_begun_s = time.monotonic()
+
+    def _hand_out(self) -> None:
+        while self._jobs and self._in_progress < self._window.turns and not self._has_ended:
+            self._in_progress += 1
+            self._deliver(self._jobs.popleft())
+
+    def _deliver(self, job: Job) -> None:
         if isinstance(job, pb.Turn) and not job.HasField("start"):
             self._waiting.pop(job.run).put(job)
         elif self._free:
             # The last one is this thread, if it is free.
             self._free.pop().put(job)
         else:
-            self._start_thread(job)
+            self._start_thread("handler", lambda: self._work(job))
 
-    def _next_job(self) -> Job | None:
-        is_old = time.monotonic() - self._batch_begun_s > _BATCH_AGE_MAX_S
-        if self._batch and (not self._jobs or is_old or len(self._batch) > BATCH_BYTES_MAX):
-            self._stream.send(bytes(self._batch))
-            self._batch.clear()
-        while not self._jobs:
-            message = self._stream.receive()
-            if message is None:
-                return None
+    def _read(self, *, ahead: bool) -> bool:
+        """Returns whether this thread has to read the next message, too."""
+        message = self._stream.receive()
+        if message is None:
+            self.stop()
+            return False
+        with self._lock:
+            was_busy = self._in_progress > 0
+            if not was_busy:
+                self._batch_begun_s = time.monotonic()
+                self._window.on_rest(self._batch_begun_s)
             self._jobs.extend(message.turns)
             if message.HasField("memory"):
                 self._jobs.append(message)
-        if not self._batch:
-            self._batch_begun_s = time.monotonic()
-        return None if self._stream.has_ended else self._jobs.popleft()
+            self._hand_out()
+            if not self._is_watching:
+                self._is_watching = True
+                self._wake_watcher.put(None)
+            self._is_reading = not self._in_progress or (ahead and (was_busy or self._window.turns > 1))
+            return self._is_reading
 
-    def _start_thread(self, first: Job | None) -> None:
-        threading.Thread(target=self._work, args=(first,), name="smrcloud-handler", daemon=True).start()
+    def _read_ahead(self) -> None:
+        while True:
+            while self._read(ahead=True):
+                pass
+            self._wake_reader.get()
+
+    def _watch(self) -> None:
+        while not self._has_ended:
+            self._wake_watcher.get()
+            while self._look():
+                pass
+
+    def _look(self) -> bool:
+        """Returns whether turns are still in progress."""
+        finished, pause_s, began_s = self._finished, self._window.pause_s, time.monotonic()
+        time.sleep(pause_s)
+        has_handler, now_s = bool(self._inside), time.monotonic()
+        # A thread that computes keeps the interpreter for a whole switch interval.
+        is_blocked = now_s - began_s - pause_s < sys.getswitchinterval() / 2
+        with self._lock:
+            if has_handler and (is_blocked or finished == self._finished):
+                stalled = self._in_progress if self._jobs and finished == self._finished else 0
+                self._relieve(Look(now_s, is_blocked, stalled))
+            self._is_watching = self._in_progress > 0 and not self._has_ended
+            return self._is_watching
+
+    def _relieve(self, look: Look) -> None:
+        self._window.on_slow_handler(look)
+        if self._window.turns > 1:
+            self._send_batch()
+            self._hand_out()
+        if not self._is_reading:
+            self._is_reading = True
+            self._wake_reader.put(None)
+
+    def _start_thread(self, name: str, work: Callable[[], None]) -> None:
+        def guarded() -> None:
+            try:
+                work()
+            except BaseException as error:
+                self.stop(error)
+
+        threading.Thread(target=guarded, name=f"smrcloud-{name}", daemon=True).start()

@@ -1,15 +1,12 @@
 """One execution of a command: its operations, collected into steps."""
 
-from contextlib import suppress
 from threading import get_ident
 
 from google.protobuf.message import EncodeError
 
-from ._agreed import Using
 from ._errors import Aborted
 from ._generated import application_pb2 as pb
-from ._overlap import AnyRelay
-from ._relay import BATCH_BYTES_MAX
+from ._relay import BATCH_BYTES_MAX, Relay
 from ._stream import MESSAGE_BYTES_MAX
 
 # For a step or a snapshot. It leaves room for the rest of its batch.
@@ -17,12 +14,15 @@ PART_BYTES_MAX = MESSAGE_BYTES_MAX - BATCH_BYTES_MAX
 
 NOTHING = pb.Nothing()
 
+# Calls below a handler, with which the relay reads the stream or starts a thread.
+RELAY_CALLS_MAX = 24
+
 # The current values of locked keys.
 Values = dict[bytes, bytes | None]
 
 
 class Run:
-    def __init__(self, relay: AnyRelay, turn: pb.Turn) -> None:
+    def __init__(self, relay: Relay, turn: pb.Turn) -> None:
         self.start = turn.start
         # By container.
         self.locked: dict[int, Values] = {}
@@ -49,13 +49,11 @@ class Run:
 
     def ask(self, operation: pb.Operation) -> pb.Result:
         """Ends the step with this operation, and waits for its result."""
+        _require_stack(RELAY_CALLS_MAX)
         self.collect(operation)
-        self._post_step()
-        if not self._is_aborted:
+        if step := self._encode_step():
             self._begin_step()
-            # This thread may read the stream meanwhile, and gRPC reads the clock as often as it waits.
-            with Using(None):
-                turn = self._relay.await_turn(self._id)
+            turn = self._relay.ask(self._id, step)
             if turn.HasField("result"):
                 return turn.result
             self._is_aborted = True
@@ -64,48 +62,72 @@ class Run:
     def read(self, container: int, key: bytes) -> bytes | None:
         return _value_of(self.ask(pb.Operation(container=container, read=key)).entries[0])
 
+    def read_many(self, container: int, keys: list[bytes]) -> Values:
+        distinct = list(dict.fromkeys(keys))
+        # The host refuses a second lock of a container, and a lock without keys.
+        if container in self.locked or not distinct:
+            return {key: self.read(container, key) for key in distinct}
+        self.lock(container, distinct)
+        values = self.locked[container]
+        self.unlock(container)
+        return values
+
     def write(self, container: int, key: bytes, value: bytes | None) -> None:
         self.collect(pb.Operation(container=container, write=pb.Entry(key=key, value=value)))
-        if container in self.locked:
+        if key in self.locked.get(container, ()):
             self.locked[container][key] = value
 
     def lock(self, container: int, keys: list[bytes]) -> None:
         result = self.ask(pb.Operation(container=container, lock=pb.Lock(keys=keys)))
         self.locked[container] = dict(zip(keys, map(_value_of, result.entries), strict=True))
 
+    def lock_all(self, container: int) -> None:
+        self.ask(pb.Operation(container=container, lock_all=NOTHING))
+        self.locked[container] = {}
+
     def unlock(self, container: int) -> None:
         self.locked.pop(container, None)
         if not (self._is_aborted or self._has_ended):
             self.collect(pb.Operation(container=container, unlock=NOTHING))
 
-    def end(self, outcome: pb.Step) -> None:
-        """Sends the last step, with the end that `outcome` has."""
+    def end(self, outcome: pb.Step) -> bytes:
+        """The last step, with the end that `outcome` has. It is empty if the run was aborted."""
         self._has_ended = True
-        if not self._is_aborted:
-            self._step.MergeFrom(outcome)
-            self._post_step()
+        if self._is_aborted:
+            return b""
+        self._step.MergeFrom(outcome)
+        return self._encode_step()
 
     def _begin_step(self) -> None:
         self._message = pb.FromApplication()
         self._step = self._message.steps.add(run=self._id)
 
-    def _post_step(self) -> None:
+    def _encode_step(self) -> bytes:
+        """Empty if the step is too large. The command has failed then."""
         try:
-            encoded = encode(self._message)
+            return encode(self._message)
         except ValueError as error:
             self._is_aborted = True
             failed = pb.Step(run=self._id, failure=str(error), failure_type=type(error).__name__)
-            encoded = encode(pb.FromApplication(steps=[failed]))
-        self._relay.post(encoded)
+            self._relay.send_now(encode(pb.FromApplication(steps=[failed])))
+            return b""
 
 
 def encode(message: pb.FromApplication) -> bytes:
     """Refuses a message whose size would break the stream."""
-    with suppress(EncodeError):
+    try:
         encoded = message.SerializeToString()
         if len(encoded) <= PART_BYTES_MAX:
             return encoded
+    except EncodeError:
+        pass
     raise ValueError(f"a snapshot, or the writes and reply of one step, exceed {PART_BYTES_MAX} bytes")
+
+
+def _require_stack(calls: int) -> None:
+    """A `RecursionError` belongs to the handler. Inside the relay, it would end the process."""
+    if calls:
+        _require_stack(calls - 1)
 
 
 def _value_of(entry: pb.Entry) -> bytes | None:

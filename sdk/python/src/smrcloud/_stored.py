@@ -1,21 +1,17 @@
 """Writes and reads the values of a typed table, cell, stream or migration, by the rules of the release."""
 
-import json
 from contextlib import suppress
-from decimal import Decimal
 from typing import Any
 
 from pydantic_core import from_json
 
 from ._agreed import branch
 from ._changes import Change, changes, report
-from ._codec import Codec, naming_the_field, write_exactly
+from ._codec import Codec, naming_the_field, read_with_decimals, write_exactly
 from ._digit_dates import REASON
 from ._rules import Rules
 from ._types import JsonType
-from ._unknown_fields import Addition, additions, may_have_unknown, remember
-
-_EXACT = json.JSONDecoder(parse_float=Decimal)
+from ._unknown_fields import Addition, additions, has_read_unknown, may_have_unknown, remember
 
 
 class StoredType:
@@ -29,6 +25,9 @@ class StoredType:
         return Codec(self._encode, self._decode, self._encode_again)
 
     def _encode(self, value: object) -> bytes:
+        direct = self._type.direct
+        if direct and not has_read_unknown() and (text := direct.write(value, self._type.read)):
+            return text.encode()
         written = self._type.stored_form(value)
         text = self._write(written)
         # A value that fails here would fail each later read.
@@ -46,7 +45,7 @@ class StoredType:
             # A value that its type cannot write is still readable.
             with suppress(Exception), branch(b"check"):
                 written = self._type.stored_form(value)
-                remember(self._type.shape, value, written=written, stored=_EXACT.decode(text))
+                remember(self._type.shape, value, written=written, stored=read_with_decimals(text))
         return value
 
     def _encode_again(self, data: bytes) -> bytes:

@@ -21,13 +21,14 @@ from pydantic_core import core_schema
 from ._agreed import branch
 from ._codec import float_holds, write_exactly
 from ._digit_dates import QUOTED_NUMBER, REASON, digit_dates
+from ._direct import DirectForm
 from ._errors import Refusal
 from ._rules import Rules
 from ._shapes import Shape
 
 _STRING_OR_NUMBER = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*')
 # A float holds each shorter number that has no exponent.
-_LONG_NUMBER = re.compile(r"[\d.]{16}|\d[eE]")
+_LONG_NUMBER = re.compile(r"[0-9.](?:[0-9.]{15}|[eE])")
 
 
 class JsonType:
@@ -48,12 +49,13 @@ class JsonType:
         self._has_date = schemas.has_date
         self.place = place
         self.shape = Shape.of(self.adapter.core_schema)
+        self.direct = DirectForm.of(self.adapter.core_schema)
 
     def read(self, text: str) -> Any:
         # pydantic reads a fraction as a float first, unless it is in quotes.
         if self._has_decimal and _LONG_NUMBER.search(text):
             text = _STRING_OR_NUMBER.sub(lambda token: _quote_if_inexact(token[0]), text)
-        return self.adapter.validate_json(text)
+        return self.adapter.validator.validate_json(text)
 
     def read_argument(self, name: str, value: object, rules: Rules) -> Any:
         """Refuses a value that has not this type, in the words of the host."""
@@ -85,7 +87,8 @@ class JsonType:
         return paths
 
     def write_result(self, value: object) -> str:
-        return write_exactly(_plain(self.adapter, self.adapter.validate_python(value)))
+        valid = self.adapter.validator.validate_python(value)
+        return (self.direct and self.direct.write(valid)) or write_exactly(_plain(self.adapter, valid))
 
     def stored_form(self, value: object) -> Any:
         return _plain(self.adapter, value, round_trip=True)
@@ -93,8 +96,9 @@ class JsonType:
     def read_exactly(self, text: str) -> Any:
         """Raises if that would round a number."""
         value = self.read(text)
-        tokens = _STRING_OR_NUMBER.findall(text) if _LONG_NUMBER.search(text) else []
-        if inexact := [token for token in tokens if _is_inexact(token)]:
+        if not _LONG_NUMBER.search(text):
+            return value
+        if inexact := [token for token in _STRING_OR_NUMBER.findall(text) if _is_inexact(token)]:
             changed = set(_floats_and_texts(self.stored_form(value)))
             if any(float(token) in changed or ("." in token and token in changed) for token in inexact):
                 raise ValueError("a stored number has more digits than a float holds; declare it as Decimal")

@@ -78,6 +78,11 @@ def remember(shape: Shape, value: object, *, written: object, stored: object) ->
             _kept().update({id(owner): _Kept(owner, fields) for owner in owners})
 
 
+def has_read_unknown() -> bool:
+    """Whether the current run has read a record with unknown fields."""
+    return bool(_KEPT.get())
+
+
 def additions(shape: Shape, value: object, written: object) -> list[Addition]:
     """The unknown fields that `written`, the JSON of `value`, lacks."""
     kept = _KEPT.get()
