@@ -19,6 +19,11 @@ export class Access<Value, Missing> {
     return this.decode(entries[0]?.value);
   }
 
+  async readMany(ctx: Context, keys: readonly string[]): Promise<(Value | Missing)[]> {
+    const stored = await this.#readDistinct(ctx, [...new Set(keys)]);
+    return keys.map((key) => this.decode(stored.get(key)));
+  }
+
   write(ctx: Context, key: string, value: Value): void {
     this.#store(ctx, key, this.codec.encode(value));
   }
@@ -39,6 +44,22 @@ export class Access<Value, Missing> {
 
   decode(stored: Uint8Array | undefined): Value | Missing {
     return stored ? this.codec.decode(stored) : this.missing();
+  }
+
+  async #readDistinct(ctx: Context, keys: string[]): Promise<Grant["values"]> {
+    const { container } = this;
+    // The host refuses a second lock of a container, and a lock without keys.
+    if (keys.length > 0 && !ctx.run.locked.has(container)) {
+      const grant = await this.lock(ctx, keys);
+      grant.unlock();
+      return grant.values;
+    }
+    const stored: Grant["values"] = new Map();
+    for (const key of keys) {
+      const { entries } = await ctx.run.request({ container, read: encodeText(key) });
+      stored.set(key, entries[0]?.value);
+    }
+    return stored;
   }
 
   #store(ctx: Context, key: string, value: Uint8Array | undefined): void {

@@ -7,7 +7,7 @@ import { plainCopy } from "./fields.js";
 import type * as wire from "./generated/smrcloud/v1/application.js";
 import { type AnyHandler, bindArguments, type CommandJob, endWith } from "./handler.js";
 import { jsonSchemaOf } from "./json-schema.js";
-import { parseExactly, readValue, writeValue } from "./json.js";
+import { parseExactly, readValue, writeResult } from "./json.js";
 import { RULES } from "./rules.js";
 import {
   check,
@@ -78,10 +78,10 @@ export function commandJob(
       ? (ctx, start) => handler(ctx, decode(start))
       : (ctx, start) => withWords(ctx, start.arguments),
     end(value) {
-      if (output) return { result: writeValue(checkResult(output, value)) };
+      if (output) return { result: writeResult(checkResult(output, value)) };
       // As a reply, this text would be a refusal. It is one for handlers without types, as in version 0.2.0.
       const isQuoted = input && typeof value === "string" && value.startsWith("error: ");
-      return isQuoted ? { result: writeValue(value) } : endWith(value);
+      return isQuoted ? { result: writeResult(value) } : endWith(value);
     },
   };
 }

@@ -1,5 +1,7 @@
 // The fields of nested values.
 
+import { typeName } from "./encoding.js";
+
 export type Fields = Record<PropertyKey, unknown>;
 export type Path = readonly PropertyKey[];
 
@@ -12,6 +14,24 @@ export function isPlain(value: unknown): boolean {
   if (!hasFields(value)) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+/** True only if `JSON.stringify` keeps all of the value, and runs no code of it. A deep one may be circular. */
+export function isSimpleJson(value: unknown, maxDepth = 32): boolean {
+  if (typeof value === "string") return value.isWellFormed();
+  if (!hasFields(value)) return value === null || typeof value === "boolean" || Number.isFinite(value);
+  if (maxDepth === 0 || "toJSON" in value) return false;
+  const keys = Reflect.ownKeys(value);
+  const prototype: unknown = Object.getPrototypeOf(value);
+  // `length` follows the indexes, so it shows both holes and further fields.
+  const isBare = Array.isArray(value)
+    ? prototype === Array.prototype && keys.pop() === "length" && keys.length === value.length
+    : prototype === Object.prototype && typeName(value) === "Object";
+  const isSimpleField = (key: PropertyKey) =>
+    isSimpleJson(key) &&
+    !Object.getOwnPropertyDescriptor(value, key)?.get &&
+    isSimpleJson(value[key], maxDepth - 1);
+  return isBare && keys.every(isSimpleField);
 }
 
 /** Ignores what objects inherit, such as `constructor`. */

@@ -4,7 +4,7 @@
 // indexes into a list.
 
 import { checkText, type Codec, decodeText, typeName } from "./encoding.js";
-import { type Fields, hasFields, pathText } from "./fields.js";
+import { type Fields, hasFields, isSimpleJson, pathText } from "./fields.js";
 import { ExactNumber, fitsNumber } from "./number.js";
 import { IS_LEGACY_RELEASE } from "./rules.js";
 
@@ -35,6 +35,11 @@ export function jsonCodec<Value>({ exactNumbers = false }: JsonOptions = {}): Js
 export function writeValue(value: unknown): string {
   if (value === undefined) throw notJson("undefined");
   return stringifyExactly(value, sortKeys);
+}
+
+/** The host sorts the keys of a result. */
+export function writeResult(value: unknown): string {
+  return isSimpleJson(value) ? JSON.stringify(value) : writeValue(value);
 }
 
 /** A number is an `ExactNumber` only if a `number` would round it. */

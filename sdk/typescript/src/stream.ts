@@ -1,17 +1,9 @@
-import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
-
 import { Dispatcher } from "./dispatcher.js";
-import { type Declaration, type FromHost, HostService } from "./generated/smrcloud/v1/application.js";
+import * as frames from "./frames.js";
+import type { Declaration } from "./generated/smrcloud/v1/application.js";
+import * as grpc from "./grpc.js";
 import type { Handlers } from "./handler.js";
-import { MAX_MESSAGE_BYTES, Outbox } from "./outbox.js";
-
-const CHANNEL_OPTIONS = {
-  "grpc.default_authority": "localhost",
-  "grpc.enable_channelz": 0,
-  "grpc.enable_http_proxy": 0,
-  "grpc.enable_retries": 0,
-  "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
-};
+import { Outbox } from "./outbox.js";
 
 /** Serves the one stream to the host until it ends, breaks or is stopped. */
 export async function attach(
@@ -20,24 +12,15 @@ export async function attach(
   handlers: Handlers,
   stop: AbortSignal,
 ): Promise<void> {
-  const client = new Client(address, credentials.createInsecure(), CHANNEL_OPTIONS);
-  const { path, responseDeserialize } = HostService.attach;
-  const stream = client.makeBidiStreamRequest(path, (encoded: Buffer) => encoded, responseDeserialize);
-  const outbox = new Outbox((message) => stream.write(message));
+  const transport = process.env.SMRCLOUD_FRAMES === "1" ? frames : grpc;
+  const outbox = new Outbox((message) => connection.write(message));
   const dispatcher = new Dispatcher(handlers, outbox);
-  let wasAccepted = false;
+  const connection = transport.connect(address, (message) => dispatcher.receive(message));
 
   outbox.send({ declaration, steps: [] });
-  stop.addEventListener("abort", () => stream.cancel());
-  stream.on("data", (message: FromHost) => dispatcher.receive(message));
-  stream.on("metadata", () => (wasAccepted = true));
-  stream.on("error", (error: ServiceError) => {
-    if (!wasAccepted && !stop.aborted)
-      console.error(`cannot attach to the host at ${address}: ${error.details}`);
-  });
-  await new Promise((resolve) => stream.once("status", resolve));
-
-  stream.pause();
+  stop.addEventListener("abort", () => connection.cancel());
+  const reason = await connection.ended;
+  if (reason !== undefined && !stop.aborted)
+    console.error(`cannot attach to the host at ${address}: ${reason}`);
   dispatcher.abortAll();
-  client.close();
 }

@@ -24,6 +24,11 @@ export class Table<Value> {
     return this.#access.read(ctx, key);
   }
 
+  /** As `get` for each key, in one request unless the command holds an explicit lock of the table. */
+  getMany(ctx: Context, keys: readonly string[]): Promise<(Value | undefined)[]> {
+    return this.#access.readMany(ctx, keys);
+  }
+
   put(ctx: Context, key: string, value: Value): void {
     this.#access.write(ctx, key, value);
   }

@@ -1,7 +1,7 @@
 import { type Difference, differences, explain } from "./differences.js";
 import type { Codec } from "./encoding.js";
 import { LossyWrite } from "./errors.js";
-import { hasFields, pathText } from "./fields.js";
+import { hasFields, isSimpleJson, pathText } from "./fields.js";
 import { type JsonCodec, jsonCodec, type JsonOptions } from "./json.js";
 import type { Rules } from "./rules.js";
 import { checkParsed, mismatchOf, type Schema } from "./schema.js";
@@ -34,6 +34,7 @@ export class Values<Value> implements Codec<Value> {
   }
 
   encode(value: Value): Uint8Array {
+    if (!this.#schema && isSimpleJson(value)) return Buffer.from(JSON.stringify(value));
     const unknown = new Map<string, string>();
     const known = this.#write(value, (id, name) => (unknown.set(id, name), false));
     for (const difference of known.found) this.#judge(difference);

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
 import { bytesCodec, encodeReply } from "#internal/encoding.js";
+import { isSimpleJson } from "#internal/fields.js";
 import { FromApplication, type Step } from "#internal/generated/smrcloud/v1/application.js";
 import { jsonCodec } from "#internal/json.js";
 import { ExactNumber } from "#internal/number.js";
@@ -14,6 +15,20 @@ const json = jsonCodec();
 test("JSON values come back as they were, without undefined properties", () => {
   const value = { "": [null, false, -1.5, "\ufeff\u{1f600}"], nested: {} };
   assert.deepEqual(json.decode(json.encode({ ...value, absent: undefined })), value);
+});
+
+test("only values that need no check skip it", () => {
+  const simple = { b: [null, true, -0, 1e21, 1e-7, "\u{1f600}"], a: {}, 1: [] };
+  assert(isSimpleJson(simple));
+  for (const codec of [json, jsonCodec({ exactNumbers: true })])
+    assert.deepEqual(Buffer.from(JSON.stringify(simple)), codec.encode(simple));
+
+  const circle: unknown[] = [];
+  circle.push(circle, circle);
+  const arrays = [circle, new Array(1), Object.assign([], { a: 1 }), Object.assign(new Array(1), { a: 1 })];
+  const getter = Object.defineProperty({}, "a", { get: () => assert.fail("it was read"), enumerable: true });
+  const objects = [getter, new Date(0), new Map(), { [Symbol()]: 1 }, { "\ud800": 1 }, { toJSON: () => 1 }];
+  for (const part of [undefined, NaN, 1n, "\ud800", ...arrays, ...objects]) assert(!isSimpleJson([{ part }]));
 });
 
 test("values that JSON would change are refused", () => {

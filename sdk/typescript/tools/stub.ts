@@ -74,6 +74,16 @@ function declareItems(): void {
     return seen.map((value) => (value ? text(value) : NONE)).join(",");
   });
 
+  app.command("many LOCK [KEY...]", async (ctx, kind, keys) => {
+    const lock =
+      kind === "none"
+        ? undefined
+        : await (kind === "all" ? items.lockAll(ctx) : items.lock(ctx, keys[0] ?? ""));
+    const values = await items.getMany(ctx, keys);
+    (lock ?? (await items.lockAll(ctx))).unlock();
+    return values.map((value) => (value ? text(value) : NONE)).join(",");
+  });
+
   app.command("copy KEY", async (ctx, key) => {
     using source = await items.lock(ctx, key);
     using target = await others.lock(ctx, key);
