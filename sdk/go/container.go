@@ -1,9 +1,13 @@
 package smrcloud
 
-import "github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+import (
+	"slices"
 
-// container has the operations that several kinds of state share. Each public call maps to exactly one
-// operation, because replicas in different languages must do the same ones.
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+)
+
+// container has the operations that several kinds of state share. Each public call maps to fixed
+// operations, because replicas in different languages must do the same ones.
 type container struct {
 	name  string
 	index uint32
@@ -13,10 +17,31 @@ func (c container) read(ctx *Context, key []byte) []byte {
 	return c.ask(ctx, &pb.Operation{Operation: &pb.Operation_Read{Read: key}}).Entries[0].Value
 }
 
+func (c container) readMany(ctx *Context, keys []string) map[string][]byte {
+	values := make(map[string][]byte, len(keys))
+	var distinct [][]byte
+	for _, key := range keys {
+		if _, seen := values[key]; !seen {
+			values[key] = nil
+			distinct = append(distinct, encodeKey(key))
+		}
+	}
+	// The host refuses a second lock of a container, and a lock without keys.
+	if len(keys) > 0 && !slices.ContainsFunc(ctx.locks, func(held *Lock) bool { return held.container == c }) {
+		lock := c.lock(ctx, distinct...)
+		lock.Unlock()
+		return lock.values
+	}
+	for _, key := range distinct {
+		values[string(key)] = c.read(ctx, key)
+	}
+	return values
+}
+
 func (c container) write(ctx *Context, entry *pb.Entry) {
 	c.record(ctx, &pb.Operation{Operation: &pb.Operation_Write{Write: entry}})
 	for _, lock := range ctx.locks {
-		if lock.container == c {
+		if lock.container == c && lock.values != nil {
 			lock.values[string(entry.Key)] = entry.Value
 		}
 	}

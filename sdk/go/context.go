@@ -18,7 +18,7 @@ import (
 type Context struct {
 	run    *stream.Run
 	random randomStream
-	// locks are the held locks of keys, at most one for each container.
+	// locks are the held ones, at most one for each container.
 	locks []*Lock
 }
 

@@ -31,6 +31,17 @@ func (t *Table[V]) Get(ctx *Context, key string) (value V, found bool) {
 	return decodeIfPresent(t.codec, t.container.read(ctx, encodeKey(key)))
 }
 
+// GetMany is Get for each key, in one request unless the command holds an explicit lock of the table. Both
+// slices have the order of the keys.
+func (t *Table[V]) GetMany(ctx *Context, keys ...string) (values []V, found []bool) {
+	stored := t.container.readMany(ctx, keys)
+	values, found = make([]V, len(keys)), make([]bool, len(keys))
+	for i, key := range keys {
+		values[i], found[i] = decodeIfPresent(t.codec, stored[key])
+	}
+	return values, found
+}
+
 // Put inserts or replaces the value of a key.
 func (t *Table[V]) Put(ctx *Context, key string, value V) {
 	t.container.write(ctx, &pb.Entry{Key: encodeKey(key), Value: t.codec.encode(value)})
@@ -78,7 +89,9 @@ func (t *Table[V]) LockEach(ctx *Context, keys ...string) ([]*Entry[V], *Lock) {
 // LockAll locks the whole table. Get, Put, Delete and Scan work under this lock.
 func (t *Table[V]) LockAll(ctx *Context) *Lock {
 	t.container.ask(ctx, &pb.Operation{Operation: &pb.Operation_LockAll{LockAll: &pb.Nothing{}}})
-	return &Lock{ctx: ctx, container: t.container}
+	lock := &Lock{ctx: ctx, container: t.container}
+	ctx.locks = append(ctx.locks, lock)
+	return lock
 }
 
 // Row is a key and a copy of its value.

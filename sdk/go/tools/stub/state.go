@@ -83,6 +83,23 @@ func declareLocked(app *smrcloud.Application, items *smrcloud.Table[[]byte]) {
 		}
 		return strings.Join(seen, ","), nil
 	})
+	app.Command("many LOCK [KEY...]", func(ctx *smrcloud.Context, args []string) (string, error) {
+		switch args[0] {
+		case "key":
+			defer items.Lock(ctx, args[1]).Unlock()
+		case "all":
+			defer items.LockAll(ctx).Unlock()
+		}
+		values, found := items.GetMany(ctx, args[1:]...)
+		if args[0] == "none" {
+			items.LockAll(ctx).Unlock()
+		}
+		seen := make([]string, len(values))
+		for i, value := range values {
+			seen[i] = show(value, found[i])
+		}
+		return strings.Join(seen, ","), nil
+	})
 	app.Command("copy KEY", func(ctx *smrcloud.Context, args []string) (string, error) {
 		entry := items.Lock(ctx, args[0])
 		defer entry.Unlock()

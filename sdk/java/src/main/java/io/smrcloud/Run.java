@@ -74,6 +74,20 @@ final class Run {
     }
   }
 
+  Map<ByteString, Optional<ByteString>> readMany(int container, List<ByteString> keys) {
+    List<ByteString> distinct = keys.stream().distinct().toList();
+    Map<ByteString, Optional<ByteString>> values = new HashMap<>();
+    // The host refuses a second lock of a container, and a lock without keys.
+    if (keys.isEmpty() || locks.containsKey(container)) {
+      distinct.forEach(key -> values.put(key, read(container, key)));
+    } else {
+      HeldLock lock = lock(container, distinct);
+      distinct.forEach(key -> values.put(key, lock.value(key)));
+      lock.release();
+    }
+    return values;
+  }
+
   HeldLock lock(int container, List<ByteString> keys) {
     Result result = ask(Wire.on(container).setLock(Lock.newBuilder().addAllKeys(keys)));
     Map<ByteString, Optional<ByteString>> values = new HashMap<>();

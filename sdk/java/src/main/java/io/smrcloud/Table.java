@@ -32,6 +32,13 @@ public final class Table<V> {
     return ctx.run().read(container, Wire.text(key)).map(codec::decode);
   }
 
+  /** As {@link #get} for each key, in one request unless the command holds a lock of the table. */
+  public List<Optional<V>> getMany(Context ctx, List<String> keys) {
+    List<ByteString> encoded = keys.stream().map(Wire::text).toList();
+    var stored = ctx.run().readMany(container, encoded);
+    return encoded.stream().map(key -> stored.get(key).map(codec::decode)).toList();
+  }
+
   /** Stores a value, which must not be null. */
   public void put(Context ctx, String key, V value) {
     ctx.run().write(container, Wire.text(key), Optional.of(codec.encode(value)));

@@ -7,6 +7,7 @@ import io.smrcloud.Cell;
 import io.smrcloud.Context;
 import io.smrcloud.Counter;
 import io.smrcloud.Entry;
+import io.smrcloud.Locked;
 import io.smrcloud.Range;
 import io.smrcloud.Refusal;
 import io.smrcloud.Table;
@@ -57,6 +58,7 @@ public final class Stub {
     app.command("pause KEY MS", this::pause);
     app.command("swap KEY OTHER", this::swap);
     app.listCommand("through [KEY...]", this::through);
+    app.listCommand("many LOCK [KEY...]", this::many);
     app.command("copy KEY", this::copy);
     app.command("relock KEY", this::relock);
     app.command("spinlock KEY TIMES", this::spinlock);
@@ -134,6 +136,18 @@ public final class Stub {
       }
       return String.join(",", seen);
     }
+  }
+
+  private String many(Context ctx, List<String> words) {
+    Optional<Locked> lock =
+        switch (words.get(0)) {
+          case "key" -> Optional.of(items.lock(ctx, words.get(1)));
+          case "all" -> Optional.of(items.lockAll(ctx));
+          default -> Optional.empty();
+        };
+    var values = items.getMany(ctx, words.subList(1, words.size()));
+    lock.orElseGet(() -> items.lockAll(ctx)).close();
+    return values.stream().map(Stub::shown).collect(Collectors.joining(","));
   }
 
   private String copy(Context ctx, String key) {
