@@ -16,7 +16,7 @@ export function isPlain(value: unknown): boolean {
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-/** True only if `JSON.stringify` keeps all of the value, and runs no code of it. A deep one may be circular. */
+/** True only if `JSON.stringify` keeps all of the value, and runs no code of it. `maxDepth` stops at cycles. */
 export function isSimpleJson(value: unknown, maxDepth = 32): boolean {
   if (typeof value === "string") return value.isWellFormed();
   if (!hasFields(value)) return value === null || typeof value === "boolean" || Number.isFinite(value);

@@ -31,13 +31,13 @@ export function jsonCodec<Value>({ exactNumbers = false }: JsonOptions = {}): Js
   };
 }
 
-/** For results and arguments. Keys are sorted, so that all languages write the same words. */
+/** Keys are sorted, so that all languages write the same words. */
 export function writeValue(value: unknown): string {
   if (value === undefined) throw notJson("undefined");
   return stringifyExactly(value, sortKeys);
 }
 
-/** The host sorts the keys of a result. */
+/** As `writeValue`, but the keys may stay unsorted, since the host sorts those of a result. */
 export function writeResult(value: unknown): string {
   return isSimpleJson(value) ? JSON.stringify(value) : writeValue(value);
 }

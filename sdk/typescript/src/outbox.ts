@@ -24,7 +24,7 @@ export class Outbox {
     }
     if (!this.#filling || this.#filling.bytes + encoded.length > this.#maxBytes) {
       const { parts } = (this.#filling = { parts: [], bytes: 0 });
-      // gRPC must not inherit the clock of the run that sends first.
+      // The connection must not inherit the clock of the run that sends first.
       local(() =>
         setImmediate(() => {
           this.#filling = undefined;

@@ -1,4 +1,4 @@
-"""State that the host keeps. Each method is one operation of the protocol, as in the other SDKs."""
+"""State that the host keeps. Each method issues the same operations as in the other SDKs."""
 
 import operator
 from collections.abc import Iterable, Iterator

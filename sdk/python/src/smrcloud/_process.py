@@ -55,7 +55,7 @@ def _on_signals(stop: Callable[[], None]) -> Iterator[None]:
 
 @contextmanager
 def _deeper_stack() -> Iterator[None]:
-    """The calls that a run reserves for the relay must not count against its handler."""
+    """The stack that a run reserves for the relay must not lower the handler's recursion limit."""
     limit = sys.getrecursionlimit()
     sys.setrecursionlimit(limit + RELAY_CALLS_MAX)
     try:

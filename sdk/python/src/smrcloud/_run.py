@@ -14,7 +14,7 @@ PART_BYTES_MAX = MESSAGE_BYTES_MAX - BATCH_BYTES_MAX
 
 NOTHING = pb.Nothing()
 
-# Calls below a handler, with which the relay reads the stream or starts a thread.
+# The depth of stack that the relay needs to read the stream or to start a thread.
 RELAY_CALLS_MAX = 24
 
 # The current values of locked keys.

@@ -12,7 +12,7 @@ _FEW = 4
 # After a handler has blocked, further ones are expected for this long.
 _EXPECTED_S = 0.25
 
-# Between two looks of the watcher: while turns overlap, while they could, and if they never do.
+# The watcher's polling intervals: with overlapping turns, with one turn, and in a program that is not atomic.
 _PAUSE_OVERLAPPING_S = 0.0005
 _PAUSE_S = 0.005
 _PAUSE_SERIAL_S = 0.1
