@@ -110,6 +110,7 @@ impl<'a> Supervision<'a> {
 
     /// Repairs the service and reports events, until another command stops it.
     pub async fn run(&mut self, on_event: &mut dyn FnMut(Event)) {
+        self.named = None;
         let (service, mut planner) = (self.service.clone(), Planner::new(Goal::Supervise));
         let mut executor = Administrator::new(&service, self.options, self.provider);
         executor.ask_timeout = ASK_TIMEOUT;
@@ -191,10 +192,11 @@ impl Observer for Watcher<'_, '_> {
     }
 
     /// A supervisor in the background stays with the service when all processes are replaced, until another
-    /// one has taken over.
+    /// one has taken over. It also exits after a stop that it has missed between two rounds.
     fn continues(&mut self, record: &Record) -> bool {
         let watcher = record.watcher.as_ref().filter(|watcher| is_seen(watcher));
         let is_over = match self.supervision.options.lifetime {
+            Lifetime::Detached if record.watcher.is_none() => self.supervision.named == Some(this()),
             Lifetime::Detached => watcher.is_some_and(|watcher| *watcher != this()),
             Lifetime::WithParent => self.supervision.is_another(record),
         };
