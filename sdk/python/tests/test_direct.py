@@ -1,6 +1,7 @@
 """The short path to JSON gives the bytes and the errors of the general one."""
 
 from collections.abc import Callable
+from contextvars import Context
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
@@ -59,6 +60,7 @@ VALUES: list[object] = [
     0,
     -1,
     2**70,
+    10**5000,
     True,
     1.0,
     -0.0,
@@ -69,14 +71,25 @@ VALUES: list[object] = [
     Decimal("0.1"),
     None,
 ]
-VALUES += ["", "1", "east", '"\n\x7f\u2028é😀', "\ud800", b"x", DAY, UUID(int=7), Ward.EAST, Floor.FIRST]
+VALUES += [
+    "",
+    "1",
+    "east",
+    '"\n\b\x1f/\\\x7f\u2028é😀',
+    "\ud800",
+    b"x",
+    DAY,
+    UUID(int=7),
+    Ward.EAST,
+    Floor.FIRST,
+]
 VALUES += [datetime(2027, 10, 31, 2, 30, 0, 500, zone, fold=1) for zone in ZONES]
 VALUES += [BED, Cot(number=1), Bed.model_construct(), {"number": 1, "label": None}, Room(BED, BED, ["a"])]
 VALUES += [BED.model_copy(update={key: value}) for key in ("number", "numbr") for value in (-1, "1", True)]
 VALUES += [Room(BED, Cot(number=1)), {"ward": Ward.EAST, "day": DAY}, {"ward": Ward.EAST, "night": DAY}]
 
 
-def outcome(write: Callable[[object], object], value: object) -> object:
+def outcome(write: Callable[[Any], object], value: object) -> object:
     try:
         return write(value)
     except Exception as error:
@@ -95,6 +108,34 @@ def test_both_paths_agree_on_values_of_any_type(item: Any) -> None:
         for value in values:
             assert outcome(one, value) == outcome(other, value)
             assert outcome(short.write_result, value) == outcome(general.write_result, value)
+
+
+@dataclass
+class Pair:
+    number: float
+    bed: Bed | None = None
+
+
+class Keyed(TypedDict):
+    number: int
+
+
+@pytest.mark.parametrize("item", [int, float, str, Bed, Pair, Keyed], ids=str)
+def test_both_paths_read_a_row_alike_and_keep_its_unknown_fields(item: Any) -> None:
+    short, general = JsonType(item, "table t"), JsonType(item, "table t")
+    general.direct = None
+    assert short.direct
+    assert short.direct.reads_plainly
+
+    def write_again(kind: JsonType, row: str) -> object:
+        codec = StoredType(kind, Rules(is_strict=True, keeps_fields=True)).codec()
+        return Context().run(outcome, lambda data: codec.encode(codec.decode(data)), row.encode())
+
+    for value in ("1", "-1", "1.0", '"1"', "0.10000000000000000001", "1e400", "null"):
+        for row in ("#", '{"number":#}', '{"new":#,"number":1}', '{"bed":{"new":#,"number":1},"number":1}'):
+            assert write_again(short, row.replace("#", value)) == write_again(
+                general, row.replace("#", value)
+            )
 
 
 @pytest.mark.parametrize(

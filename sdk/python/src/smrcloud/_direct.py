@@ -4,12 +4,13 @@ It gives the text of the general path in `_types.py`, or none. So it changes no 
 """
 
 import json
-from collections.abc import Callable, Iterable
+import re
+from collections.abc import Callable, Iterable, Iterator
 from datetime import date, datetime
 from typing import Any, TypeAlias
 from uuid import UUID
 
-from pydantic_core import to_jsonable_python
+from pydantic_core import to_json, to_jsonable_python
 
 from ._shapes import Schema
 
@@ -36,6 +37,10 @@ _OTHERS = {"default", "default_factory", "required", "frozen", "kw_only", "init"
 _HARMLESS = _STRUCTURE | _NAMES | _CHECKS | _OTHERS | {"microseconds_precision", "tz_constraint"}
 _DEFAULTS = (("extra_behavior", "ignore"), ("extra_fields_behavior", "ignore"))
 
+# The lowest limit that Python may have for the digits of a number.
+_DIGITS_MAX = 640
+_HUGE_NUMBER = re.compile(rf"(?<![0-9])[0-9]{{{_DIGITS_MAX}}}")
+
 _ENCODER = json.JSONEncoder(
     allow_nan=False,
     ensure_ascii=False,
@@ -46,13 +51,18 @@ _ENCODER = json.JSONEncoder(
 
 
 class DirectForm:
-    def __init__(self, flatten: _Flatten) -> None:
+    def __init__(self, flatten: _Flatten, traits: set[str]) -> None:
         self._flatten = flatten
+        # pydantic writes some floats in another way than Python.
+        self._has_float = "float" in traits
+        self._may_read_differently = not traits.isdisjoint({*_CHECKS, "datetime", "uuid"})
+        # Whether a reading needs no further check, and one that fails leaves no trace.
+        self.reads_plainly = traits.isdisjoint({"date", "datetime", "default_factory"})
 
     @staticmethod
     def of(schema: Schema) -> "DirectForm | None":
         try:
-            return DirectForm(_compile(schema, {}))
+            return DirectForm(_compile(schema, {}), set(_traits(schema)))
         except _Indirect:
             return None
 
@@ -60,10 +70,26 @@ class DirectForm:
         """None if the general path has to decide, also if `read_back` gives another value."""
         try:
             flat = self._flatten(value)
-            text = _ENCODER.encode(flat)
-            return text if read_back is None or self._flatten(read_back(text)) == flat else None
+            text = _ENCODER.encode(flat) if self._has_float else to_json(flat).decode()
+            if len(text) > _DIGITS_MAX and _HUGE_NUMBER.search(text):
+                return None
+            if read_back is None or not (self._may_read_differently or self._has_float):
+                return text
+            return text if self._flatten(read_back(text)) == flat else None
         except Exception:
             return None
+
+
+def _traits(schema: object) -> Iterator[str]:
+    """All keys and types within a schema. The name of a field may pass for one, which only costs time."""
+    if isinstance(schema, list):
+        for each in schema:
+            yield from _traits(each)
+    elif isinstance(schema, dict):
+        for key, setting in schema.items():
+            if setting is not list and setting is not dict:
+                yield setting if key == "type" and isinstance(setting, str) else key
+            yield from _traits(setting)
 
 
 class _Indirect(Exception):
@@ -125,7 +151,10 @@ def _record(kind: type, schema: Schema, definitions: dict[str, Schema]) -> _Flat
     named = declared if isinstance(declared, dict) else {each["name"]: each for each in declared}
     if kind is not dict and _computes_attributes(kind, named):
         raise _Indirect
-    fields = [(name, _compile(named[name], definitions)) for name in sorted(named)]
+    fields = [
+        (name, _LEAVES.get(named[name]["schema"]["type"]), _compile(named[name], definitions))
+        for name in sorted(named)
+    ]
 
     def flatten(value: Any) -> object:
         if type(value) is not kind:
@@ -133,7 +162,11 @@ def _record(kind: type, schema: Schema, definitions: dict[str, Schema]) -> _Flat
         members: Any = value if kind is dict else value.__dict__
         if len(members) != len(fields) or getattr(value, "__pydantic_extra__", None):
             raise _Indirect
-        return {name: field(members[name]) for name, field in fields}
+        flat = {}
+        for name, leaf, field in fields:
+            member = members[name]
+            flat[name] = member if type(member) is leaf else field(member)
+        return flat
 
     return flatten
 

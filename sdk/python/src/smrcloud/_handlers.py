@@ -16,7 +16,7 @@ from ._context import Context
 from ._errors import REFUSAL_PREFIX, Aborted, LossyWrite, Refusal
 from ._generated import application_pb2 as pb
 from ._migrations import Conversion
-from ._relay import Job, Relay
+from ._relay import Channel, Job
 from ._rules import Rules
 from ._run import NOTHING, Run, encode
 
@@ -40,12 +40,12 @@ class Handlers:
     fallback: Callable[[Context, bytes], Reply] | None = None
     memory: Memory | None = None
 
-    def perform(self, relay: Relay, job: Job) -> bytes:
+    def perform(self, channel: Channel, job: Job) -> bytes:
         # Replicas reuse threads in different orders. So context variables, such as the precision of
         # `decimal`, must not reach the next job of the thread.
         variables = contextvars.Context()
         if isinstance(job, pb.Turn):
-            return variables.run(self._execute, Run(relay, job))
+            return variables.run(self._execute, Run(channel, job))
         return variables.run(self._answer_memory, job)
 
     def _execute(self, run: Run) -> bytes:

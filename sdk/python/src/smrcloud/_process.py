@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from queue import SimpleQueue
 
+from ._fibers import Verbs, may_share_thread
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers
 from ._relay import Relay
@@ -31,7 +32,11 @@ def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
     # Unlike an Event, a SimpleQueue is safe in a signal handler.
     ends: SimpleQueue[BaseException | None] = SimpleQueue()
     with closing(connect(address)) as stream:
-        relay = Relay(stream, Window(may_overlap=declaration.atomic), handlers.perform, on_end=ends.put)
+        # A release without that rule may rely on a thread for each command.
+        verbs = Verbs(lambda: declaration.atomic and handlers.rules.is_deterministic and may_share_thread())
+        relay = Relay(
+            stream, Window(may_overlap=declaration.atomic), verbs, handlers.perform, on_end=ends.put
+        )
         with _on_signals(relay.stop), _deeper_stack():
             stream.send(pb.FromApplication(declaration=declaration).SerializeToString())
             relay.start()

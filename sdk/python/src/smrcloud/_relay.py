@@ -2,7 +2,8 @@
 
 The interpreter executes one thread at a time, and a change of threads costs more than most turns. So there is
 no dispatcher. A thread that has finished a turn wakes the thread of the next one. If no turn is left, it
-sends the steps and reads the stream itself. A lone command thus stays on one thread.
+sends the steps and reads the stream itself. A lone command thus stays on one thread. The runs of quick
+verbs all share one; see `_fibers`.
 
 A *watcher* looks for handlers that block or compute for long. It then lets a *reader* take over the stream,
 so that the process notices its end. In an atomic application, it also widens the window of turns in progress.
@@ -14,8 +15,9 @@ import time
 from collections import deque
 from collections.abc import Callable
 from queue import SimpleQueue
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
+from ._fibers import Fibers, Verbs
 from ._generated import application_pb2 as pb
 from ._stream import Stream
 from ._window import Look, Window
@@ -34,6 +36,14 @@ _BATCH_AGE_MAX_S = 0.02
 _SINGLE_STEPS = 1000
 
 
+class Channel(NamedTuple):
+    """The way from a job to the host."""
+
+    # Lets other runs continue until the host answers the step of this run.
+    ask: Callable[[int, bytes], pb.Turn]
+    send_now: Callable[[bytes], None]
+
+
 class Relay:
     """`perform` returns the last message of its job. `on_end` gets None at the end of the stream."""
 
@@ -41,7 +51,8 @@ class Relay:
         self,
         stream: Stream,
         window: Window,
-        perform: Callable[["Relay", Job], bytes],
+        verbs: Verbs,
+        perform: Callable[[Channel, Job], bytes],
         on_end: Callable[[BaseException | None], None],
     ) -> None:
         self._stream = stream
@@ -55,6 +66,11 @@ class Relay:
         # Guards all fields below it.
         self._lock = threading.Lock()
         self._window = window
+        self._verbs = verbs
+        self._shared: _Mailbox | None = None
+        # The shared thread with its runs, and whether a slow handler occupies it.
+        self._fibers: tuple[int, Fibers] | None = None
+        self._is_shared_held = False
         self._jobs: deque[Job] = deque()
         self._waiting: dict[int, _Mailbox] = {}
         self._free: list[_Mailbox] = []
@@ -75,33 +91,53 @@ class Relay:
         self._has_ended = True
         self._on_end(cause)
 
-    def send_now(self, message: bytes) -> None:
+    def _send_now(self, message: bytes) -> None:
         with self._lock:
             self._batch += message
             self._send_batch()
 
-    def ask(self, run: int, step: bytes) -> pb.Turn:
-        """Lets other runs continue until the host answers this step."""
-        turn = self._finish_turn(step, SimpleQueue(), run)
-        assert isinstance(turn, pb.Turn), f"run {run} got a request for the memory"
-        return turn
-
     def _work(self, job: Job) -> None:
         mailbox: _Mailbox = SimpleQueue()
+        began_s = longest_s = 0.0
+
+        def ask(run: int, step: bytes) -> pb.Turn:
+            nonlocal began_s, longest_s
+            longest_s = max(longest_s, time.monotonic() - began_s)
+            turn = self._finish_turn(step, mailbox, run)
+            assert isinstance(turn, pb.Turn), f"run {run} got a request for the memory"
+            began_s = time.monotonic()
+            return turn
+
         self._inside.add(threading.get_ident())
         while True:
-            job = self._finish_turn(self._perform(self, job), mailbox, None)
+            began_s, longest_s = time.monotonic(), 0.0
+            message = self._perform(Channel(ask, self._send_now), job)
+            if (verb := _verb_of(job)) is not None:
+                longest_s = max(longest_s, time.monotonic() - began_s)
+                self._inside.discard(threading.get_ident())
+                with self._lock:
+                    self._verbs.on_run(verb, longest_s)
+            job = self._finish_turn(message, mailbox, None)
+
+    def _work_shared(self, mailbox: _Mailbox) -> None:
+        fibers = Fibers(lambda ask, turn: self._perform(Channel(ask, self._send_now), turn))
+        self._fibers, job = (threading.get_ident(), fibers), mailbox.get()
+        self._inside.add(threading.get_ident())
+        while isinstance(job, pb.Turn):
+            open_run, step = fibers.take(job)
+            job = self._finish_turn(step, mailbox, open_run)
 
     def _finish_turn(self, message: bytes, mailbox: _Mailbox, open_run: int | None) -> Job:
         """Returns the next job of this thread."""
         thread = threading.get_ident()
-        self._inside.remove(thread)
+        self._inside.discard(thread)
         try:
             with self._lock:
-                if open_run is None:
-                    self._free.append(mailbox)
-                else:
+                if open_run is not None:
                     self._waiting[open_run] = mailbox
+                elif mailbox is not self._shared:
+                    self._free.append(mailbox)
+                self._is_shared_held &= mailbox is not self._shared
                 self._in_progress -= 1
                 self._finished += 1
                 self._post(message)
@@ -138,6 +174,11 @@ class Relay:
     def _deliver(self, job: Job) -> None:
         if isinstance(job, pb.Turn) and not job.HasField("start"):
             self._waiting.pop(job.run).put(job)
+        elif _verb_of(job) in self._verbs.sharing and not self._is_shared_held:
+            if self._shared is None:
+                mailbox = self._shared = SimpleQueue[Job]()
+                self._start_thread("handlers", lambda: self._work_shared(mailbox))
+            self._shared.put(job)
         elif self._free:
             # The last one is this thread, if it is free.
             self._free.pop().put(job)
@@ -180,16 +221,27 @@ class Relay:
     def _look(self) -> bool:
         """Returns whether turns are still in progress."""
         finished, pause_s, began_s = self._finished, self._window.pause_s, time.monotonic()
+        computed_s = time.process_time()
         time.sleep(pause_s)
-        has_handler, now_s = bool(self._inside), time.monotonic()
+        inside, now_s = set(self._inside), time.monotonic()
         # A thread that computes keeps the interpreter for a whole switch interval.
         is_blocked = now_s - began_s - pause_s < sys.getswitchinterval() / 2
+        is_slow = time.process_time() - computed_s > sys.getswitchinterval() / 2
         with self._lock:
-            if has_handler and (is_blocked or finished == self._finished):
+            # On a busy machine, a quick handler may wait that long for a core.
+            if inside and (is_blocked or (finished == self._finished and is_slow)):
+                self._judge_shared(inside, is_blocked=is_blocked)
                 stalled = self._in_progress if self._jobs and finished == self._finished else 0
                 self._relieve(Look(now_s, is_blocked, stalled))
             self._is_watching = self._in_progress > 0 and not self._has_ended
             return self._is_watching
+
+    def _judge_shared(self, inside: set[int], *, is_blocked: bool) -> None:
+        if self._fibers and self._fibers[0] in inside & self._inside:
+            self._is_shared_held = True
+            # Otherwise it may only wait for the interpreter.
+            if is_blocked and len(inside) == 1:
+                self._verbs.on_blocked(self._fibers[1].verb)
 
     def _relieve(self, look: Look) -> None:
         self._window.on_slow_handler(look)
@@ -208,3 +260,7 @@ class Relay:
                 self.stop(error)
 
         threading.Thread(target=guarded, name=f"smrcloud-{name}", daemon=True).start()
+
+
+def _verb_of(job: Job) -> int | None:
+    return job.start.command if isinstance(job, pb.Turn) and job.start.HasField("command") else None

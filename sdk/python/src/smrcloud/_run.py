@@ -6,7 +6,7 @@ from google.protobuf.message import EncodeError
 
 from ._errors import Aborted
 from ._generated import application_pb2 as pb
-from ._relay import BATCH_BYTES_MAX, Relay
+from ._relay import BATCH_BYTES_MAX, Channel
 from ._stream import MESSAGE_BYTES_MAX
 
 # For a step or a snapshot. It leaves room for the rest of its batch.
@@ -22,11 +22,11 @@ Values = dict[bytes, bytes | None]
 
 
 class Run:
-    def __init__(self, relay: Relay, turn: pb.Turn) -> None:
+    def __init__(self, channel: Channel, turn: pb.Turn) -> None:
         self.start = turn.start
         # By container.
         self.locked: dict[int, Values] = {}
-        self._relay = relay
+        self._channel = channel
         self._id = turn.run
         self._thread = get_ident()
         self._is_aborted = False
@@ -45,22 +45,27 @@ class Run:
     def collect(self, operation: pb.Operation) -> None:
         """Collects an operation that has no result."""
         self.check()
-        self._step.operations.append(operation)
+        self._operations.append(operation)
 
     def ask(self, operation: pb.Operation) -> pb.Result:
         """Ends the step with this operation, and waits for its result."""
         _require_stack(RELAY_CALLS_MAX)
         self.collect(operation)
+        return self._await_result()
+
+    def _await_result(self) -> pb.Result:
         if step := self._encode_step():
             self._begin_step()
-            turn = self._relay.ask(self._id, step)
+            turn = self._channel.ask(self._id, step)
             if turn.HasField("result"):
                 return turn.result
             self._is_aborted = True
         raise Aborted
 
     def read(self, container: int, key: bytes) -> bytes | None:
-        return _value_of(self.ask(pb.Operation(container=container, read=key)).entries[0])
+        _require_stack(RELAY_CALLS_MAX)
+        self._add(container).read = key
+        return _value_of(self._await_result().entries[0])
 
     def read_many(self, container: int, keys: list[bytes]) -> Values:
         distinct = list(dict.fromkeys(keys))
@@ -73,7 +78,10 @@ class Run:
         return values
 
     def write(self, container: int, key: bytes, value: bytes | None) -> None:
-        self.collect(pb.Operation(container=container, write=pb.Entry(key=key, value=value)))
+        entry = self._add(container).write
+        entry.key = key
+        if value is not None:
+            entry.value = value
         if key in self.locked.get(container, ()):
             self.locked[container][key] = value
 
@@ -98,9 +106,18 @@ class Run:
         self._step.MergeFrom(outcome)
         return self._encode_step()
 
+    def _add(self, container: int) -> pb.Operation:
+        """As `collect`, for the most frequent operations. It saves a message and its copy."""
+        self.check()
+        operation = self._operations.add()
+        operation.container = container
+        return operation
+
     def _begin_step(self) -> None:
         self._message = pb.FromApplication()
-        self._step = self._message.steps.add(run=self._id)
+        self._step = self._message.steps.add()
+        self._step.run = self._id
+        self._operations = self._step.operations
 
     def _encode_step(self) -> bytes:
         """Empty if the step is too large. The command has failed then."""
@@ -109,7 +126,7 @@ class Run:
         except ValueError as error:
             self._is_aborted = True
             failed = pb.Step(run=self._id, failure=str(error), failure_type=type(error).__name__)
-            self._relay.send_now(encode(pb.FromApplication(steps=[failed])))
+            self._channel.send_now(encode(pb.FromApplication(steps=[failed])))
             return b""
 
 

@@ -10,7 +10,7 @@ from ._changes import Change, changes, report
 from ._codec import Codec, naming_the_field, read_with_decimals, write_exactly
 from ._digit_dates import REASON
 from ._rules import Rules
-from ._types import JsonType
+from ._types import JsonType, may_have_long_number
 from ._unknown_fields import Addition, additions, has_read_unknown, may_have_unknown, remember
 
 
@@ -18,6 +18,7 @@ class StoredType:
     def __init__(self, kind: JsonType, rules: Rules) -> None:
         self._type = kind
         self._rules = rules
+        self._validate = kind.adapter.validator.validate_json
         self._keeps_fields = rules.keeps_fields and kind.shape.has_records
         self._write = naming_the_field(write_exactly, kind.place, rules)
 
@@ -39,6 +40,12 @@ class StoredType:
         return text.encode()
 
     def _decode(self, data: bytes) -> Any:
+        if self._type.direct and self._type.direct.reads_plainly and not may_have_long_number(data):
+            # Only a row with unknown fields, or an unreadable one, needs the general path.
+            try:
+                return self._validate(data, extra="forbid")
+            except ValueError:
+                pass
         text = data.decode()
         value = self._read(text)
         if self._keeps_fields and may_have_unknown(self._type.shape, from_json(data)):

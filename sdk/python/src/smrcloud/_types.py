@@ -27,8 +27,7 @@ from ._rules import Rules
 from ._shapes import Shape
 
 _STRING_OR_NUMBER = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*')
-# A float holds each shorter number that has no exponent.
-_LONG_NUMBER = re.compile(r"[0-9.](?:[0-9.]{15}|[eE])")
+_AS_ZEROS = bytes.maketrans(b"123456789.E", b"0000000000e")
 
 
 class JsonType:
@@ -53,7 +52,7 @@ class JsonType:
 
     def read(self, text: str) -> Any:
         # pydantic reads a fraction as a float first, unless it is in quotes.
-        if self._has_decimal and _LONG_NUMBER.search(text):
+        if self._has_decimal and may_have_long_number(text.encode(errors="replace")):
             text = _STRING_OR_NUMBER.sub(lambda token: _quote_if_inexact(token[0]), text)
         return self.adapter.validator.validate_json(text)
 
@@ -96,13 +95,19 @@ class JsonType:
     def read_exactly(self, text: str) -> Any:
         """Raises if that would round a number."""
         value = self.read(text)
-        if not _LONG_NUMBER.search(text):
+        if not may_have_long_number(text.encode(errors="replace")):
             return value
         if inexact := [token for token in _STRING_OR_NUMBER.findall(text) if _is_inexact(token)]:
             changed = set(_floats_and_texts(self.stored_form(value)))
             if any(float(token) in changed or ("." in token and token in changed) for token in inexact):
                 raise ValueError("a stored number has more digits than a float holds; declare it as Decimal")
         return value
+
+
+def may_have_long_number(data: bytes) -> bool:
+    """A float holds each number that has fewer than 16 characters and no exponent."""
+    zeros = data.translate(_AS_ZEROS)
+    return b"0" * 16 in zeros or b"0e" in zeros
 
 
 def plain(value: object) -> Any:
