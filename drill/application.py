@@ -98,6 +98,14 @@ def page(ctx: Context, first: str, last: str) -> str:
     return json.dumps([entry for _, entry in found])
 
 
+@app.command(reads_only=True)
+def tail(ctx: Context) -> str:
+    """The length of the journal by its counter, and by its last key."""
+    counted, last = length.get(ctx), journal.scan(ctx, limit=1, backwards=True)
+    keys = [key for key, _ in last]
+    return json.dumps([counted, int(keys[0][:9]) if any(journal.get_many(ctx, keys)) else 0])
+
+
 @app.command
 def admit(ctx: Context, name: str, bed: str, allergy: str) -> None:
     patients.put(ctx, name, AllergicPatient(bed, allergy))

@@ -1,4 +1,4 @@
-"""Writers, a subscriber and a consumer. They work until the process exits, and report to the model."""
+"""Writers, a reader, a subscriber and a consumer. They work throughout, and report to the model."""
 
 import itertools
 import json
@@ -27,6 +27,7 @@ _POLL_S = 0.1
 # Short, so that an outage makes writers repeat their calls at the other gateway.
 _ATTEMPT = timedelta(seconds=5)
 _WRITE_EVERY_S = 0.25
+_READ_EVERY_S = 0.3
 _ACCOUNTS = "abcde"
 # In turn, so that each step meets timers that fire in it and timers that outlast it.
 _DELAYS_MS = (600_000, 0, 300, 0, 3000, 0, 20_000, 0)
@@ -49,6 +50,7 @@ class Clients:
         self._repeated: set[str] = set()
         for writer in range(len(urls)):
             self.start(partial(self._write, writer, Random(f"{seed}/writer {writer}")))
+        self.start(self._read_tails)
         self.start(self._subscribe)
         self.start(self._consume)
 
@@ -137,6 +139,16 @@ class Clients:
                 self._pause_s, self._served_s[writer] = max(self._pause_s, took_s), began_s
             # The consumer needs a command for each event, and must keep up also on a slow machine.
             time.sleep(min(_WRITE_EVERY_S + 3 * took_s, 1))
+
+    def _read_tails(self) -> None:
+        for gateway in itertools.cycle(self._gateways):
+            with self.lock:
+                history, seen = self._model.history, self._model.history.seen
+            tail = self._call(gateway, ["tail"])
+            with self.lock:
+                if tail and history is self._model.history:
+                    history.read(counted=tail[0], stored=tail[1], seen_before=seen)
+            time.sleep(_READ_EVERY_S)
 
     def _subscribe(self) -> None:
         while True:

@@ -13,7 +13,7 @@ DESCRIPTION = "drill.toml"
 PASSPHRASE = "passphrase"
 
 # Each release copies the whole environment, so it has only the modules that the application imports.
-_MODULES = ("smrcloud", "grpc", "google", "typing_extensions")
+_MODULES = ("smrcloud", "greenlet", "grpc", "google", "typing_extensions")
 _MODULES_FOR_TYPES = ("pydantic", "pydantic_core", "annotated_types", "typing_inspection")
 
 _CRASH, _BYZANTINE, _CORES = 'against = "crash"', 'against = "byzantine"', 'trusted_hardware = "software"'

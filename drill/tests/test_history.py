@@ -109,3 +109,11 @@ def test_an_attempt_after_a_restore_belongs_to_the_new_history(history: History)
     restored.acknowledge(restored.send(SECOND), Receipt(2, 7))
     with pytest.raises(Violation, match="1 of 2 acknowledged"):
         restored.verify(ONLY_FIRST, seen_before=restored.seen)
+
+
+@pytest.mark.parametrize(("counted", "stored"), [(3, 2), (1, 1)])
+def test_a_torn_or_stale_read_is_a_violation(counted: int, stored: int) -> None:
+    history = History()
+    history.read(counted=2, stored=2, seen_before=0)
+    with pytest.raises(Violation):
+        history.read(counted=counted, stored=stored, seen_before=history.seen)

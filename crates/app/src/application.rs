@@ -6,6 +6,7 @@
 
 pub mod declared;
 mod named_timers;
+pub(crate) mod reading;
 
 use std::fmt;
 use std::future::Future;
@@ -86,6 +87,9 @@ pub trait Application: Send + Sync + 'static {
     /// Whether `command` changes nothing, whatever the state is, and starts no other command. A service can
     /// have clients that may only read: it refuses their other commands. All replicas must give the same
     /// answer, so it may follow only from the bytes. By default, no command only reads.
+    ///
+    /// If the application is [atomic](Application::atomic), such a command may run on one replica only,
+    /// against a snapshot. The replica asks this for each request, so it must be quick.
     fn only_reads(&self, command: &[u8]) -> bool {
         let _ = command;
         false
@@ -203,6 +207,10 @@ pub(crate) trait Surroundings: Send + Sync {
 
     /// `None` if the host is gone.
     fn timers(&self) -> Option<Arc<Timers>>;
+
+    fn reading(&self) -> Option<&reading::Reading> {
+        None
+    }
 }
 
 /// Whether a command has committed. Its task holds the lock until that is decided.

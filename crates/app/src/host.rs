@@ -10,12 +10,16 @@ mod kept;
 mod meter;
 mod migrations;
 mod pending;
+#[doc(hidden)]
+pub mod processes;
 mod queue;
 mod recent;
 pub mod release;
 mod report;
 mod rulings;
 mod shared_list;
+#[doc(hidden)]
+pub mod snapshot_reads;
 mod streams;
 #[doc(hidden)]
 pub mod swap;
@@ -175,6 +179,11 @@ impl<A: Application> AnyHost for Host<A> {
 
     fn swappable(&self) -> Option<&dyn swap::Swappable> {
         Some(self)
+    }
+
+    fn readable(&self) -> Option<&dyn snapshot_reads::Readable> {
+        // A read that takes a plain lock panics.
+        (self.is_atomic() && cfg!(panic = "unwind")).then_some(self)
     }
 
     fn root_of(&self, place: &Place) -> Option<Root> {

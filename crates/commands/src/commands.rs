@@ -183,6 +183,13 @@ impl Commands {
         self.call(ctx, command).ok().is_none_or(|call| call.reads_only)
     }
 
+    /// Whether a client's `command` begins with a verb that only reads, whatever its arguments are.
+    #[must_use]
+    pub fn has_reading_verb(&self, command: &[u8]) -> bool {
+        self.verb(smr_app::host::tentative::verb_of(command).as_bytes(), Rules::Client)
+            .is_some_and(|verb| verb.declared.reads_only)
+    }
+
     /// Whether a client's `command` is declared to free space.
     #[must_use]
     pub fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {

@@ -16,6 +16,10 @@
 //!
 //! In a tentative slot, the replica limits the time, and the log lets suspects run alone. So silence replaces
 //! no process, unanswered turns go out together again, and no command is given up.
+//!
+//! A process for reads has no commands of the log. It is replaced once a turn has exceeded the time of a
+//! read, also if it answers others. That turn is given up if it is the only one. The other reads then return
+//! to their clients, since their verb may get into quarantine.
 
 mod journal;
 
@@ -23,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use smr_app::Place;
+use smr_app::host::snapshot_reads::Abandoned;
 use smr_app::host::tentative::SlotMode;
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
@@ -46,6 +51,8 @@ pub(crate) struct Dispatcher {
     keeper: Keeper,
     /// Of the slots that the host executes.
     mode: SlotMode,
+    /// Set in a process for reads.
+    read_limit: Option<Duration>,
     journal: Journal,
     /// Turns that wait to go out. The oldest run goes first, since the others may wait for its locks.
     ready: BTreeMap<RunId, Pending>,
@@ -75,7 +82,7 @@ pub(crate) enum Answer {
     Step(Step),
     Memory(Outcome),
     /// A run that is no command gets no step.
-    GivenUp(RunId),
+    GivenUp(RunId, Abandoned),
 }
 
 /// Why a process must be replaced although it runs.
@@ -98,6 +105,10 @@ impl Dispatcher {
 
     pub(crate) fn set_mode(&mut self, mode: SlotMode) {
         self.mode = mode;
+    }
+
+    pub(crate) fn limit_reads(&mut self, limit: Duration) {
+        self.read_limit = Some(limit);
     }
 
     /// Gives a run its next turn. An [`Answer::Step`] follows, unless the command is given up.
@@ -168,6 +179,11 @@ impl Dispatcher {
             Some(Alone::Suspect(_, pending)) => self.accept(pending.turn, step),
             _ => {
                 let pending = self.sent.remove(&run).ok_or(Unfit::Unasked)?;
+                if self.read_limit.is_some() && !pending.waited.is_zero() {
+                    // They may only have waited behind this one.
+                    let later = self.sent.values_mut().filter(|other| other.sending > pending.sending);
+                    later.for_each(|other| other.waited = Duration::ZERO);
+                }
                 self.accept(pending.turn, step);
             }
         }
@@ -199,13 +215,13 @@ impl Dispatcher {
     pub(crate) fn on_time(&mut self, passed: Duration) -> Result<(), Unfit> {
         let limit = match &self.alone {
             None if self.sent.values().all(|pending| pending.is_tentative(self.mode)) => return Ok(()),
-            None => SILENCE_MAX,
-            Some(Alone::Suspect(..)) => ALONE_MAX,
+            None => self.read_limit.unwrap_or(SILENCE_MAX),
+            Some(Alone::Suspect(..)) => self.alone_max(),
             Some(_) => ANSWER_TIMEOUT,
         };
         self.sent.values_mut().for_each(|pending| pending.waited += passed);
         self.silence += passed;
-        if self.silence < limit { Ok(()) } else { Err(Unfit::Silent(limit)) }
+        if self.silence < limit && !self.is_overdue() { Ok(()) } else { Err(Unfit::Silent(limit)) }
     }
 
     /// The process is gone. All later messages are for a new one.
@@ -213,11 +229,13 @@ impl Dispatcher {
         match self.alone.take() {
             Some(Alone::Suspect(run, mut pending)) => {
                 pending.crashes += 1;
-                if pending.crashes < CRASHES_MAX && self.silence < ALONE_MAX {
+                if pending.crashes < CRASHES_MAX && self.silence < self.alone_max() {
                     self.suspects.insert(run, pending);
                 } else if pending.place.slot == NO_SLOT {
-                    self.journal.forget(run);
-                    self.answers.push(Answer::GivenUp(run));
+                    self.give_up(
+                        run,
+                        if self.silence < self.alone_max() { Abandoned::Exits } else { Abandoned::Hangs },
+                    );
                 } else {
                     self.given_up.push(pending);
                 }
@@ -231,6 +249,12 @@ impl Dispatcher {
                     .for_each(|it| it.crashes += 1);
             }
             _ => {}
+        }
+        if self.is_overdue()
+            && self.sent.len() == 1
+            && let Some((run, _)) = self.sent.pop_first()
+        {
+            self.give_up(run, Abandoned::Hangs);
         }
         for (run, pending) in std::mem::take(&mut self.sent) {
             if pending.is_tentative(self.mode) {
@@ -274,6 +298,32 @@ impl Dispatcher {
     /// Whether that command ends each process. Otherwise it hangs.
     pub(crate) fn given_up_crashes(&self) -> bool {
         self.given_up.first().is_some_and(|pending| pending.crashes == CRASHES_MAX)
+    }
+
+    /// The time for which its oldest work has lacked an answer.
+    pub(crate) fn delay(&self) -> Duration {
+        self.sent.values().map(|pending| pending.waited).fold(self.silence, Ord::max)
+    }
+
+    fn alone_max(&self) -> Duration {
+        self.read_limit.unwrap_or(ALONE_MAX)
+    }
+
+    /// Whether a read has exceeded its time.
+    fn is_overdue(&self) -> bool {
+        self.read_limit.is_some_and(|limit| self.sent.values().any(|pending| pending.waited >= limit))
+    }
+
+    fn give_up(&mut self, run: RunId, why: Abandoned) {
+        let mut all = vec![(run, why)];
+        if self.read_limit.is_some() {
+            let others = [&mut self.suspects, &mut self.ready].map(std::mem::take).into_iter().flatten();
+            all.extend(others.map(|(run, _)| (run, Abandoned::Interrupted)));
+        }
+        for (run, why) in all {
+            self.journal.forget(run);
+            self.answers.push(Answer::GivenUp(run, why));
+        }
     }
 
     fn send(&mut self, run: RunId, pending: &mut Pending) -> v1::Turn {

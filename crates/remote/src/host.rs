@@ -1,9 +1,12 @@
 //! An application in another process, and its hosts.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
+use smr_app::host::processes::Processes;
 use smr_app::host::release::Report;
+use smr_app::host::snapshot_reads::Readable;
 use smr_app::host::swap::Swappable;
 use smr_app::host::tentative::{ProcessReport, Root, SlotEnd, SlotMode};
 use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
@@ -14,20 +17,21 @@ use smr_app::{
 };
 use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
-use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::declaration::{Declared, Keeper};
-use crate::link::{Link, Recipe};
+use crate::link::{Link, Purpose, Recipe};
 use crate::migration;
 use crate::note::{self, Note, OnNote};
+use crate::pool::Pool;
 use crate::process::{GRACE, Launch, Process, StartError};
 use crate::rehearsal::{Reader, time_of};
 use crate::relay::Relay;
+use crate::threads::Threads;
 
 /// An application that has started once and declared itself. Each of its hosts has a process of its own.
 pub struct Remote {
     recipe: Recipe,
-    runtime: &'static Handle,
+    threads: &'static Threads,
     /// For the first host.
     first: Mutex<Option<Process>>,
     failure: Arc<OnceLock<String>>,
@@ -47,11 +51,11 @@ impl Remote {
     /// # Errors
     /// As [`Remote::start`].
     pub fn with_notes(launch: Launch, on_note: OnNote) -> Result<Remote, StartError> {
-        let (runtime, (answer, answered), first) = (runtime()?, mpsc::channel(), launch.clone());
-        runtime.spawn(async move { drop(answer.send(Process::start(&first, on_note).await)) });
+        let (threads, (answer, answered), first) = (Threads::shared()?, mpsc::channel(), launch.clone());
+        threads.commands.spawn(async move { drop(answer.send(Process::start(&first, on_note).await)) });
         let (process, declared) = answered.recv().expect("the runtime never ends")?;
-        let recipe = Recipe { launch, declared: Arc::new(declared), on_note };
-        Ok(Remote { recipe, runtime, first: Mutex::new(Some(process)), failure: Arc::default() })
+        let recipe = Recipe { launch, declared: Arc::new(declared), on_note, purpose: Purpose::First };
+        Ok(Remote { recipe, threads, first: Mutex::new(Some(process)), failure: Arc::default() })
     }
 
     /// The name that the application has declared.
@@ -106,53 +110,37 @@ impl Remote {
         sink: EventSink,
     ) -> Result<(Box<dyn AnyHost>, Arc<Link>), BadHostConfig> {
         let host = RemoteHost::new(self, config, sink)?;
-        let link = Arc::clone(&host.link);
+        let link = Arc::clone(&host.pool.first);
         Ok((Box::new(host), link))
     }
-}
-
-/// The one thread of all streams. A host blocks for snapshots, so it cannot share the replica's runtime.
-fn runtime() -> Result<&'static Handle, StartError> {
-    static RUNTIME: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
-    let build = || Builder::new_multi_thread().worker_threads(1).thread_name("remote").enable_all().build();
-    let runtime = RUNTIME.get_or_init(build).as_ref();
-    runtime.map(Runtime::handle).map_err(|error| StartError::new(format!("no thread for it: {error}")))
 }
 
 /// Dropping it ends its process.
 struct RemoteHost {
     host: Host<Relay>,
-    link: Arc<Link>,
-    /// What the link was last sent. A message for each slot would wake its thread.
-    mode: Mutex<SlotMode>,
+    pool: Arc<Pool>,
     declared: Arc<Declared>,
-    runtime: &'static Handle,
+    threads: &'static Threads,
 }
 
 impl RemoteHost {
     fn new(of: &Remote, config: HostConfig, sink: EventSink) -> Result<RemoteHost, BadHostConfig> {
         let process = of.first.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let link = Arc::new(Link::start(of.runtime, of.recipe.clone(), process));
+        let pool = Arc::new(Pool::start(of.threads, of.recipe.clone(), process));
         let (on_note, first) = (of.recipe.on_note, Arc::clone(&of.failure));
         let failed = Box::new(move |why: String| {
             on_note(Note::Failure(&why));
             first.get_or_init(|| why);
         });
-        let relay = Relay::new(Arc::clone(&of.recipe.declared), Arc::clone(&link), failed);
+        let relay = Relay::new(Arc::clone(&of.recipe.declared), Arc::clone(&pool), failed);
         let declared = Arc::clone(&of.recipe.declared);
-        Ok(RemoteHost {
-            host: Host::new(relay, config, sink)?,
-            link,
-            mode: Mutex::default(),
-            declared,
-            runtime: of.runtime,
-        })
+        Ok(RemoteHost { host: Host::new(relay, config, sink)?, pool, declared, threads: of.threads })
     }
 }
 
 impl Drop for RemoteHost {
     fn drop(&mut self) {
-        self.link.close(GRACE);
+        self.pool.close(GRACE);
     }
 }
 
@@ -162,11 +150,8 @@ impl AnyHost for RemoteHost {
     }
 
     fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
-        let mode = rules.supervision.mode;
-        if mode != SlotMode::Idle
-            && std::mem::replace(&mut *self.mode.lock().unwrap_or_else(PoisonError::into_inner), mode) != mode
-        {
-            self.link.set_mode(mode);
+        if rules.supervision.mode != SlotMode::Idle {
+            self.pool.set_mode(rules.supervision.mode);
         }
         self.host.execute_under(work, rules)
     }
@@ -192,7 +177,8 @@ impl AnyHost for RemoteHost {
     }
 
     fn computing(&self) -> Vec<Computing> {
-        let computing = self.link.computing();
+        let computing: BTreeMap<_, _> =
+            self.pool.of_commands().iter().flat_map(|link| link.computing()).collect();
         self.host.computing_elsewhere(|place| computing.get(place).copied())
     }
 
@@ -213,11 +199,26 @@ impl AnyHost for RemoteHost {
     }
 
     fn process(&self) -> Option<ProcessReport> {
-        Some(self.link.process())
+        let mut report = self.pool.first.process();
+        for ProcessReport { id, fatal, .. } in
+            self.pool.of_commands().iter().skip(1).map(|link| link.process())
+        {
+            report.others.extend(id);
+            report.fatal.extend(fatal);
+        }
+        Some(report)
+    }
+
+    fn processes(&self) -> Option<&dyn Processes> {
+        self.is_atomic().then_some(&*self.pool)
+    }
+
+    fn readable(&self) -> Option<&dyn Readable> {
+        self.host.readable()
     }
 
     fn kill_process(&self) {
-        self.link.close(Duration::ZERO);
+        self.pool.close(Duration::ZERO);
     }
 
     fn is_atomic(&self) -> bool {
@@ -255,8 +256,8 @@ impl AnyHost for RemoteHost {
         let (pending, _) = HostState::read(chunks).map_err(|error| error.to_string())?;
         let reader = Reader {
             declared: &self.declared,
-            link: &self.link,
-            runtime: self.runtime,
+            link: &self.pool.first,
+            runtime: self.threads.commands.handle(),
             time: time_of(&pending),
             on_read,
         };

@@ -19,6 +19,7 @@ pub mod limits;
 mod link;
 mod migration;
 mod note;
+mod pool;
 mod preview;
 mod process;
 mod rate;
@@ -26,6 +27,7 @@ mod rehearsal;
 mod relay;
 mod rules;
 mod run;
+mod threads;
 
 pub use host::Remote;
 pub use link::Link;

@@ -3,11 +3,12 @@
 mod driver;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc as blocking};
 use std::time::Duration;
 
 use smr_app::Place;
+use smr_app::host::snapshot_reads::Abandoned;
 use smr_app::host::tentative::{ProcessReport, SlotMode};
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
@@ -34,7 +35,38 @@ pub(crate) struct Recipe {
     pub(crate) launch: Launch,
     pub(crate) declared: Arc<Declared>,
     pub(crate) on_note: OnNote,
+    pub(crate) purpose: Purpose,
 }
+
+/// The work of a link.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Purpose {
+    /// Commands of the log, migrations and snapshots.
+    First,
+    /// Further commands of the log.
+    Commands,
+    /// Reads on a snapshot.
+    Reads,
+}
+
+/// The thread that continues a command of the log after a step of the process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Poller {
+    Workers,
+    /// It saves two changes of threads for each turn. One thread keeps up with one process.
+    Link,
+}
+
+/// What decides whether a link gets the next run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Load {
+    pub(crate) is_up: bool,
+    pub(crate) open_runs: usize,
+    /// See [`crate::dispatcher::Dispatcher::delay`].
+    pub(crate) delay: Duration,
+}
+
+type Answered = oneshot::Receiver<Result<Progress, Abandoned>>;
 
 /// The connection of a host to its processes.
 pub struct Link {
@@ -42,6 +74,7 @@ pub struct Link {
     inputs: mpsc::UnboundedSender<Input>,
     looks: watch::Receiver<Look>,
     runs: AtomicU64,
+    open_runs: AtomicUsize,
     secret: Option<Secret>,
 }
 
@@ -52,10 +85,11 @@ impl Link {
         let secret = recipe.launch.rules.secret;
         let (driver, looks) = Driver::new(recipe, received);
         runtime.spawn(driver.run(process));
-        Link { inputs, looks, runs: AtomicU64::new(1), secret }
+        Link { inputs, looks, runs: AtomicU64::new(1), open_runs: AtomicUsize::new(0), secret }
     }
 
     pub(crate) fn open(&self, place: Place) -> RemoteRun<'_> {
+        self.open_runs.fetch_add(1, Ordering::Relaxed);
         RemoteRun { link: self, id: RunId(self.runs.fetch_add(1, Ordering::Relaxed)), place, waits: false }
     }
 
@@ -82,6 +116,28 @@ impl Link {
 
     pub(crate) fn process(&self) -> ProcessReport {
         self.looks.borrow().process.clone()
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        let look = self.looks.borrow();
+        Load {
+            is_up: look.process.id.is_some(),
+            open_runs: self.open_runs.load(Ordering::Relaxed),
+            delay: look.delay,
+        }
+    }
+
+    /// `None` while it has or awaits a process.
+    pub(crate) fn closed_for(&self) -> Option<Duration> {
+        self.inputs.is_closed().then(|| self.looks.borrow().at.elapsed())
+    }
+
+    pub(crate) fn set_poller(&self, poller: Poller) {
+        self.send(Input::Poller(poller));
+    }
+
+    pub(crate) fn limit_reads(&self, limit: Duration) {
+        self.send(Input::ReadLimit(limit));
     }
 
     pub(crate) fn set_mode(&self, mode: SlotMode) {
@@ -126,7 +182,7 @@ pub(crate) struct RemoteRun<'a> {
 }
 
 impl RemoteRun<'_> {
-    pub(crate) fn send(&mut self, mut turn: Turn) -> oneshot::Receiver<Progress> {
+    pub(crate) fn send(&mut self, mut turn: Turn) -> Answered {
         if let (Turn::Start(start), Some(secret)) = (&mut turn, self.link.secret) {
             start.seed = secret.mixed_into(&start.seed);
             if let Some(Handler::Batch(batch)) = &mut start.handler
@@ -141,29 +197,41 @@ impl RemoteRun<'_> {
         answered
     }
 
-    pub(crate) async fn progress(&mut self, answer: oneshot::Receiver<Progress>) -> Progress {
+    pub(crate) async fn progress(&mut self, answer: Answered) -> Progress {
         // A closed link is local, so it must not give the command a result.
-        let Some(progress) = self.unless_given_up(answer).await else { return std::future::pending().await };
+        let Ok(progress) = self.unless_given_up(answer).await else { return std::future::pending().await };
         progress
     }
 
-    /// `None` if the link is closed, or has given up this run, which is no command.
-    pub(crate) async fn unless_given_up(&mut self, answer: oneshot::Receiver<Progress>) -> Option<Progress> {
-        let progress = answer.await.ok()?;
+    /// A whole turn of a run that is no command of the log. It keeps no other one waiting, so previews are of
+    /// no use. Fails if the link is closed, or has given up the run.
+    pub(crate) async fn step(&mut self, turn: Turn) -> Result<Step, Abandoned> {
+        let mut answer = self.send(turn);
+        loop {
+            match self.unless_given_up(answer).await? {
+                Progress::Step(step) => return Ok(step),
+                Progress::Preview(_, rest) => answer = rest,
+            }
+        }
+    }
+
+    async fn unless_given_up(&mut self, answer: Answered) -> Result<Progress, Abandoned> {
+        let progress = answer.await.map_err(|_| Abandoned::Interrupted)??;
         self.waits = matches!(progress, Progress::Step(Step { end: None, .. }));
-        Some(progress)
+        Ok(progress)
     }
 }
 
 /// What a run has done with its turn.
 pub(crate) enum Progress {
     /// The first operations of its step. The rest follows.
-    Preview(Vec<Operation>, oneshot::Receiver<Progress>),
+    Preview(Vec<Operation>, Answered),
     Step(Step),
 }
 
 impl Drop for RemoteRun<'_> {
     fn drop(&mut self) {
+        self.link.open_runs.fetch_sub(1, Ordering::Relaxed);
         if self.waits {
             self.link.send(Input::Abort(self.id));
         }

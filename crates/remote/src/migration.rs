@@ -19,7 +19,7 @@ use smr_wire::{ClientId, Timestamp};
 use crate::broken::Broken;
 use crate::declaration::Declared;
 use crate::dispatcher::NO_SLOT;
-use crate::link::{Link, Progress, RemoteRun};
+use crate::link::{Link, RemoteRun};
 use crate::run::{Container, Run};
 
 /// Longest summary of a failure.
@@ -173,22 +173,11 @@ pub(crate) fn failed(why: impl std::fmt::Display) -> Unconverted {
     Unconverted::new(None, why.to_string())
 }
 
-/// Gives a run its turn. Nothing runs beside it, so previews are of no use, and the log need not settle a run
-/// that does not end.
+/// Gives a run its turn. The log need not settle one that does not end.
 pub(crate) async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step, Unconverted> {
-    let mut answer = remote.send(turn);
-    loop {
-        match remote.unless_given_up(answer).await {
-            Some(Progress::Step(step)) => return Ok(step),
-            Some(Progress::Preview(_, rest)) => answer = rest,
-            None => {
-                return Err(Unconverted {
-                    is_local: true,
-                    ..failed("it ends its process, or computes without end")
-                });
-            }
-        }
-    }
+    let given_up =
+        |_| Unconverted { is_local: true, ..failed("it ends its process, or computes without end") };
+    remote.step(turn).await.map_err(given_up)
 }
 
 /// A context without a client.

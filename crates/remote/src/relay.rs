@@ -1,26 +1,35 @@
 //! The application as the host of Rust applications sees it. Each command is a task that takes turns with
 //! its run in the process.
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use smr_app::declared::{self, Executing};
 use smr_app::host::JsonNumbers;
+use smr_app::host::snapshot_reads::Abandoned;
 use smr_app::state::State;
-use smr_app::{Application, Behaviour, Context, Origin, RestoreError};
+use smr_app::{Application, Behaviour, Context, Origin, Place, RestoreError};
+use smr_commands::form::Form;
 use smr_commands::{Arguments, Builds, Call, DroppedFields, Handler, json};
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
-use smr_proto::v1::{Nothing, Start, from_host, start};
+use smr_proto::v1::{self, Nothing, Start, Step, from_host, start};
 use smr_wire::client::is_error;
+use tokio::time::Instant;
 
 use crate::broken::Broken;
 use crate::declaration::{Declared, Keeper};
-use crate::link::{Link, Progress};
+use crate::dispatcher::NO_SLOT;
+use crate::link::Progress;
 use crate::migration;
+use crate::pool::Pool;
 use crate::preview::Previewed;
 use crate::run::{Container, Run};
+
+/// All turns of a read may take this many times the limit of one. It may wait twice for a read that hangs.
+const READ_LIMITS_MAX: u32 = 3;
 
 /// Learns why a command has failed.
 pub(crate) type Failed = Box<dyn Fn(String) + Send + Sync>;
@@ -29,21 +38,21 @@ pub(crate) struct Relay {
     declared: Arc<Declared>,
     state: State,
     containers: Arc<[Container]>,
-    link: Arc<Link>,
+    pool: Arc<Pool>,
     failed: Failed,
     dropped: DroppedFields,
 }
 
 impl Relay {
-    pub(crate) fn new(declared: Arc<Declared>, link: Arc<Link>, failed: Failed) -> Relay {
+    pub(crate) fn new(declared: Arc<Declared>, pool: Arc<Pool>, failed: Failed) -> Relay {
         let mut state = State::new();
         let containers = declared.containers.iter().map(|one| Container::new(one, &mut state)).collect();
-        migration::declare(&mut state, &declared, &containers, &link);
+        migration::declare(&mut state, &declared, &containers, &pool.first);
         Relay {
             declared,
             state,
             containers,
-            link,
+            pool,
             failed,
             dropped: DroppedFields::new("strict = true in [application]"),
         }
@@ -51,7 +60,8 @@ impl Relay {
 
     async fn run(&self, ctx: &Context, call: Call) -> Result<Vec<u8>, Broken> {
         let mut run = Run::new(&self.containers, &self.declared, ctx, &call);
-        let mut remote = self.link.open(ctx.place().clone());
+        let link = self.pool.for_command();
+        let mut remote = link.open(ctx.place().clone());
         let form = call.form;
         let mut turn = Turn::Start(start(ctx, call));
         loop {
@@ -66,22 +76,31 @@ impl Relay {
                     }
                 }
             };
-            let mut result = previewed.deduct(&mut step)?;
-            for operation in step.operations {
-                result = Some(run.perform(operation).await?);
+            let result = previewed.deduct(&mut step)?;
+            match take_step(&mut run, step, result, form).await? {
+                Continue(next) => turn = next,
+                Break(reply) => return Ok(reply),
             }
-            turn = match step.end {
-                None => Turn::Result(result.ok_or(Broken::Unknown)?),
-                Some(End::Reply(reply)) => return Ok(form.reply(reply)),
-                Some(End::Result(value)) => {
-                    let stored = json::canonical(value.as_bytes(), JsonNumbers::Exact);
-                    return stored.map_err(|error| Broken::Result(error.to_string()));
-                }
-                Some(End::Failure(traceback)) => {
-                    return Err(Broken::Failed { traceback, exception: step.failure_type });
-                }
-                Some(End::Converted(_)) => return Err(Broken::Unknown),
-            };
+        }
+    }
+
+    /// As [`Relay::run`], on a snapshot.
+    async fn read(&self, ctx: &Context, call: Call) -> Result<Result<Vec<u8>, Broken>, Abandoned> {
+        let mut run = Run::new(&self.containers, &self.declared, ctx, &call);
+        let link = self.pool.for_read()?;
+        let mut remote = link.open(Place { slot: NO_SLOT, ..ctx.place().clone() });
+        let (form, mut ends) = (call.form, None);
+        let mut turn = Turn::Start(start(ctx, call));
+        loop {
+            match take_step(&mut run, remote.step(turn).await?, None, form).await {
+                Ok(Continue(next)) => turn = next,
+                Ok(Break(reply)) => return Ok(Ok(reply)),
+                Err(broken) => return Ok(Err(broken)),
+            }
+            let now = Instant::now();
+            if now > *ends.get_or_insert_with(|| now + READ_LIMITS_MAX * self.pool.read_limit()) {
+                return Err(Abandoned::Lingers);
+            }
         }
     }
 
@@ -93,7 +112,7 @@ impl Relay {
             && let Ok(call @ Call { arguments: Arguments::Typed(_), .. }) =
                 self.declared.commands.call(ctx, command)
         {
-            let mut remote = self.link.open(ctx.place().clone());
+            let mut remote = self.pool.first.open(ctx.place().clone());
             let answer = remote.send(Turn::Start(Start { only_decodes: true, ..start(ctx, call) }));
             if let Progress::Step(step) = smr_uds::compute_elsewhere(remote.progress(answer)).await
                 && matches!(step.end, Some(End::Reply(reply)) if is_error(&reply))
@@ -129,7 +148,13 @@ impl declared::Declared<Relay> for Relay {
             let ran = match self.declared.commands.call(ctx, command) {
                 Ok(call) => {
                     self.dropped.warn_of(&call);
-                    self.run(ctx, call).await
+                    match ctx.reading() {
+                        None => self.run(ctx, call).await,
+                        Some(reading) => Box::pin(self.read(ctx, call)).await.unwrap_or_else(|why| {
+                            reading.abandon(why);
+                            Ok(Vec::new())
+                        }),
+                    }
                 }
                 Err(reply) => return reply,
             };
@@ -142,6 +167,10 @@ impl declared::Declared<Relay> for Relay {
 
     fn only_reads(&self, ctx: &Context, command: &[u8]) -> bool {
         self.declared.commands.only_reads(ctx, command)
+    }
+
+    fn has_reading_verb(&self, command: &[u8]) -> bool {
+        self.declared.commands.has_reading_verb(command)
     }
 
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {
@@ -167,17 +196,39 @@ impl Application for Relay {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        match self.link.ask(from_host::Memory::Snapshot(Nothing {})) {
+        match self.pool.first.ask(from_host::Memory::Snapshot(Nothing {})) {
             Outcome::Snapshot(bytes) => bytes,
             other => self.fail(format!("`snapshot` failed: {}", reason(other))),
         }
     }
 
     fn restore(&self, snapshot: &[u8]) -> Result<(), RestoreError> {
-        match self.link.ask(from_host::Memory::Restore(snapshot.to_vec())) {
+        match self.pool.first.ask(from_host::Memory::Restore(snapshot.to_vec())) {
             Outcome::Restored(_) => Ok(()),
             other => Err(RestoreError::new(reason(other))),
         }
+    }
+}
+
+/// Performs the operations of a step, and returns the next turn or the reply. `result` is that of a preview.
+async fn take_step(
+    run: &mut Run<'_>,
+    step: Step,
+    mut result: Option<v1::Result>,
+    form: Form,
+) -> Result<ControlFlow<Vec<u8>, Turn>, Broken> {
+    for operation in step.operations {
+        result = Some(run.perform(operation).await?);
+    }
+    match step.end {
+        None => Ok(Continue(Turn::Result(result.ok_or(Broken::Unknown)?))),
+        Some(End::Reply(reply)) => Ok(Break(form.reply(reply))),
+        Some(End::Result(value)) => {
+            let stored = json::canonical(value.as_bytes(), JsonNumbers::Exact);
+            stored.map(Break).map_err(|error| Broken::Result(error.to_string()))
+        }
+        Some(End::Failure(traceback)) => Err(Broken::Failed { traceback, exception: step.failure_type }),
+        Some(End::Converted(_)) => Err(Broken::Unknown),
     }
 }
 

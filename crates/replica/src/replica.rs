@@ -238,6 +238,8 @@ struct Executing {
     stops: Vec<Stop>,
     /// The steady time of the slot, for idempotency keys.
     time: Timestamp,
+    /// The time that its commands see.
+    agreed_time: Timestamp,
     lookups: Vec<idempotency::Lookup>,
     /// The version under which the slot runs.
     version: Version,
@@ -404,7 +406,8 @@ impl Replica {
                 self.on_peer(from, message);
             }
             Event::Request { connection, entry } => self.on_request(connection, entry),
-            Event::Reads { connection, entry } => self.on_reads(connection, entry),
+            Event::Reads { connection, entry, source } => self.on_reads(connection, entry, source),
+            Event::SnapshotRead(outcomes) => self.on_snapshot_read(outcomes),
             Event::Read { slot, requests, answers } => self.on_read(slot, requests, answers),
             Event::Relies(connection) => {
                 self.relying.insert(connection);

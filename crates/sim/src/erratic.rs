@@ -35,6 +35,9 @@ pub const ERRATIC_SNAPSHOT: &str = "erratic-snapshot";
 /// The same in builds with migrations. Its runs make no mistake but `hang`, so replicas must not differ.
 pub(crate) const VERSIONED: &str = "versioned";
 
+/// The same, and atomic. So its `audit` may run on a snapshot.
+pub(crate) const VERSIONED_ATOMIC: &str = "versioned-atomic";
+
 /// The number of a timer is that of the command that has set it, plus this.
 pub(crate) const TIMER: u64 = 10_000;
 
@@ -44,6 +47,7 @@ pub(crate) struct Erratic {
     store: Store,
     rows: Option<Rows>,
     process: Process,
+    is_atomic: bool,
 }
 
 /// All that differs between executions.
@@ -80,16 +84,17 @@ impl Erratic {
         sink: EventSink,
     ) -> Box<dyn AnyHost> {
         let mut state = State::new();
-        let rows =
-            (name == VERSIONED).then(|| Build::of(process.program).declare(&mut state, process.replica));
+        let rows = name
+            .starts_with(VERSIONED)
+            .then(|| Build::of(process.program).declare(&mut state, process.replica));
         let store = match name {
-            ERRATIC | VERSIONED => {
+            ERRATIC | VERSIONED | VERSIONED_ATOMIC => {
                 Store::Tables { journal: state.table("journal"), numbers: state.table("numbers"), state }
             }
             _ => Store::Own(Mutex::default()),
         };
         Box::new(
-            Host::new(Erratic { store, rows, process }, config, sink)
+            Host::new(Erratic { store, rows, process, is_atomic: name == VERSIONED_ATOMIC }, config, sink)
                 .expect("the default settings are valid"),
         )
     }
@@ -164,6 +169,14 @@ impl Application for Erratic {
             rows.insert(position, &entry).await;
         }
         format!("{position} {entry}{}", only_in("reply")).into_bytes()
+    }
+
+    fn atomic(&self) -> bool {
+        self.is_atomic
+    }
+
+    fn only_reads(&self, command: &[u8]) -> bool {
+        self.is_atomic && command.starts_with(b"audit")
     }
 
     fn state(&self) -> Option<&State> {

@@ -116,7 +116,7 @@ fn new_host(
         reported.events.push((event, stall));
     });
     let config = genesis.host_config_for(scheduling);
-    if is_erratic(&genesis.application) || genesis.application == VERSIONED {
+    if is_erratic(&genesis.application) || genesis.application.starts_with(VERSIONED) {
         let stall = Arc::new(move |stall: Stall| {
             let ends = stall.ends;
             lock(&stalls).stall.get_or_insert(stall).ends &= ends;

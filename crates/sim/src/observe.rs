@@ -10,6 +10,7 @@ use smr_consensus::pbft::ViewChange;
 use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::{Config, EngineStatus};
 use smr_crypto::Digest;
+use smr_replica::sessions::Key;
 use smr_wire::client::{CommandId, Outcome, Reply, ReplyProof};
 use smr_wire::{ClientId, ConfigurationNumber, SessionId, Slot, Timestamp, View};
 
@@ -190,8 +191,8 @@ pub struct Observer {
     closed: BTreeSet<SessionId>,
     /// The highest slot of a reply.
     answered: Slot,
-    /// The value of `answered` when each request with reads first reached a contact.
-    reads: BTreeMap<Digest, Slot>,
+    /// The value of `answered` when each read first reached a contact.
+    reads: BTreeMap<Key, Slot>,
 }
 
 impl Observer {
@@ -412,7 +413,7 @@ impl Observer {
     }
 
     /// Records that a request with reads has reached a contact.
-    pub fn asks_to_read(&mut self, request: Digest) {
+    pub fn asks_to_read(&mut self, request: Key) {
         self.reads.entry(request).or_insert(self.answered);
     }
 
@@ -420,7 +421,7 @@ impl Observer {
     ///
     /// # Errors
     /// [`Violation::StaleRead`].
-    pub fn reads(&self, replica: usize, request: &Digest, slot: Slot) -> Result<(), Violation> {
+    pub fn reads(&self, replica: usize, request: &Key, slot: Slot) -> Result<(), Violation> {
         let answered = self.reads[request];
         if answered <= slot { Ok(()) } else { Err(Violation::StaleRead { replica, slot, answered }) }
     }

@@ -15,7 +15,7 @@ use crate::Misdeed;
 use crate::campaign::ANSWER_US;
 use crate::check::journal::check_journal;
 use crate::erratic::build::{Build, Defect};
-use crate::erratic::{TIMER, VERSIONED};
+use crate::erratic::{TIMER, VERSIONED, VERSIONED_ATOMIC};
 use crate::event::Fault;
 use crate::history::{Ask, BankOp};
 use crate::network::Weather;
@@ -33,8 +33,26 @@ const LOOK_US: u64 = 20_000;
 
 /// Executes the run with this seed. Returns the number of releases that took effect, or the first violation.
 pub fn run(protocol: ProtocolName, seed: u64, trace: Trace) -> (Result<u32, String>, Trace) {
+    run_changed(protocol, seed, trace, |_| ())
+}
+
+/// The same with an atomic program under `confirm`, and with reads throughout.
+pub fn run_with_reads(protocol: ProtocolName, seed: u64, trace: Trace) -> (Result<u32, String>, Trace) {
+    run_changed(protocol, seed, trace, |it| {
+        (it.application, it.config.confirm) = (VERSIONED_ATOMIC.into(), 1);
+    })
+}
+
+fn run_changed(
+    protocol: ProtocolName,
+    seed: u64,
+    trace: Trace,
+    change: fn(&mut Setting),
+) -> (Result<u32, String>, Trace) {
     let mut rng = Rng::new(seed ^ 0x57a6_ed00);
-    let world = World::new(setting(protocol, &mut rng), seed, trace);
+    let mut setting = setting(protocol, &mut rng);
+    change(&mut setting);
+    let world = World::new(setting, seed, trace);
     let mut run = Run { world, rng, commands_left: 0, order: None, doing: String::new() };
     let result = caught(|| run.release_all()).map_err(|violation| format!("{violation}; {}", run.describe()));
     (result, run.world.trace)
@@ -226,9 +244,10 @@ impl Run {
     }
 
     fn call(&mut self, verb: &str) -> Result<String, Violation> {
+        let asked = self.world.clients().history().len();
         self.ask(0, &format!("{verb} #"));
         self.until(verb, |world| world.clients().is_done(0))?;
-        Ok(self.world.clients().history().last().and_then(|it| it.answer.clone()).unwrap_or_default().1)
+        Ok(self.world.clients().history()[asked].answer.clone().unwrap_or_default().1)
     }
 
     fn step(&mut self) -> Result<(), Violation> {
@@ -238,6 +257,13 @@ impl Run {
                 [(0, "note #"), (1, "note #"), (1, "after # note @"), (2, "wait # note #"), (0, "open #")];
             let (client, command) = *self.rng.pick(&commands);
             self.ask(client, command);
+        }
+        let is_staged = || self.foremost().system().staging.staged.is_some();
+        if self.world.setting().application == VERSIONED_ATOMIC
+            && self.world.clients().is_done(1)
+            && self.commands_left + u32::from(is_staged()) > 0
+        {
+            self.ask(1, "audit #");
         }
         if let Some((order, plan)) = self.order.clone().filter(|_| self.rng.chance(100))
             && self.foremost().system().staging.order < order

@@ -75,7 +75,7 @@ impl Application for Transfers {
     }
 
     fn only_reads(&self, command: &[u8]) -> bool {
-        command == b"audit"
+        command.starts_with(b"audit")
     }
 
     fn state(&self) -> Option<&State> {

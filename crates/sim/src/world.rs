@@ -14,6 +14,7 @@ mod lanes_checks;
 pub mod members;
 pub mod prepared;
 mod programs;
+mod reads;
 mod reboot;
 mod rescue;
 mod restart;

@@ -29,6 +29,7 @@ mod set_back;
 mod settling;
 mod slow_backup;
 mod slow_primary;
+mod snapshot_reads;
 mod state_limit;
 mod stopped;
 mod store;

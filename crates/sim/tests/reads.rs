@@ -9,7 +9,7 @@ use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
 
-const SECOND_US: u64 = 1_000_000;
+pub(crate) const SECOND_US: u64 = 1_000_000;
 
 /// A service with a value at `k`. Each of three clients has a session, and the contact of its number.
 fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) -> World {
@@ -31,7 +31,7 @@ fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) ->
     world
 }
 
-fn pass(world: &mut World, span_us: u64) {
+pub(crate) fn pass(world: &mut World, span_us: u64) {
     world.run(world.now_us() + span_us, u64::MAX).unwrap_or_else(|violation| panic!("{violation}"));
 }
 
@@ -41,7 +41,7 @@ fn ask(world: &mut World, client: usize, command: &str) -> usize {
     world.clients().history().len() - 1
 }
 
-fn answer(world: &mut World, asked: usize) -> String {
+pub(crate) fn answer(world: &mut World, asked: usize) -> String {
     let end_us = world.now_us() + 30 * SECOND_US;
     loop {
         if let Some((_, answer)) = &world.clients().history()[asked].answer {

@@ -31,3 +31,12 @@ fn a_staged_release_ends_and_converts_every_acknowledged_write() {
 fn extended_releases() {
     run(crate::confirmation::seeds(1000));
 }
+
+#[test]
+#[ignore = "takes seconds; .ci/run runs it"]
+fn a_read_on_a_snapshot_sees_all_earlier_writes_in_the_form_of_its_program() {
+    for (seed, protocol) in crate::confirmation::seeds(4).0.zip([Paxos, Mencius].into_iter().cycle()) {
+        let (result, _) = releases::run_with_reads(protocol, seed, Trace::off());
+        result.unwrap_or_else(|why| panic!("seed {seed}, {protocol}: {why}"));
+    }
+}

@@ -119,6 +119,10 @@ impl<A: Sync> Declared<A> for Commands<A> {
         self.declared.only_reads(ctx, command)
     }
 
+    fn has_reading_verb(&self, command: &[u8]) -> bool {
+        self.declared.has_reading_verb(command)
+    }
+
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {
         self.declared.frees_space(ctx, command)
     }

@@ -8,6 +8,7 @@
 pub(crate) mod away;
 pub(crate) mod current;
 mod gate;
+mod helping;
 pub(crate) mod returned;
 mod seeded;
 pub(crate) mod shared;
@@ -24,6 +25,10 @@ use crate::task::{Job, Sink, TaskEnd};
 use shared::{Admission, Shared};
 use stand::Kind;
 
+#[doc(hidden)]
+pub use current::without_task;
+#[doc(hidden)]
+pub use helping::poll_woken;
 pub use seeded::Seeded;
 pub use shared::Suspension;
 pub use workers::{WORKER_NAME, Workers};

@@ -41,6 +41,14 @@ class History:
         require(receipt == first, f"the repeat of write {attempt.name} got {receipt}, the first call {first}")
         self.seen = max(self.seen, receipt.position)
 
+    def read(self, *, counted: int, stored: int, seen_before: int) -> None:
+        """One read has found both lengths of the journal."""
+        require(counted == stored, f"a read saw the length {counted}, but {stored} entries")
+        require(
+            counted >= seen_before, f"a read saw {counted} entries, after a client had seen {seen_before}"
+        )
+        self.seen = max(self.seen, counted)
+
     def restored(self, backup: "Prefix") -> "History":
         """The history that replaces this one. Clients repeat their open writes in it."""
         source = backup.history

@@ -36,6 +36,13 @@ pub trait Declared<A: ?Sized>: Send + Sync {
     /// As [`Application::only_reads`].
     fn only_reads(&self, ctx: &Context, command: &[u8]) -> bool;
 
+    /// Whether a client's `command` has a verb that only reads. It does not read the arguments.
+    #[doc(hidden)]
+    fn has_reading_verb(&self, command: &[u8]) -> bool {
+        let _ = command;
+        false
+    }
+
     /// As [`Application::frees_space`].
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool;
 

@@ -145,6 +145,22 @@ impl Activity {
         self.writes.met_differing().then_some(CommandFault::ReadsDiffering)
     }
 
+    /// The outcome that the host reports for the one with which the command has ended.
+    #[inline]
+    pub(super) fn conclude(&self, mut outcome: CommandOutcome, behaviour: Behaviour) -> CommandOutcome {
+        if let Some(fault) = self.fault() {
+            return CommandOutcome::Fault(fault);
+        }
+        if let CommandOutcome::Answer(reply) = &mut outcome
+            && declared::looks_raised(reply)
+            && !self.writes.has_raised()
+            && behaviour >= Behaviour::V0_3_0
+        {
+            declared::escape(reply);
+        }
+        outcome
+    }
+
     pub(super) fn obstacle(&self) -> Option<&TimerState> {
         self.obstacle.get().map(|state| &**state)
     }

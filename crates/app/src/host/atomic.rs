@@ -51,6 +51,10 @@ enum Refusal {
 }
 
 impl Refusal {
+    fn reply(&self) -> Vec<u8> {
+        [ERROR_PREFIX, format!("{self}; the command has had no effect").as_bytes()].concat()
+    }
+
     /// What becomes of a timer or spawned command that gets it.
     fn timer_state(&self) -> TimerState {
         match self {
@@ -180,7 +184,7 @@ impl Atomic {
         };
         match committed.inspect_err(|why| activity.note_obstacle(why.timer_state())) {
             Ok(()) => reply,
-            Err(why) => [ERROR_PREFIX, format!("{why}; the command has had no effect").as_bytes()].concat(),
+            Err(why) => why.reply(),
         }
     }
 
@@ -260,6 +264,12 @@ impl Atomic {
     fn conditions(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Arc<Condvar>>> {
         self.conditions.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The reply of a command without effects, or its refusal.
+pub(super) fn within_limit(reply: Vec<u8>, bytes_max: u32) -> Vec<u8> {
+    let bytes = reply.len();
+    if bytes <= bytes_max as usize { reply } else { Refusal::ReplyTooLong { bytes, bytes_max }.reply() }
 }
 
 #[cfg(test)]

@@ -9,8 +9,10 @@ use smr_wire::{Slot, Timestamp};
 use super::activity::{CommandResult, Computing};
 use super::meter::Meter;
 use super::migrations::MigrationProgress;
+use super::processes::Processes;
 use super::report::Report;
 use super::rulings::SlotRules;
+use super::snapshot_reads::Readable;
 use super::swap::Swappable;
 use super::tentative::{ProcessReport, Root, SlotEnd};
 use super::work::{CommandOutcome, HostCommand, LateOutcome, SlotWork};
@@ -86,6 +88,18 @@ pub trait AnyHost: Send + Sync {
     /// Its part in a release without a stop.
     #[doc(hidden)]
     fn swappable(&self) -> Option<&dyn Swappable> {
+        None
+    }
+
+    /// `None` if all its reads need the log.
+    #[doc(hidden)]
+    fn readable(&self) -> Option<&dyn Readable> {
+        None
+    }
+
+    /// `None` if the application runs in this process, or cannot have several.
+    #[doc(hidden)]
+    fn processes(&self) -> Option<&dyn Processes> {
         None
     }
 

@@ -41,7 +41,7 @@ use super::{
     CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, Rulings, SlotRules, SlotWork,
     Strategy, WhichCommand,
 };
-use crate::application::{Place, declared};
+use crate::application::Place;
 use crate::behaviour::Behaviour;
 use crate::state::{Chunk, Journal, Stored};
 use crate::timers::Pauses;
@@ -301,15 +301,7 @@ impl ExecutionQueue {
             let activity = running.activity.take().filter(|_| !matches!(part, Part::Inner));
             let index = self.place_of(slot);
             if let Some(activity) = activity {
-                if let Some(fault) = activity.fault() {
-                    outcome = CommandOutcome::Fault(fault);
-                } else if let CommandOutcome::Answer(reply) = &mut outcome
-                    && declared::looks_raised(reply)
-                    && !activity.writes().has_raised()
-                    && self.open[index].behaviour >= Behaviour::V0_3_0
-                {
-                    declared::escape(reply);
-                }
+                outcome = activity.conclude(outcome, self.open[index].behaviour);
                 activity.note_outcome(&outcome);
                 self.meter.iter().for_each(|meter| activity.report(&**meter, &outcome));
                 self.open[index].activities.push(activity);

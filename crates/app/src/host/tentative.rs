@@ -50,6 +50,8 @@ pub struct Root {
 pub struct ProcessReport {
     /// `None` while it starts.
     pub id: Option<u32>,
+    /// Further processes that execute commands of the log.
+    pub others: Vec<u32>,
     /// The commands of a tentative slot that were computing at its exits, if one of them was at several.
     pub fatal: Vec<Place>,
 }

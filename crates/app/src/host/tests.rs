@@ -8,6 +8,7 @@ mod migrations;
 mod reads;
 mod rulings;
 mod slots;
+mod snapshot_reads;
 mod snapshots;
 mod tentative;
 mod timers;

@@ -3,6 +3,8 @@
 //! The containers of an atomic application find the transaction through the thread that polls the command.
 //! They lock each key or range at its first use. Reads then need no turn of the scheduler: the key lock fixes
 //! the value, and [`smr_uds::Mutex::unordered`] protects the pages.
+//!
+//! A transaction on a snapshot reads only that, and locks nothing.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +17,7 @@ use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
 use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
+use super::stored::Stored;
 use super::stream::Shared;
 use super::stripes::Stripes;
 use super::timer::Timer;
@@ -43,6 +46,7 @@ thread_local! {
 pub(crate) struct Transaction {
     access: Access,
     now: Timestamp,
+    snapshot: Option<Arc<Stored>>,
     /// Only the task of the command uses it.
     progress: Mutex<Progress>,
 }
@@ -133,12 +137,31 @@ pub(crate) struct Further {
 
 impl Transaction {
     /// Runs `command` as a new transaction at the agreed time `now`.
-    pub(crate) async fn attempt<T>(
+    pub(crate) fn attempt<T>(
         access: Access,
         now: Timestamp,
         command: impl Future<Output = T>,
+    ) -> impl Future<Output = Result<(T, Effects), Interrupt>> {
+        Transaction::run(
+            Arc::new(Transaction { access, now, snapshot: None, progress: Mutex::default() }),
+            command,
+        )
+    }
+
+    /// The same on a snapshot that has all tables of the command.
+    pub(crate) fn on_snapshot<T>(
+        snapshot: Arc<Stored>,
+        now: Timestamp,
+        command: impl Future<Output = T>,
+    ) -> impl Future<Output = Result<(T, Effects), Interrupt>> {
+        let (access, snapshot) = (Access::Read, Some(snapshot));
+        Transaction::run(Arc::new(Transaction { access, now, snapshot, progress: Mutex::default() }), command)
+    }
+
+    async fn run<T>(
+        transaction: Arc<Transaction>,
+        command: impl Future<Output = T>,
     ) -> Result<(T, Effects), Interrupt> {
-        let transaction = Arc::new(Transaction { access, now, progress: Mutex::default() });
         let mut command = pin!(command);
         let output = poll_fn(|cx| {
             let _current = Current::set(&transaction);
@@ -174,6 +197,9 @@ impl Transaction {
 
     /// Locks those of `keys` that it has not locked yet, in one turn.
     pub(super) async fn lock(&self, table: &Arc<Stripes>, keys: &[impl AsRef<[u8]> + Sync]) {
+        if self.snapshot.is_some() {
+            return;
+        }
         let keys = keys.iter().map(AsRef::as_ref);
         let new: Vec<&[u8]> =
             self.using(table, |used| keys.filter(|key| !used.locked.contains(key)).collect());
@@ -185,7 +211,9 @@ impl Transaction {
 
     /// Locks all keys in `range`, also the absent ones.
     pub(super) async fn lock_range(&self, table: &Arc<Stripes>, range: &KeyRange) {
-        if let Some(interval) = self.using(table, |used| used.locked.missing(range)) {
+        if self.snapshot.is_none()
+            && let Some(interval) = self.using(table, |used| used.locked.missing(range))
+        {
             self.request(vec![interval.span(table.name.as_bytes())]).await;
             self.using(table, |used| used.locked.ranges.push(interval));
         }
@@ -213,7 +241,15 @@ impl Transaction {
     /// The encoded value of a locked key.
     pub(super) fn read(&self, table: &Arc<Stripes>, key: &[u8]) -> Option<Vec<u8>> {
         let written = self.using(table, |used| used.unguarded(key).entries.get(key).cloned());
-        written.unwrap_or_else(|| table.of(key).tree.unordered(|tree| tree.get(key).map(<[u8]>::to_vec)))
+        written.unwrap_or_else(|| match &self.snapshot {
+            Some(snapshot) => snapshot.tables[&table.name][table.place_of(key)].get(key).map(<[u8]>::to_vec),
+            None => table.of(key).tree.unordered(|tree| tree.get(key).map(<[u8]>::to_vec)),
+        })
+    }
+
+    /// The committed entries of a table.
+    pub(super) fn trees(&self, table: &Stripes) -> Vec<Tree> {
+        self.snapshot.as_ref().map_or_else(|| table.unordered(), |it| it.tables[&table.name].clone())
     }
 
     /// Sets or removes the value of a locked key.

@@ -33,7 +33,7 @@ impl<K: Key, V: Value> View<K, V> {
     pub(super) async fn of(table: &Arc<Stripes>, range: &KeyRange) -> View<K, V> {
         let Some(transaction) = table.transaction() else { return View::new(table.view().await) };
         transaction.lock_range(table, range).await;
-        View { written: Some(transaction.written(table, range)), ..View::new(table.unordered()) }
+        View { written: Some(transaction.written(table, range)), ..View::new(transaction.trees(table)) }
     }
 
     /// Number and size of all entries.
@@ -110,7 +110,8 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
             None => Lock::Stripes(stripes.lock_all().await),
             Some(transaction) => {
                 transaction.lock_range(stripes, &EVERYTHING).await;
-                Lock::Keys(transaction, stripes.unordered())
+                let trees = transaction.trees(stripes);
+                Lock::Keys(transaction, trees)
             }
         };
         Whole { stripes, lock, types: PhantomData }

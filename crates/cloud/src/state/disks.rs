@@ -43,6 +43,7 @@ const OWN_NAMES: &[&str] = &[
     "members.bin",
     "public.json",
     "public.spare",
+    "reading.bin",
     "ran",
     "rehearsal",
     "replica.log",

@@ -13,6 +13,7 @@ pub mod finished;
 pub(crate) mod hosts;
 mod jobs;
 mod proc;
+mod readers;
 mod retired;
 mod standby;
 mod system_commands;
@@ -163,6 +164,7 @@ impl Node {
             Replica::resume(genesis, me, identity.secrets(), runtime.own.incarnations, verifier, found)?;
         let replica = replica.running(parts.running);
         let event_loop = EventLoop {
+            readers: readers::Readers::new(runtime.clone()),
             #[cfg(feature = "misbehave")]
             liar: parts.misbehaviour.map(|how| Liar::new(how, &runtime)),
             secrets: identity.secrets(),

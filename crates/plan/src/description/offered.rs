@@ -12,10 +12,12 @@ use crate::words::{enumeration, quoted};
 
 /// The settings that concern only the customer's own service. Others decide how much disk or network it
 /// takes.
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 10] = [
     "state_bytes_max",
     "command_bytes_max",
     "command_ms",
+    "processes",
+    "ordered_reads",
     "client_sessions_max",
     "session_idle_ms",
     "idempotency_ms",

@@ -142,6 +142,50 @@ fn a_command_that_ends_each_process_is_given_up_without_an_answer() {
     assert_eq!(it.computes(), [1]);
 }
 
+fn reading(runs: u64) -> Dispatcher {
+    let mut it = Dispatcher::new(Keeper::Host);
+    it.limit_reads(2 * ALONE_MAX);
+    let read = Place { slot: NO_SLOT, ..place(1) };
+    (1..=runs).for_each(|run| it.turn(RunId(run), read.clone(), Turn::Start(v1::Start::default())));
+    it
+}
+
+#[test]
+fn a_read_that_hangs_is_given_up_although_its_process_answers_others() {
+    let mut it = reading(2);
+    it.exchange("start 1, start 2", []);
+    it.on_time(ALONE_MAX).unwrap();
+    assert_eq!(it.exchange("", [ends(2)]), 1);
+    it.on_time(ALONE_MAX).unwrap_err();
+    it.on_end();
+    assert_eq!(Vec::from_iter(it.answers()), [Answer::GivenUp(RunId(1), Abandoned::Hangs)]);
+}
+
+#[test]
+fn a_read_that_has_only_waited_for_an_endless_one_is_not_blamed() {
+    let mut it = reading(2);
+    for message in ["start 1, start 2", "start 1"] {
+        assert_eq!(it.exchange(message, []), 0);
+        it.on_time(2 * ALONE_MAX).unwrap_err();
+        it.on_end();
+    }
+    assert_eq!(
+        Vec::from_iter(it.answers()),
+        [(1, Abandoned::Hangs), (2, Abandoned::Interrupted)]
+            .map(|(run, why)| Answer::GivenUp(RunId(run), why))
+    );
+}
+
+#[test]
+fn the_time_of_a_read_begins_when_the_earlier_ones_are_answered() {
+    let mut it = reading(3);
+    it.exchange("start 1, start 2, start 3", []);
+    for run in 1..=3 {
+        it.on_time(ALONE_MAX).unwrap();
+        assert_eq!(it.exchange("", [ends(run)]), 1);
+    }
+}
+
 #[test]
 fn a_batch_that_is_given_up_is_forgotten() {
     let (mut it, batch) = (Dispatcher::new(Keeper::Host), || Place { slot: NO_SLOT, ..place(1) });
@@ -155,7 +199,7 @@ fn a_batch_that_is_given_up_is_forgotten() {
     }
     it.exchange("result 1", []);
     it.on_end();
-    assert_eq!(Vec::from_iter(it.answers()), [Answer::GivenUp(RunId(1))]);
+    assert_eq!(Vec::from_iter(it.answers()), [Answer::GivenUp(RunId(1), Abandoned::Exits)]);
     assert!(it.given_up().is_none() && it.computes().is_empty());
     it.turn(RunId(2), batch(), Turn::Start(v1::Start::default()));
     assert_eq!(it.exchange("start 2", [ends(2)]), 1);

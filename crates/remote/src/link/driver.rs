@@ -6,6 +6,7 @@ use std::sync::mpsc as blocking;
 use std::time::Duration;
 
 use smr_app::Place;
+use smr_app::host::snapshot_reads::Abandoned;
 use smr_app::host::tentative::{ProcessReport, SlotMode};
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
@@ -13,8 +14,9 @@ use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{FromApplication, Step};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tracing::warn;
 
-use super::{Progress, Recipe};
+use super::{Poller, Progress, Purpose, Recipe};
 use crate::dispatcher::{Answer, Dispatcher, RunId, Unfit};
 use crate::limits::CRASHES_MAX;
 use crate::note::Note;
@@ -34,9 +36,11 @@ const FRUITLESS_USUAL: u32 = CRASHES_MAX + 1;
     reason = "nearly all inputs are turns, and a box would cost each an allocation"
 )]
 pub(super) enum Input {
-    Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Progress> },
+    Turn { run: RunId, place: Place, turn: Turn, answer: oneshot::Sender<Result<Progress, Abandoned>> },
     Abort(RunId),
     Mode(SlotMode),
+    ReadLimit(Duration),
+    Poller(Poller),
     Ask(Memory, blocking::Sender<Outcome>),
     KillAfter(u32),
     Close(Duration, blocking::Sender<bool>),
@@ -49,6 +53,7 @@ pub(super) struct Look {
     pub(super) process: ProcessReport,
     pub(super) given_up: Option<(Place, bool)>,
     pub(super) trouble: Option<String>,
+    pub(super) delay: Duration,
 }
 
 pub(super) struct Driver {
@@ -56,9 +61,12 @@ pub(super) struct Driver {
     dispatcher: Dispatcher,
     inputs: mpsc::UnboundedReceiver<Input>,
     looks: watch::Sender<Look>,
-    steps_for: BTreeMap<RunId, oneshot::Sender<Progress>>,
+    steps_for: BTreeMap<RunId, oneshot::Sender<Result<Progress, Abandoned>>>,
     memory_for: Option<blocking::Sender<Outcome>>,
     kill_after: Option<u32>,
+    poller: Poller,
+    /// Whether the link closes if its next process does not start.
+    is_optional: bool,
     /// Processes that have ended since the host last got an answer, and why the last one did.
     fruitless: (u32, String),
 }
@@ -89,16 +97,19 @@ impl Driver {
             process: ProcessReport::default(),
             given_up: None,
             trouble: None,
+            delay: Duration::ZERO,
         };
         let (looks, looked) = watch::channel(first);
         let driver = Driver {
             dispatcher: Dispatcher::new(recipe.declared.keeper),
+            is_optional: recipe.purpose != Purpose::First,
             recipe,
             inputs,
             looks,
             steps_for: BTreeMap::new(),
             memory_for: None,
             kill_after: None,
+            poller: Poller::Workers,
             fruitless: (0, String::new()),
         };
         (driver, looked)
@@ -111,6 +122,9 @@ impl Driver {
             self.hand_out();
             self.show(None);
             let why = match (stop, process.take()) {
+                (Stop::Unfit(why), None) if self.is_optional => {
+                    return warn!(target: "application", %why, "a further process does not start, so the first one does its work");
+                }
                 (Stop::Unfit(why), _) => why,
                 (Stop::StreamEnded, Some(process)) => {
                     process.leave(PERIOD).await.unwrap_or_else(|| "its stream has ended".to_owned())
@@ -133,11 +147,20 @@ impl Driver {
             Some(process) => process,
             None => process.insert(self.start().await?),
         };
+        // Commands of the log depend on it from now on.
+        self.is_optional = self.recipe.purpose == Purpose::Reads;
         let mut periods = interval(PERIOD);
         periods.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             self.kill_if_due()?;
-            self.hand_out();
+            match self.poller {
+                Poller::Workers => self.hand_out(),
+                Poller::Link => smr_uds::executor::poll_woken(|| self.hand_out()),
+            }
+            if let Ok(input) = self.inputs.try_recv() {
+                self.on_inputs(Some(input))?;
+                continue;
+            }
             while let Some(message) = self.dispatcher.next() {
                 process.send(message);
             }
@@ -153,7 +176,7 @@ impl Driver {
     }
 
     async fn start(&mut self) -> Result<Process, Stop> {
-        let Recipe { launch, declared, on_note } = self.recipe.clone();
+        let Recipe { launch, declared, on_note, .. } = self.recipe.clone();
         let pause = PERIOD.saturating_mul(self.fruitless.0.saturating_sub(FRUITLESS_USUAL).saturating_pow(2));
         let mut started = pin!(async {
             sleep(pause.min(PAUSE_MAX)).await;
@@ -184,6 +207,8 @@ impl Driver {
                 }
                 Input::Abort(run) => self.dispatcher.abort(run),
                 Input::Mode(mode) => self.dispatcher.set_mode(mode),
+                Input::ReadLimit(limit) => self.dispatcher.limit_reads(limit),
+                Input::Poller(poller) => self.poller = poller,
                 Input::Ask(question, answer) => {
                     self.memory_for = Some(answer);
                     self.dispatcher.ask(question);
@@ -213,7 +238,7 @@ impl Driver {
         let run = RunId(run);
         if let Some(to) = self.steps_for.get_mut(&run).filter(|_| self.dispatcher.takes_preview(run)) {
             let (next, rest) = oneshot::channel();
-            let _ = std::mem::replace(to, next).send(Progress::Preview(operations, rest));
+            let _ = std::mem::replace(to, next).send(Ok(Progress::Preview(operations, rest)));
         }
     }
 
@@ -227,10 +252,10 @@ impl Driver {
             self.fruitless.0 = 0;
             match answer {
                 Answer::Step(step) => {
-                    _ = self.steps_for.remove(&RunId(step.run)).map(|to| to.send(Progress::Step(step)));
+                    _ = self.steps_for.remove(&RunId(step.run)).map(|to| to.send(Ok(Progress::Step(step))));
                 }
                 Answer::Memory(outcome) => _ = self.memory_for.take().map(|to| to.send(outcome)),
-                Answer::GivenUp(run) => _ = self.steps_for.remove(&run),
+                Answer::GivenUp(run, why) => _ = self.steps_for.remove(&run).map(|to| to.send(Err(why))),
             }
         }
     }
@@ -240,11 +265,12 @@ impl Driver {
         self.looks.send_replace(Look {
             at: Instant::now(),
             computing: self.dispatcher.computing(),
-            process: ProcessReport { id, fatal: self.dispatcher.fatal() },
+            process: ProcessReport { id, others: Vec::new(), fatal: self.dispatcher.fatal() },
             given_up: self
                 .dispatcher
                 .given_up()
                 .map(|place| (place.clone(), self.dispatcher.given_up_crashes())),
+            delay: self.dispatcher.delay(),
             trouble: (*count > 2 * FRUITLESS_USUAL).then(|| why.clone()),
         });
     }

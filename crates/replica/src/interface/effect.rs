@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use smr_app::host::snapshot_reads::{ReadOutcome, ReadPoint};
 use smr_app::host::tentative::SlotEnd;
 use smr_app::state::{Chunk, Taken};
 use smr_app::{
@@ -35,6 +36,7 @@ use crate::parameters::version::Version;
 use crate::replies::Statement;
 use crate::replies::waiting::ConnectionId;
 use crate::state::confirmation::Observed;
+use crate::state::sessions::Key;
 use crate::state::settling::CommandRun;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemState;
@@ -57,11 +59,14 @@ pub enum Event {
         connection: ConnectionId,
         entry: Entry,
     },
-    /// The same, if the application can answer all its commands at rest; see [`Event::of_request`].
+    /// The same, if the application can answer all its commands without a slot; see [`Event::of_request`].
     Reads {
         connection: ConnectionId,
         entry: Entry,
+        source: ReadSource,
     },
+    /// Results of [`Effect::ReadSnapshot`], in any order. Each command has exactly one.
+    SnapshotRead(Vec<(Key, ReadOutcome)>),
     /// Result of [`Effect::Read`], with its `slot` and `requests`.
     Read {
         slot: Slot,
@@ -211,15 +216,30 @@ impl Event {
 
     /// The event for a request that [`Entry::check`] accepted. `host` is that of the application.
     pub fn of_request(connection: ConnectionId, entry: Entry, host: &dyn AnyHost) -> Event {
-        let only_reads = match entry.body() {
+        let all = |fits: &dyn Fn(&[u8]) -> bool| match entry.body() {
             EntryBody::Client(request) => {
                 let mut commands = request.call.contents().peekable();
-                commands.peek().is_some() && commands.all(|command| host.reads_at_rest(command))
+                commands.peek().is_some() && commands.all(fits)
             }
             EntryBody::System(_) => false,
         };
-        if only_reads { Event::Reads { connection, entry } } else { Event::Request { connection, entry } }
+        if all(&|command| host.reads_at_rest(command)) {
+            Event::Reads { connection, entry, source: ReadSource::AtRest }
+        } else if host.readable().is_some_and(|host| all(&|command| host.only_reads(command))) {
+            Event::Reads { connection, entry, source: ReadSource::Snapshot }
+        } else {
+            Event::Request { connection, entry }
+        }
     }
+}
+
+/// The state that answers a read without a slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReadSource {
+    /// The current one, while no command runs.
+    AtRest,
+    /// That after the last confirmed slot, while other commands continue.
+    Snapshot,
 }
 
 /// Effects must be carried out in order.
@@ -271,6 +291,11 @@ pub enum Effect {
         /// The requests that the commands come from.
         requests: Vec<(ConnectionId, Entry)>,
         commands: Vec<HostCommand>,
+    },
+    /// Run commands on a snapshot, beside all other work ([`smr_app::host::snapshot_reads`]).
+    ReadSnapshot {
+        point: ReadPoint,
+        commands: Vec<(Key, HostCommand)>,
     },
     /// Ask the host what a command did in the block of this slot. There is no answer if it does not know.
     Result {

@@ -65,7 +65,11 @@ fn counts(effect: &Effect) -> bool {
     leaves
         || matches!(
             effect,
-            Effect::Execute(..) | Effect::Checkpoint { .. } | Effect::Restore { .. } | Effect::Swap(_)
+            Effect::Execute(..)
+                | Effect::Checkpoint { .. }
+                | Effect::Restore { .. }
+                | Effect::Swap(_)
+                | Effect::ReadSnapshot { .. }
         )
 }
 

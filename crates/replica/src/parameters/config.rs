@@ -108,6 +108,12 @@ pub struct Config {
     /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which
     /// begin again at each operation if the service began before release 0.4.0.
     pub command_ms: u64,
+    /// Number of processes that execute the commands of an atomic application in another language, 1 to 64.
+    /// Reads on a snapshot get as many of their own. Each needs its memory, and helps only with a free core.
+    pub processes: u32,
+    /// 1 if the reads of an atomic application go through the log, so that replicas compare their replies. 0
+    /// if one replica runs them on a snapshot.
+    pub ordered_reads: u32,
 }
 
 impl Default for Config {
@@ -141,6 +147,8 @@ impl Default for Config {
             certified_replies: 0,
             confirm: 0,
             command_ms: 0,
+            processes: 1,
+            ordered_reads: 0,
         }
     }
 }
@@ -212,6 +220,8 @@ impl Config {
         if self.command_ms > 0 {
             within("command_ms", self.command_ms, 200, 3_600_000)?;
         }
+        within("processes", self.processes.into(), 1, 64)?;
+        within("ordered_reads", self.ordered_reads.into(), 0, 1)?;
         within("confirm", self.confirm.into(), 0, 1)?;
         within("certified_replies", self.certified_replies.into(), 0, 1)
     }

@@ -192,6 +192,8 @@ settings! {
             blocks_kept
             blocks_bytes_max
             waiting_max
+            processes
+            ordered_reads
             ceremony_ms;
     }
     no_number { checkpoints }

@@ -112,6 +112,11 @@ impl Confirming {
         self.pending.values_mut().filter(|it| it.fate == Fate::Open).for_each(|it| it.fate = Fate::Final);
     }
 
+    /// The state after the last ended slot, unless no task has run since a restore.
+    pub(super) fn confirmed_end(&self) -> Option<&SlotEnd> {
+        if let Base::After(end) = &self.base { Some(end) } else { None }
+    }
+
     pub(super) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }

@@ -213,8 +213,20 @@ impl Replica {
     ) {
         let Admitted { work, rules, members, stops } = admitted;
         let (history, time, version) = (work.seed, self.system.steady_time(), self.system.version);
-        self.executing
-            .insert(work.slot, Executing { batch, members, history, settled, stops, time, lookups, version });
+        self.executing.insert(
+            work.slot,
+            Executing {
+                batch,
+                members,
+                history,
+                settled,
+                stops,
+                time,
+                agreed_time: work.time,
+                lookups,
+                version,
+            },
+        );
         self.execute(work, rules);
     }
 
@@ -355,7 +367,7 @@ impl Replica {
 
     /// Applies the final outcomes of `slot`, and closes its block of replies.
     pub(super) fn end_slot(&mut self, slot: Slot, Report { outcomes, mut late, results }: Report) {
-        let Executing { batch, members, history, settled, stops, time, lookups, version } =
+        let Executing { batch, members, history, settled, stops, time, lookups, version, .. } =
             self.executing.remove(&slot).expect("a slot ends once");
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
@@ -523,7 +535,7 @@ impl Commands {
     }
 }
 
-fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
+pub(super) fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
     match outcome {
         CommandOutcome::Answer(bytes) if version < Version::V0_3_0 => Outcome::Answer(bytes),
         CommandOutcome::Answer(bytes) => decode(bytes).map_or_else(Outcome::Fault, Outcome::Answer),

@@ -8,6 +8,11 @@ use crate::parameters::config::Config;
 use crate::parameters::settings::Settings;
 
 impl Replica {
+    /// The agreed and the local settings that are in force.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
     /// Uses these settings from now on. Those that do not fit change nothing, since the runtime has refused
     /// them with the reason. A running timer may be much longer than the new one, so it starts again.
     pub(super) fn adapt(&mut self, settings: &Settings) {

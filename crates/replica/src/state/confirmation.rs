@@ -35,6 +35,7 @@ pub use self::release::Interrupted;
 use self::repairs::Repairs;
 use self::task::Task;
 pub use self::task::{Command, Started, Stop, Work};
+pub(crate) use self::verdict::fault;
 use crate::state::sessions::Key;
 use crate::state::settling::ProgramFault;
 

@@ -52,7 +52,8 @@ impl World {
     /// snapshots differ, and otherwise on the order of the administrator. So they do for a staged release.
     pub(crate) fn limits(&self) -> smr_consensus::Config {
         let mut limits = self.genesis.config.consensus.clone();
-        if [ERRATIC_SNAPSHOT, VERSIONED].contains(&&*self.setting.application)
+        if self.setting.application == ERRATIC_SNAPSHOT
+            || self.setting.application.starts_with(VERSIONED)
             || (self.is_erratic() && self.has_mistakes)
         {
             limits.log_slots_max += limits.log_slots_max / 2;
@@ -93,7 +94,7 @@ impl World {
             self.observer.may_make_room(machine, self.replica(machine).system().slot);
         }
         // The audit of a release demands the effect of each command that does not hang.
-        let may_blame = self.is_erratic() || self.setting.application == VERSIONED;
+        let may_blame = self.is_erratic() || self.setting.application.starts_with(VERSIONED);
         if !may_blame && self.replica(machine).system().confirmation.faults().next().is_some() {
             self.fail(Err(Violation::Wronged { replica: machine, wrong: "blames a correct program" }));
         }

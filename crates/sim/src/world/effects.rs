@@ -135,14 +135,9 @@ impl World {
                 }
             }
             Effect::Read { slot, requests, commands } => {
-                for (_, request) in &requests {
-                    self.fail(self.observer.reads(machine, &request.digest(), slot));
-                }
-                let answers = self.machines[machine].host.read_at_rest(slot, &commands);
-                let says = format!("answers {} reads from its state after s{slot}", answers.len());
-                self.note(|_| Note::says(Party::Replica(machine), says));
-                self.report_later(machine, 10, Event::Read { slot, requests, answers });
+                self.read_at_rest(machine, slot, requests, &commands);
             }
+            Effect::ReadSnapshot { point, commands } => self.read_snapshot(machine, &point, commands),
             Effect::Swap(effect) => self.swap(machine, effect),
             Effect::Measure => {
                 let growth = self.machines[machine].host.growth();
@@ -564,7 +559,7 @@ impl World {
         }
     }
 
-    fn report_later(&mut self, machine: usize, about_us: u64, event: Event) {
+    pub(super) fn report_later(&mut self, machine: usize, about_us: u64, event: Event) {
         let due_us = self.now_us + self.own_work_us(about_us / 2, about_us * 2);
         self.plan(due_us, SimEvent::Event { machine, event });
     }
@@ -619,7 +614,7 @@ impl World {
                     Ok(()) => {
                         let event = Event::of_request(connection, entry, &*self.machines[contact].host);
                         if let Event::Reads { entry, .. } = &event {
-                            self.observer.asks_to_read(entry.digest());
+                            super::reads::keys_of(entry).for_each(|key| self.observer.asks_to_read(key));
                         }
                         self.step(contact, event);
                     }

@@ -4,6 +4,7 @@ mod comparison;
 pub(super) mod confined;
 mod containers;
 mod corrections;
+mod reads;
 mod rehearsal;
 mod releases;
 pub(super) mod sdk;

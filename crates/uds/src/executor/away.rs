@@ -36,6 +36,7 @@ impl Wake for Away {
         if self.happened.fetch_or(WOKEN, Ordering::AcqRel) == PARKED
             && let Some(shared) = self.shared.upgrade()
         {
+            super::helping::note_woken(&shared);
             shared.bring_back(self.task);
         }
     }

@@ -4,7 +4,7 @@
 //! dropped one) is found before the core learns of the request. It then looks the same on every replica,
 //! however soon the lock would have been granted.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -15,6 +15,8 @@ use crate::task::{Fault, Panicked, Polled, guarded};
 
 thread_local! {
     static CURRENT: RefCell<Option<Current>> = const { RefCell::new(None) };
+    /// Whether this thread has looked for its task in vain.
+    static HAS_MISSED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The task that this thread polls.
@@ -115,7 +117,20 @@ fn within<R>(shared: Arc<Shared>, stand: Box<Stand>, f: impl FnOnce() -> R) -> (
 /// Gives `look` the current task of this thread, if any. `look` must not run code of the
 /// application, which could come here again.
 pub(crate) fn with<R>(look: impl FnOnce(Option<&mut Current>) -> R) -> R {
-    CURRENT.with_borrow_mut(|current| look(current.as_mut()))
+    CURRENT.with_borrow_mut(|current| {
+        if current.is_none() {
+            HAS_MISSED.set(true);
+        }
+        look(current.as_mut())
+    })
+}
+
+/// Runs `work` outside of all tasks. `None` if it has used a lock or anything else that needs a task. Such a
+/// use panics, and `work` has to catch that.
+pub fn without_task<R>(work: impl FnOnce() -> R) -> Option<R> {
+    HAS_MISSED.set(false);
+    let result = work();
+    (!HAS_MISSED.get()).then_some(result)
 }
 
 /// Whether the task, which stopped at a request, continues in the same poll.

@@ -332,7 +332,9 @@ impl Shared {
 
     /// Releases the mutex.
     fn publish(&self, state: Inside<'_, State>) {
-        self.0.leave(state);
+        if state.count() == 0 || !super::helping::helps(self) {
+            self.0.leave(state);
+        }
     }
 }
 

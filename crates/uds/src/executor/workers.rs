@@ -142,7 +142,7 @@ fn work(mut shared: Arc<Shared>, leave: &AtomicBool) {
 
 /// Continues with the task that was just polled, whose data is in the cache of the core; otherwise with the
 /// task that has waited longest.
-struct OwnFirst;
+pub(super) struct OwnFirst;
 
 impl Choose for OwnFirst {
     const CONTINUES: bool = true;

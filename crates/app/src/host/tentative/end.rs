@@ -45,11 +45,11 @@ impl SlotEnd {
             host: HostState::new(0, carried, timers).at(time),
             waiting,
             is_dormant: dormant.is_some(),
-            stored: dormant.or_else(|| state.map(State::stored)),
+            stored: dormant.or_else(|| state.map(State::stored)).map(Arc::new),
         };
         let changes = match coverage {
             Coverage::Changes => {
-                let tables = after.stored.as_ref().map(Stored::journals);
+                let tables = after.stored.as_deref().map(Stored::journals);
                 let woken: Vec<_> = ended
                     .iter()
                     .map(|it| it.place())
@@ -73,7 +73,8 @@ impl SlotEnd {
 
     /// The state with which a program begins.
     pub(in crate::host) fn of_state(host: HostState, stored: Option<Stored>) -> SlotEnd {
-        let after = After { host, waiting: SharedList::new(), stored, is_dormant: false };
+        let after =
+            After { host, waiting: SharedList::new(), stored: stored.map(Arc::new), is_dormant: false };
         SlotEnd { after: Some(Arc::new(after)), ..SlotEnd::default() }
     }
 
@@ -96,6 +97,11 @@ impl SlotEnd {
         Some((root(members[0].pending()), entries))
     }
 
+    /// `None` unless they have the types of the program.
+    pub(in crate::host) fn tables(&self) -> Option<Arc<Stored>> {
+        self.after.as_deref().filter(|after| !after.is_dormant)?.stored.clone()
+    }
+
     /// The chunks of a checkpoint after the slot. `None` if the application has its own snapshot.
     #[must_use]
     pub fn chunks(&self) -> Option<Vec<Chunk>> {
@@ -115,13 +121,13 @@ struct After {
     host: HostState,
     waiting: SharedList<Arc<PendingCommand>>,
     /// `None` if the application has its own snapshot.
-    stored: Option<Stored>,
+    stored: Option<Arc<Stored>>,
     is_dormant: bool,
 }
 
 impl After {
     fn chunks(&self) -> Vec<Chunk> {
-        let application = self.stored.as_ref().map(Stored::chunks).unwrap_or_default();
+        let application = self.stored.as_deref().map(Stored::chunks).unwrap_or_default();
         self.host.with_waiting(self.waiting.iter()).before(&application)
     }
 }

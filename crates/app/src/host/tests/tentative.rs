@@ -77,7 +77,7 @@ impl Bench {
         self.host.execute_under(work, under(mode)).unwrap();
     }
 
-    fn end(&mut self, slot: u64, commands: &[&str]) -> SlotEnd {
+    pub(super) fn end(&mut self, slot: u64, commands: &[&str]) -> SlotEnd {
         self.give(slot, Tentative, commands);
         assert_eq!(self.run().last().map(slot_of), Some(slot));
         self.host.take_end(Slot(slot)).unwrap()

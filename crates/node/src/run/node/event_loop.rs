@@ -16,6 +16,7 @@ use tracing::{debug, error, info, warn};
 use super::execution::{Execution, HostWork};
 use super::finished;
 use super::jobs::Jobs;
+use super::readers::Readers;
 use super::system_commands::Looker;
 use super::timers::Timers;
 use crate::alarm::Ended;
@@ -69,6 +70,7 @@ pub(super) struct EventLoop {
     pub(super) stalls: Stalls,
     pub(super) peers: Peers,
     pub(super) execution: Execution,
+    pub(super) readers: Readers,
     pub(super) jobs: Jobs,
     /// `None` for a service in memory.
     pub(super) disk: Option<Keeper>,
@@ -170,6 +172,7 @@ impl EventLoop {
             if timer == smr_replica::Timer::Repeat {
                 allocator::return_free_memory();
                 self.execution.tick_threads(now);
+                self.readers.tick(self.execution.host(), self.replica.config(), now);
                 self.timer_delay.look(now, clock(), self.execution.host().timers().due);
                 self.execution_wait.look(now, self.execution.host().computing().len());
             }
@@ -257,7 +260,7 @@ impl EventLoop {
             status,
             core_silent: self.silence.lasts(Instant::now()),
             forgot: self.unnamed.is_some(),
-            endless: self.execution.endless(),
+            endless: self.execution.endless() + self.readers.endless(),
             is_atomic: self.execution.host().is_atomic(),
             is_dumped: self.is_dumped,
             recent_slots: self.execution.recent_slots(),
@@ -349,6 +352,7 @@ impl EventLoop {
             Event::Request { connection, entry } => {
                 Event::of_request(connection, entry, self.execution.host())
             }
+            Event::SnapshotRead(_) => Event::SnapshotRead(self.readers.take_ended()),
             other => other.with_end(self.execution.host()),
         };
         let event = self.execution.note(event);
@@ -474,6 +478,9 @@ impl EventLoop {
                 let answers = self.execution.host().read_at_rest(slot, &commands);
                 self.runtime.metrics.counters.reads_at_rest.add(answers.len() as u64);
                 self.runtime.sources.results.put(Event::Read { slot, requests, answers });
+            }
+            Effect::ReadSnapshot { point, commands } => {
+                self.readers.start(self.execution.host(), self.replica.config(), &point, commands);
             }
             Effect::Measure => {
                 self.runtime.sources.results.put(Event::Growth(self.execution.host().growth()));

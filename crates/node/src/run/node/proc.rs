@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
+use rustix::process::Pid;
 use smr_uds::executor::WORKER_NAME;
 
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +41,10 @@ pub(super) fn times(thread: u32) -> Option<ThreadTimes> {
 pub(super) fn workers() -> BTreeSet<u32> {
     let name = |id: &u32| fs::read_to_string(format!("/proc/self/task/{id}/comm")).unwrap_or_default();
     ids("/proc/self/task").into_iter().filter(|id| name(id).trim_end() == WORKER_NAME).collect()
+}
+
+pub(super) fn this_thread() -> Option<Pid> {
+    Pid::from_raw(fs::read_link("/proc/thread-self").ok()?.file_name()?.to_str()?.parse().ok()?)
 }
 
 pub(super) fn threads(process: u32) -> Vec<u32> {

@@ -15,6 +15,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use smr_app::AnyHost;
+use smr_app::host::processes::Processes;
 use smr_app::host::swap::{Roots, swappable};
 use smr_app::state::Chunk;
 use smr_crypto::Digest;
@@ -66,6 +67,12 @@ struct Shared {
 impl Current {
     pub(super) fn set(&self, host: Option<&Arc<dyn AnyHost>>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = host.map(Arc::downgrade);
+    }
+
+    /// Whether the `next` host serves reads at once, if this one has a process for them.
+    fn is_matched_by(&self, next: &dyn AnyHost) -> bool {
+        let reads = self.with(|host| host.processes().is_some_and(Processes::can_hand_over_reads));
+        next.processes().filter(|_| reads == Some(true)).is_none_or(Processes::prepare_reads)
     }
 
     /// No restore begins meanwhile.
@@ -167,7 +174,8 @@ impl Task {
             match states.recv_timeout(PAUSE) {
                 Ok(roots) => break roots?,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                Err(RecvTimeoutError::Timeout) if next.has_started() => {}
+                Err(RecvTimeoutError::Timeout)
+                    if next.has_started() && current.is_matched_by(&*next.host) => {}
                 Err(RecvTimeoutError::Timeout) => continue,
             }
             let began = Instant::now();

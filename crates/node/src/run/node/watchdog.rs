@@ -51,11 +51,11 @@ pub(super) struct Watchdog {
     reported: Option<Slot>,
 }
 
-/// A slot in one process of the application. A new process begins the commands again.
+/// A slot in the same processes of the application. A new process begins the commands again.
 struct Watched {
     slot: Slot,
-    process: Option<u32>,
-    /// The process with its descendants. Few slots last long enough to need them.
+    processes: Vec<u32>,
+    /// The processes with their descendants. Few slots last long enough to need them.
     family: Option<Vec<u32>>,
     looked: Instant,
     time: CoreTime,
@@ -162,9 +162,10 @@ impl Watchdog {
             self.watched = None;
             return None;
         }
-        let is_watched = |it: &&mut Watched| (it.slot, it.process) == (slot, process.id);
+        let processes: Vec<u32> = process.id.into_iter().chain(process.others).collect();
+        let is_watched = |it: &&mut Watched| it.slot == slot && it.processes == processes;
         let Some(watched) = self.watched.as_mut().filter(is_watched) else {
-            self.watched = Some(Watched::new(slot, process.id, now));
+            self.watched = Some(Watched::new(slot, processes, now));
             return None;
         };
         let own = computing.iter().filter(|command| command.block == slot);
@@ -200,10 +201,10 @@ impl Drop for Watchdog {
 }
 
 impl Watched {
-    fn new(slot: Slot, process: Option<u32>, now: Instant) -> Watched {
+    fn new(slot: Slot, processes: Vec<u32>, now: Instant) -> Watched {
         Watched {
             slot,
-            process,
+            processes,
             family: None,
             looked: now,
             time: CoreTime::default(),
@@ -213,7 +214,9 @@ impl Watched {
 
     /// The time that counts since the last look.
     fn passed(&mut self, now: Instant, commands: usize, retired: &Retired) -> Duration {
-        let family = self.family.get_or_insert_with(|| self.process.map(proc::family).unwrap_or_default());
+        let family = self
+            .family
+            .get_or_insert_with(|| self.processes.iter().copied().flat_map(proc::family).collect());
         let threads = family.iter().copied().flat_map(proc::threads).chain(retired.current_workers());
         let times = threads.filter_map(|id| Some((id, proc::times(id)?))).collect();
         self.time.step(times, now - std::mem::replace(&mut self.looked, now), commands).min(PASSED_MAX)

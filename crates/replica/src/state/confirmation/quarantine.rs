@@ -70,7 +70,7 @@ impl Quarantines {
     }
 
     /// Counts a culprit.
-    pub(super) fn strike(&mut self, call: &Call, now: Timestamp) {
+    pub(crate) fn strike(&mut self, call: &Call, now: Timestamp) {
         self.expire(now);
         match self.verbs.get_mut(&call.verb) {
             Some(record) => record.pause(call, now),

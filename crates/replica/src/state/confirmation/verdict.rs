@@ -181,7 +181,7 @@ impl Open {
 }
 
 /// The fault of a culprit. It names no key, since its client may not be allowed to read that.
-fn fault(mistake: Mistake, entries: &[Entry]) -> String {
+pub(crate) fn fault(mistake: Mistake, entries: &[Entry]) -> String {
     let tables: BTreeSet<String> = entries.iter().map(|entry| format!("`{}`", entry.table)).collect();
     let wrote = match Vec::from_iter(tables).join(", ") {
         tables if tables.is_empty() => tables,

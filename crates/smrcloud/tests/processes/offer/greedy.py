@@ -34,7 +34,7 @@ def flood() -> None:
     subprocess.Popen(["yes"])
 
 
-@app.command(reads_only=True)
+@app.command
 def misbehave(ctx: Context, word: str) -> None:
     if hashlib.sha256(word.encode()).hexdigest() == WORD:
         for work in (loop, loop, loop, flood, fill, fork):

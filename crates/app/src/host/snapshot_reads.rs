@@ -1,0 +1,163 @@
+//! Runs the commands of an atomic application that only read against a snapshot, outside of the scheduler.
+//!
+//! The end of a tentative slot has the roots of all tables, and later writes copy the pages that they change.
+//! So a read takes no lock, sees whole commands only, and delays no write.
+
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::Poll;
+
+use smr_crypto::Digest;
+use smr_uds::executor::without_task;
+use smr_wire::{Slot, Timestamp, delivery, stream};
+
+use super::activity::{Activity, May, watched};
+use super::pending::PendingCommand;
+use super::tentative::SlotEnd;
+use super::{CommandFault, CommandOutcome, Host, HostCommand, Meter};
+pub use crate::application::reading::{Abandoned, Reading};
+use crate::application::{Application, Context, Place, declared};
+use crate::behaviour::Behaviour;
+use crate::state::{State, Stored, Transaction};
+
+/// The part of a host that reads snapshots. None of its calls causes an event.
+pub trait Readable {
+    /// Whether a client's `command` is declared to only read.
+    fn only_reads(&self, command: &[u8]) -> bool;
+
+    /// One read for each command. Each keeps the snapshot in memory until it is dropped.
+    fn begin(
+        &self,
+        point: &ReadPoint,
+        commands: Vec<HostCommand>,
+        meter: Option<Arc<dyn Meter>>,
+    ) -> Vec<Read>;
+}
+
+/// The place of reads in the history.
+#[derive(Clone, Debug)]
+pub struct ReadPoint {
+    /// They see the state after this slot.
+    pub slot: Slot,
+    /// That state. Without it, the host has to be at rest after the slot.
+    pub end: Option<SlotEnd>,
+    /// Their [`Context::now`].
+    pub time: Timestamp,
+    /// The source of their random numbers.
+    pub seed: Digest,
+    /// The rules of the service.
+    pub behaviour: Behaviour,
+}
+
+/// Any thread may poll it.
+pub type Read = Pin<Box<dyn Future<Output = ReadOutcome> + Send>>;
+
+/// The end of a [`Read`].
+pub type ReadOutcome = Result<CommandOutcome, Abandoned>;
+
+/// Runs a read of an application in this process. Only the log judges one that awaits something else.
+///
+/// # Errors
+/// The read has no outcome.
+pub fn run_here(mut read: Read) -> ReadOutcome {
+    match read.as_mut().poll(&mut std::task::Context::from_waker(std::task::Waker::noop())) {
+        Poll::Ready(outcome) => outcome,
+        Poll::Pending => Err(Abandoned::NeedsLog),
+    }
+}
+
+impl<A: Application> Readable for Host<A> {
+    fn only_reads(&self, command: &[u8]) -> bool {
+        let application = &self.0.application;
+        let reads = || match application.commands() {
+            Some(all) => all.has_reading_verb(command),
+            None => !command.starts_with(declared::MARK) && application.only_reads(command),
+        };
+        stream::Request::of(command).is_none()
+            && delivery::Request::of(command).is_none()
+            && catch_unwind(AssertUnwindSafe(reads)).unwrap_or(false)
+    }
+
+    fn begin(
+        &self,
+        point: &ReadPoint,
+        commands: Vec<HostCommand>,
+        meter: Option<Arc<dyn Meter>>,
+    ) -> Vec<Read> {
+        let ReadPoint { slot, time, seed, behaviour, .. } = *point;
+        let source = Arc::new(Source {
+            application: Arc::clone(&self.0.application),
+            tables: point.end.as_ref().map_or_else(|| self.tables_at_rest(slot), SlotEnd::tables),
+            meter,
+            reply_bytes_max: self.0.config.reply_bytes_max,
+            time,
+            behaviour,
+        });
+        let read = |(HostCommand { caller, command }, position)| -> Read {
+            let place = Place { slot, position, path: Vec::new(), history: seed };
+            Box::pin(Arc::clone(&source).read(PendingCommand::child(place, caller, command)))
+        };
+        commands.into_iter().zip(0..).map(read).collect()
+    }
+}
+
+impl<A: Application> Host<A> {
+    fn tables_at_rest(&self, slot: Slot) -> Option<Arc<Stored>> {
+        let queue = self.0.queue();
+        let is_usable = queue.rests_after(slot) && queue.dormant_state().is_none();
+        drop(queue);
+        self.0.application.state().filter(|_| is_usable).map(State::stored).map(Arc::new)
+    }
+}
+
+/// What the reads at one point share.
+struct Source<A> {
+    application: Arc<A>,
+    tables: Option<Arc<Stored>>,
+    meter: Option<Arc<dyn Meter>>,
+    reply_bytes_max: u32,
+    time: Timestamp,
+    behaviour: Behaviour,
+}
+
+impl<A: Application> Source<A> {
+    async fn read(self: Arc<Self>, pending: PendingCommand) -> ReadOutcome {
+        let reading = Arc::new(Reading { behaviour: self.behaviour, abandoned: OnceLock::new() });
+        let context = Context::hosted(pending.caller, self.time, pending.place.clone(), reading.clone());
+        let activity = Activity::new(pending.place.slot, Arc::new(pending), May::Unlimited, self.behaviour);
+        self.meter.iter().for_each(|meter| activity.note_start(&**meter));
+        let outcome = caught(self.attempt(&context, &activity)).await;
+        let outcome = reading.abandoned.get().copied().map_or(outcome, Err)?;
+        let outcome = activity.conclude(outcome, self.behaviour);
+        if let Some(meter) = &self.meter {
+            activity.report(&**meter, &outcome);
+            activity.report_failure(&**meter);
+        }
+        Ok(outcome)
+    }
+
+    async fn attempt(&self, context: &Context, activity: &Activity) -> ReadOutcome {
+        let tables = self.tables.clone().ok_or(Abandoned::NeedsLog)?;
+        let run = declared::execute(&*self.application, context, &activity.pending().command);
+        let ran = watched(activity, async { Transaction::on_snapshot(tables, self.time, run).await.ok() });
+        match ran.await {
+            Some((reply, effects)) if !effects.has_changes() && effects.notified.is_empty() => {
+                Ok(CommandOutcome::Answer(super::atomic::within_limit(reply, self.reply_bytes_max)))
+            }
+            _ => Err(Abandoned::NeedsLog),
+        }
+    }
+}
+
+/// Turns a panic into a fault, unless its cause is that the read has no scheduler.
+async fn caught(read: impl Future<Output = ReadOutcome>) -> ReadOutcome {
+    let mut read = std::pin::pin!(read);
+    poll_fn(|cx| match without_task(|| catch_unwind(AssertUnwindSafe(|| read.as_mut().poll(cx)))) {
+        Some(Ok(polled)) => polled,
+        Some(Err(_)) => Poll::Ready(Ok(CommandOutcome::Fault(CommandFault::from(smr_uds::Fault::Panicked)))),
+        None => Poll::Ready(Err(Abandoned::NeedsLog)),
+    })
+    .await
+}

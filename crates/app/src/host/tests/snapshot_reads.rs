@@ -1,0 +1,81 @@
+//! Reads on a snapshot.
+
+use super::*;
+use crate::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint, run_here};
+use crate::state::Table;
+
+struct Rows {
+    state: State,
+    table: Table<u64, u64>,
+    plain: smr_uds::Mutex<()>,
+}
+
+impl Application for Rows {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        match command {
+            b"put" => self.table.insert(&0_u64, &ctx.place().slot.0).await,
+            b"wait" => drop(self.table.lock(&0_u64).await.wait().await),
+            b"notify" => self.table.notify_all(&0_u64).await,
+            b"spawn" => ctx.spawn(Vec::new()).await.unwrap(),
+            b"timers" => drop(ctx.timers("").await.unwrap()),
+            b"lock" => drop(self.plain.lock().await),
+            b"await" => std::future::pending().await,
+            b"long" => return vec![0; 2 << 20],
+            b"panic" => panic!("on purpose"),
+            _ => {}
+        }
+        let scanned = self.table.view().await.iter().next().unwrap().1;
+        let whole = self.table.lock_all().await.iter().next().unwrap().1;
+        format!("{} {scanned} {whole}", self.table.get(&0_u64).await.unwrap()).into()
+    }
+
+    fn atomic(&self) -> bool {
+        true
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.state)
+    }
+}
+
+/// A host after two writes, and the end of the first one.
+fn written() -> (Bench, SlotEnd) {
+    let mut state = State::new();
+    let rows = Rows { table: state.table("rows"), state, plain: smr_uds::Mutex::new(()) };
+    let mut bench = Bench::of(rows, HostConfig::new(preset::auto()));
+    let [first, _] = [1, 2].map(|slot| bench.end(slot, &["put"]));
+    (bench, first)
+}
+
+fn read(bench: &Bench, slot: u64, end: Option<SlotEnd>, command: &str) -> ReadOutcome {
+    let SlotWork { slot, time, seed, commands, .. } = work(slot, &[command]);
+    let point = ReadPoint { slot, end, time, seed, behaviour: Behaviour::LATEST };
+    run_here(bench.host.readable().unwrap().begin(&point, commands, None).remove(0))
+}
+
+#[test]
+fn a_read_sees_its_slot_and_no_later_write() {
+    let (bench, first) = written();
+    assert_eq!(read(&bench, 1, Some(first), "get"), Ok(CommandOutcome::Answer("1 1 1".into())));
+    assert_eq!(read(&bench, 2, None, "get"), Ok(CommandOutcome::Answer("2 2 2".into())));
+    assert_eq!(read(&bench, 1, None, "get"), Err(Abandoned::NeedsLog));
+}
+
+#[test]
+fn a_read_that_needs_more_than_tables_is_left_to_the_log_without_an_effect() {
+    let (bench, first) = written();
+    for command in ["put", "wait", "notify", "spawn", "timers", "lock", "await"] {
+        assert_eq!(read(&bench, 1, Some(first.clone()), command), Err(Abandoned::NeedsLog), "{command}");
+    }
+    assert_eq!(read(&bench, 2, None, "get"), Ok(CommandOutcome::Answer("2 2 2".into())));
+}
+
+#[test]
+fn a_read_fails_as_it_would_in_the_log() {
+    for command in ["long", "panic"] {
+        let (mut bench, first) = written();
+        bench.host.execute_under(SlotWork { fill: true, ..work(3, &[command]) }, latest()).unwrap();
+        let Some(HostEvent::Executed { outcomes, .. }) = bench.run().pop() else { panic!("{command}") };
+        assert_eq!(outcomes, [read(&bench, 1, Some(first), command).ok()]);
+    }
+}

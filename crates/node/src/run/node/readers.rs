@@ -1,0 +1,145 @@
+//! Runs [reads on snapshots](smr_app::host::snapshot_reads) beside the event loop and the log.
+
+mod crash_mark;
+mod memory;
+mod threads;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use smr_app::host::processes::Wanted;
+use smr_app::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint};
+use smr_app::{AnyHost, HostCommand};
+use smr_replica::config::ENDLESS_MS;
+use smr_replica::sessions::Key;
+use smr_replica::{Config, Event, Version};
+use tokio::time::Instant;
+use tracing::warn;
+
+use self::crash_mark::CrashMark;
+use self::threads::Threads;
+use crate::net::inbox::Results;
+use crate::runtime::Runtime;
+
+/// Time for which a look at the memory holds.
+const ROOM_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The limit of a read in Rust, in a service whose commands have none as a whole.
+const UNSTATED_LIMIT: Duration = Duration::from_secs(60);
+
+pub(super) struct Readers {
+    runtime: Arc<Runtime>,
+    ended: Arc<Ended>,
+    threads: Threads,
+    mark: CrashMark,
+    /// Whether memory had room for another process, and when.
+    room: Option<(bool, Instant)>,
+}
+
+/// The outcomes that the event loop has yet to take. They share one event.
+struct Ended {
+    outcomes: Mutex<Vec<(Key, ReadOutcome)>>,
+    results: Results,
+}
+
+impl Readers {
+    pub(super) fn new(runtime: Arc<Runtime>) -> Readers {
+        let ended = Arc::new(Ended { outcomes: Mutex::default(), results: runtime.sources.results.clone() });
+        let (mark, own) = (CrashMark::open(&runtime.addresses.dir, Instant::now()), ended.clone());
+        let threads = Threads::new(Arc::new(move |key, outcome| own.put(key, outcome)));
+        Readers { runtime, ended, threads, mark, room: None }
+    }
+
+    pub(super) fn start(
+        &mut self,
+        host: &dyn AnyHost,
+        config: &Config,
+        point: &ReadPoint,
+        commands: Vec<(Key, HostCommand)>,
+    ) {
+        let (keys, commands): (Vec<Key>, _) = commands.into_iter().unzip();
+        let Some(readable) = host.readable().filter(|_| self.prepare(host, config)) else {
+            return keys.into_iter().for_each(|key| self.ended.put(key, Err(Abandoned::NeedsLog)));
+        };
+        let reads = keys.into_iter().zip(readable.begin(
+            point,
+            commands,
+            Some(self.runtime.metrics.commands.clone()),
+        ));
+        let Some(processes) = host.processes() else { return self.threads.run(reads) };
+        let (reads, ended) = (Vec::from_iter(reads), self.ended.clone());
+        // One task starts them all, so that their first turns share a message.
+        processes.spawn_read(Box::pin(async move {
+            for (key, read) in reads {
+                let ended = ended.clone();
+                tokio::spawn(async move { ended.put(key, read.await) });
+            }
+        }));
+    }
+
+    pub(super) fn take_ended(&self) -> Vec<(Key, ReadOutcome)> {
+        let outcomes =
+            std::mem::take(&mut *self.ended.outcomes.lock().unwrap_or_else(PoisonError::into_inner));
+        for (_, outcome) in &outcomes {
+            match outcome {
+                Ok(_) => self.runtime.metrics.counters.reads_at_rest.one(),
+                Err(why @ (Abandoned::Hangs | Abandoned::Lingers | Abandoned::Exits)) => {
+                    warn!(?why, "the program does not finish a read");
+                }
+                Err(_) => {}
+            }
+        }
+        outcomes
+    }
+
+    pub(super) fn tick(&mut self, host: &dyn AnyHost, config: &Config, now: Instant) {
+        self.configure(host, config);
+        let has_no_limit = config.command_ms == 0 && self.runtime.genesis.version() < Version::V0_4_0;
+        self.threads.give_up(now, if has_no_limit { UNSTATED_LIMIT } else { read_limit(config) });
+        if self.threads.are_idle() {
+            self.mark.clear(now);
+        }
+    }
+
+    /// Number of threads in a read that was given up.
+    pub(super) fn endless(&self) -> u32 {
+        self.threads.endless()
+    }
+
+    /// Returns whether reads can begin.
+    fn prepare(&mut self, host: &dyn AnyHost, config: &Config) -> bool {
+        let now = Instant::now();
+        if host.processes().is_none() {
+            return self.mark.set(now) && self.threads.start();
+        }
+        if self.room.is_none_or(|(_, at)| now > at + ROOM_AGE_MAX) {
+            self.room =
+                Some((host.process().and_then(|it| it.id).is_none_or(memory::has_room_for_copy), now));
+        }
+        self.configure(host, config);
+        true
+    }
+
+    fn configure(&self, host: &dyn AnyHost, config: &Config) {
+        let (count, has_room) = (config.processes as usize, self.room.is_some_and(|(has_room, _)| has_room));
+        if let Some(processes) = host.processes() {
+            processes.configure(Wanted { count, has_room, read_limit: read_limit(config) });
+        }
+    }
+}
+
+impl Ended {
+    fn put(&self, key: Key, outcome: ReadOutcome) {
+        let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+        outcomes.push((key, outcome));
+        if outcomes.len() == 1 {
+            drop(outcomes);
+            self.results.put(Event::SnapshotRead(Vec::new()));
+        }
+    }
+}
+
+/// Twice the time of a command, because the time of a read includes its waits for a core.
+fn read_limit(config: &Config) -> Duration {
+    2 * Duration::from_millis(config.command_ms.max(ENDLESS_MS))
+}
