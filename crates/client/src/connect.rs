@@ -83,11 +83,36 @@ impl Client {
         config: Config,
         proofs: Arc<ServiceProofs>,
     ) -> Result<Client, BadClient> {
+        Client::start(descriptor, key, config, proofs, None)
+    }
+
+    /// As [`Client::connect`], but it first asks this `contact`, counted round the addresses of the service.
+    ///
+    /// # Errors
+    /// As [`Client::connect`].
+    #[doc(hidden)]
+    pub fn connect_preferring(
+        descriptor: Descriptor,
+        key: IdentityKey,
+        config: Config,
+        contact: u64,
+    ) -> Result<Client, BadClient> {
+        let proofs = proofs_of_process(&descriptor.service_key);
+        Client::start(descriptor, key, config, proofs, Some(contact))
+    }
+
+    fn start(
+        descriptor: Descriptor,
+        key: IdentityKey,
+        config: Config,
+        proofs: Arc<ServiceProofs>,
+        contact: Option<u64>,
+    ) -> Result<Client, BadClient> {
         check(&descriptor, &proofs)?;
         let seed = tls::system_seed().ok_or(BadClient::Chance)?;
         let judge: Arc<dyn ProofCheck> = Arc::<ServiceProofs>::clone(&proofs);
         let settings = config.clone();
-        let invocation = Invocation::new(config, descriptor.service, key, judge, &seed)?;
+        let invocation = Invocation::new(config, descriptor.service, key, judge, &seed)?.preferring(contact);
         let (mail, mailbox) = mpsc::channel(MAIL_MAX);
         let (sender, stats) = watch::channel(Stats::default());
         let engine = Engine::new(invocation, descriptor, &settings, proofs, sender);

@@ -258,6 +258,9 @@ impl Gateway {
                 Err(failure) if !failure.may_have_executed() => state.keys.forget(key),
                 outcome => state.keys.end(key, size_of_content(outcome), self.began.elapsed()),
             }
+            if !ended.is_in_doubt() && ended.key.is_some() {
+                state.keys.note_copy(key);
+            }
         }
         done.send_replace(Some(ended));
     }

@@ -3,7 +3,8 @@
 //!
 //! From release 0.3.0 on, the service keeps the keys too. It then decides about each repeat of a call that
 //! has ended, since a restore may have lost that call. This table still joins repeats to calls in progress,
-//! and has the replies for which the service had no room.
+//! and has the replies for which the service had no room. Such keys give way in a full table, oldest
+//! first. Their repeats then fare as at another gateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,12 +22,20 @@ pub(crate) struct Keys<T> {
     limits: KeyLimits,
     entries: BTreeMap<Key, Entry<T>>,
     expiries: BTreeSet<(Duration, Key)>,
+    /// Those of the `expiries` that may give way.
+    copies: BTreeSet<(Duration, Key)>,
     bytes: usize,
 }
 
 impl<T> Keys<T> {
     pub(crate) fn new(limits: KeyLimits) -> Keys<T> {
-        Keys { limits, entries: BTreeMap::new(), expiries: BTreeSet::new(), bytes: 0 }
+        Keys {
+            limits,
+            entries: BTreeMap::new(),
+            expiries: BTreeSet::new(),
+            copies: BTreeSet::new(),
+            bytes: 0,
+        }
     }
 
     /// The earlier call with this key, or `None` if the key is new and has room.
@@ -34,7 +43,7 @@ impl<T> Keys<T> {
         match self.entries.get(&key) {
             Some(entry) if entry.command == command => Ok(Some(&entry.call)),
             Some(_) => Err(Code::KeyReused.because("this idempotency key belongs to another command")),
-            None if self.bytes + ENTRY_BYTES <= self.limits.bytes_max => Ok(None),
+            None if self.has_room() => Ok(None),
             None => Err(Code::Busy.because(format!(
                 "idempotency keys fill their {} bytes; call later, or give the gateway more --keys-mib",
                 self.limits.bytes_max
@@ -59,11 +68,17 @@ impl<T> Keys<T> {
         self.expiries.insert((expiry, key));
     }
 
+    /// Notes that the service answers the repeats of a call that has ended.
+    pub(crate) fn note_copy(&mut self, key: Key) {
+        self.copies.extend(self.entries.get(&key).and_then(|entry| Some((entry.expiry?, key))));
+    }
+
     pub(crate) fn forget(&mut self, key: Key) {
         let Some(entry) = self.entries.remove(&key) else { return };
         self.bytes -= entry.bytes;
         if let Some(expiry) = entry.expiry {
             self.expiries.remove(&(expiry, key));
+            self.copies.remove(&(expiry, key));
         }
     }
 
@@ -74,10 +89,18 @@ impl<T> Keys<T> {
         }
     }
 
+    /// Also makes room for a new key, if it can.
     pub(crate) fn expire(&mut self, now: Duration) {
         while let Some(&(_, key)) = self.expiries.first().filter(|(expiry, _)| *expiry < now) {
             self.forget(key);
         }
+        while let Some(&(_, key)) = self.copies.first().filter(|_| !self.has_room()) {
+            self.forget(key);
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.bytes + ENTRY_BYTES <= self.limits.bytes_max
     }
 
     pub(crate) fn contains(&self, key: Key) -> bool {
@@ -131,6 +154,18 @@ mod tests {
         assert_eq!(keys.find(Key::of(b"b"), COMMAND).unwrap_err().code, Code::Busy);
         keys.expire(2 * KEPT);
         assert_eq!((keys.find(key, COMMAND), keys.bytes()), (Ok(None), 0));
+    }
+
+    #[test]
+    fn a_key_that_the_service_has_gives_way_unless_its_call_runs_again() {
+        let ((mut keys, key), other) = (full(), Key::of(b"b"));
+        keys.note_copy(key);
+        keys.begin(key, COMMAND, "second");
+        keys.begin(other, COMMAND, "other");
+        keys.end(other, 1, Duration::ZERO);
+        keys.note_copy(other);
+        keys.expire(Duration::ZERO);
+        assert_eq!([key, other].map(|it| keys.find(it, COMMAND)), [Ok(Some(&"second")), Ok(None)]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The gateway's sessions with the service, and the ways in which a command gets there.
 
+use std::hash::BuildHasher;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,8 @@ pub(crate) struct Sessions {
     descriptor: Descriptor,
     /// The last one is for streams, so that no waiting command stops its window.
     clients: [OnceLock<Client>; SESSIONS + 1],
+    /// The contact of the first session. It is random, so that gateways differ in it.
+    rotation: u64,
     /// A copy of the client key for each session that is not open yet.
     spare_keys: Mutex<Vec<IdentityKey>>,
     /// Time for which the service is to keep idempotency keys, unless its own setting holds.
@@ -42,16 +45,17 @@ impl Sessions {
         key: impl Fn() -> IdentityKey,
     ) -> Result<Sessions, BadClient> {
         let clients: [OnceLock<Client>; SESSIONS + 1] = Default::default();
-        let first = connect(&descriptor, key())?;
+        let rotation = std::hash::RandomState::new().hash_one(()) >> 1;
+        let first = connect(&descriptor, key(), rotation)?;
         clients[0].get_or_init(|| first);
         let spare_keys = Mutex::new((0..SESSIONS).map(|_| key()).collect());
-        Ok(Sessions { descriptor, clients, spare_keys, kept: None })
+        Ok(Sessions { descriptor, clients, rotation, spare_keys, kept: None })
     }
 
     pub(crate) fn client(&self, session: usize) -> &Client {
         self.clients[session].get_or_init(|| {
             let key = self.spare_keys.lock().expect("nothing panics under this lock").pop();
-            connect(&self.descriptor, key.expect("each session has one"))
+            connect(&self.descriptor, key.expect("each session has one"), self.rotation + session as u64)
                 .expect("the first session connected")
         })
     }
@@ -145,9 +149,9 @@ fn is_lost(outcome: &Result<Proven, Failure>) -> bool {
     matches!(outcome, Err(Failure::Refused(Refusal::SessionGone | Refusal::Stale)))
 }
 
-fn connect(descriptor: &Descriptor, key: IdentityKey) -> Result<Client, BadClient> {
+fn connect(descriptor: &Descriptor, key: IdentityKey, contact: u64) -> Result<Client, BadClient> {
     let settings = smr_client::Config { window: WINDOW, ..smr_client::Config::default() };
-    Client::connect(descriptor.clone(), key, settings)
+    Client::connect_preferring(descriptor.clone(), key, settings, contact)
 }
 
 #[cfg(test)]

@@ -6,8 +6,10 @@
 //!
 //! 1. a session of its verb;
 //! 2. an idle session, and then the one with most room, unless its verb has its share of sessions.
+//!
+//! A read runs on its contact, and each session prefers another one. So a verb with many commands in progress
+//! takes a further session while half of all are idle, and its least busy session gets the next command.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use smr_app::declared::MARK;
@@ -19,6 +21,9 @@ pub(crate) const SESSIONS: usize = 8;
 
 /// The share of one verb.
 const VERB_SESSIONS_MAX: usize = SESSIONS / 2;
+
+/// Commands in progress from which a session is busy. Fewer would make batches smaller.
+const BUSY: usize = 32;
 
 pub(crate) const WINDOW: u16 = SESSION_WINDOW_MAX;
 
@@ -34,10 +39,15 @@ impl Windows {
         let verb = Digest::of("SMRCLOUD-GATEWAY-VERB", &[verb]);
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
         let may_spread = self.0.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
+        let has_spare = self.0.iter().filter(|window| window.pending.is_empty()).count() > SESSIONS / 2;
+        let rank = |window: &Window| match window.pending.len() {
+            pending if is_own(window) => (if pending >= BUSY && has_spare { 2 } else { 0 }, pending as u64),
+            _ => (1, u64::from(WINDOW) - window.room()),
+        };
         let windows = self.0.iter_mut().enumerate();
         let (session, window) = windows
             .filter(|(_, window)| window.room() > 0 && (may_spread || is_own(window)))
-            .min_by_key(|(_, window)| Reverse((is_own(window), window.room())))?;
+            .min_by_key(|(_, window)| rank(window))?;
         Some(Place { session, position: window.push(verb) })
     }
 
@@ -115,6 +125,15 @@ mod tests {
             assert_eq!(place.session == waiting.session, position < WINDOW, "{position}");
             windows.release(place);
         }
+    }
+
+    #[test]
+    fn a_busy_verb_spreads_evenly_and_leaves_sessions_for_others() {
+        let mut windows = Windows::default();
+        for (verb, count) in [("browse", 8 * BUSY), ("order", 2 * BUSY)] {
+            (0..count).for_each(|_| _ = windows.take(verb.as_bytes()).unwrap());
+        }
+        assert_eq!(windows.0.map(|window| window.pending.len() / BUSY), [2, 2, 2, 2, 2, 0, 0, 0]);
     }
 
     #[test]

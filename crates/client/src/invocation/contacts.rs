@@ -20,6 +20,8 @@ const STEADY_BREAKS: u32 = 8;
 pub(super) struct Contacts {
     order: Vec<Contact>,
     preferred: usize,
+    /// The place of the first preferred contact among the ids, unless it is random.
+    pub(super) first: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -69,14 +71,15 @@ pub(super) enum Choice {
 
 impl Contacts {
     pub(super) fn new() -> Contacts {
-        Contacts { order: Vec::new(), preferred: 0 }
+        Contacts { order: Vec::new(), preferred: 0, first: None }
     }
 
     /// Replaces the set of contacts and returns the removed ones. Contacts that stay keep their state. New
     /// ones follow in random order.
     pub(super) fn set(&mut self, ids: &[ContactId], config: &Config, chance: &mut Chance) -> Vec<ContactId> {
         let ids = &ids[..ids.len().min(usize::from(config.contacts_max))];
-        let preferred = self.order.get(self.preferred).map(|contact| contact.id);
+        let first = || ids.get(usize::try_from(self.first?.checked_rem(ids.len() as u64)?).ok()?).copied();
+        let preferred = self.order.get(self.preferred).map(|contact| contact.id).or_else(first);
         let gone = self.order.iter().map(|c| c.id).filter(|id| !ids.contains(id)).collect();
         self.order.retain(|contact| ids.contains(&contact.id));
         let mut newcomers: Vec<ContactId> = Vec::new();

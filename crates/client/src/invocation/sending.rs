@@ -11,6 +11,12 @@ use super::exchange::{Exchange, Held};
 use crate::outcome::Trouble;
 
 impl Invocation {
+    /// See [`Client::connect_preferring`](crate::Client::connect_preferring).
+    pub(crate) fn preferring(mut self, contact: Option<u64>) -> Invocation {
+        self.contacts.first = contact;
+        self
+    }
+
     pub(super) fn set_contacts(&mut self, ids: &[ContactId]) {
         let gone = self.contacts.set(ids, &self.config, &mut self.chance);
         for exchange in self.exchanges.values_mut() {
