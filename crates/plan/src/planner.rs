@@ -16,6 +16,7 @@ mod clusters;
 mod confirmation;
 mod forecast;
 mod intruder;
+mod language;
 mod placement;
 mod prediction;
 mod protocol;
@@ -103,6 +104,7 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
     blueprint.choices = reasons::choices(&blueprint, &protocol, description);
     blueprint.choices.extend(confirmation::reason(&blueprint, &protocol, description, facts));
     blueprint.warnings = reasons::warnings(&blueprint, &protocol, description, facts);
+    blueprint.warnings.extend(language::warning(&blueprint, &protocol, description, facts));
     Ok(blueprint)
 }
 

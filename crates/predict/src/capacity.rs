@@ -45,8 +45,8 @@ pub struct Work {
     pub costs: Costs,
     /// Processor time of the application for a command.
     pub application_ms: f64,
-    /// Whether commands run side by side.
-    pub is_parallel: bool,
+    /// The most cores that the application can use.
+    pub application_cores: f64,
 }
 
 /// The measurements of one machine.
@@ -98,7 +98,7 @@ impl Work {
     #[must_use]
     pub fn rate_per_s(&self, cores: f64) -> Estimate {
         let Costs { command_ms, serial_ms, .. } = self.costs;
-        let in_sequence_ms = if self.is_parallel { 0.0 } else { self.application_ms };
+        let in_sequence_ms = self.application_ms / self.application_cores;
         let computing_ms = ((command_ms + self.application_ms) / cores).max(in_sequence_ms);
         Estimate::within(1000.0 / (computing_ms + serial_ms), 1.5)
     }
@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     fn rate(costs: Costs, cores: f64) -> f64 {
-        Work { costs, application_ms: 0.0, is_parallel: false }.rate_per_s(cores).expected
+        Work { costs, application_ms: 0.0, application_cores: 1.0 }.rate_per_s(cores).expected
     }
 
     fn machine(sample: Sample, durability: Storage) -> Machine {
@@ -242,8 +242,10 @@ mod tests {
     #[test]
     fn only_a_parallel_application_gains_from_more_than_one_core() {
         let costs = Costs::assumed(&ProtocolName::Paxos.profile(), 1, Storage::Disk);
-        let rate = |is_parallel| Work { costs, application_ms: 10.0, is_parallel }.rate_per_s(4.0).expected;
-        assert!((99.0..100.0).contains(&rate(false)) && (395.0..400.0).contains(&rate(true)));
+        let rate = |application_cores| {
+            Work { costs, application_ms: 10.0, application_cores }.rate_per_s(4.0).expected
+        };
+        assert!((99.0..100.0).contains(&rate(1.0)) && (395.0..400.0).contains(&rate(f64::INFINITY)));
     }
 
     proptest! {
@@ -253,7 +255,7 @@ mod tests {
             storage in prop::sample::select(&[Storage::Disk, Storage::Memory][..]),
             sample in prop::option::of((0.01..50.0, 0.01..50.0, 0.001..1.0, 1.0..1e6)),
             (faults, cores, more) in (0..5u16, 0.1..64.0, 0.0..64.0),
-            (application_ms, is_parallel) in (0.0..10.0, any::<bool>()),
+            (application_ms, application_cores) in (0.0..10.0, 1.0..100.0),
         ) {
             let costs = |faults| match sample {
                 None => Costs::assumed(&protocol.profile(), faults, storage),
@@ -263,7 +265,7 @@ mod tests {
                 }
             };
             let rate = |faults, cores: f64| {
-                Work { costs: costs(faults), application_ms, is_parallel }.rate_per_s(cores).expected
+                Work { costs: costs(faults), application_ms, application_cores }.rate_per_s(cores).expected
             };
             let usual = rate(faults, cores);
             prop_assert!(usual.is_finite() && usual > 0.0);

@@ -7,6 +7,7 @@ use smr_predict::latency::Answering;
 
 use super::confirmation::answering;
 use super::forecast::{CORES_ASSUMED, Forecast, Model};
+use super::language::Language;
 use super::prediction::Assumption;
 use super::sites::Distance;
 use super::text::{memory, milliseconds};
@@ -82,6 +83,14 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
 
     if model.facts.calibration.command_ms().is_some() {
         measured.push(format!("a command takes {}", milliseconds(model.application_ms())));
+    } else if let Some(Language { name, command_ms, .. }) = model.usual_language() {
+        let time = milliseconds(command_ms);
+        assume(
+            "usual commands",
+            format!(
+                "A command takes {time}, as a small one does in {name}; `calibrate --commands` measures yours."
+            ),
+        );
     } else if model.description.wishes.command_takes_us.is_none() {
         assume(
             "short commands",
@@ -101,8 +110,7 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
         );
     }
     if model.is_parallel && model.application_ms() > 0.0 {
-        let text =
-            "Commands seldom use the same keys, and the program uses several cores, which Python does not.";
+        let text = "Commands seldom use the same keys. Python and JavaScript use one core for each of their `processes`.";
         assume("parallel commands", text.to_owned());
     }
     if let Some(last) = measured.last_mut() {

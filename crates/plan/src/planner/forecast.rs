@@ -9,6 +9,7 @@ use smr_predict::distance::IN_ZONE_MS;
 use smr_predict::latency::{Group, Pace};
 use smr_predict::layout::{Level, Odds, YEAR_MS};
 
+use super::language::Language;
 use super::sites::{Sites, failures_per_year, repair_ms};
 use super::{Facts, confirmation};
 use crate::description::{Description, FaultModel};
@@ -241,8 +242,33 @@ impl<'a> Model<'a> {
     /// With f replicas down, all others must keep up. So the slowest replica decides. A replica on a machine
     /// of unknown size has `assumed` cores.
     pub(super) fn throughput_per_s(&self, shape: &Shape, spread: &[usize], assumed: f64) -> Estimate {
-        let rate =
-            |site: &usize| self.work(shape, *site).rate_per_s(self.cores(*site, spread).unwrap_or(assumed));
+        self.slowest_per_s(spread, assumed, |site| self.work(shape, site))
+    }
+
+    /// The same with all that the language suggests. It is a guess, so no wish is refused for it.
+    pub(super) fn likely_per_s(&self, shape: &Shape, spread: &[usize]) -> Estimate {
+        let language = Language::of(&self.description.application);
+        let work = |site| {
+            let mut work = self.work(shape, site);
+            work.application_ms = self.usual_language().map_or(work.application_ms, |it| it.command_ms);
+            if language.is_some_and(|it| it.has_one_core) {
+                work.application_cores =
+                    work.application_cores.min(self.setting("processes").unwrap_or(1) as f64);
+            }
+            work
+        };
+        self.slowest_per_s(spread, self.cores_needed(shape, spread).max(CORES_ASSUMED), work)
+    }
+
+    /// The language whose usual cost stands in for a measured or stated one.
+    pub(super) fn usual_language(&self) -> Option<Language> {
+        let is_known = self.facts.calibration.command_ms().is_some()
+            || self.description.wishes.command_takes_us.is_some();
+        Language::of(&self.description.application).filter(|_| !is_known)
+    }
+
+    fn slowest_per_s(&self, spread: &[usize], assumed: f64, work: impl Fn(usize) -> Work) -> Estimate {
+        let rate = |site: &usize| work(*site).rate_per_s(self.cores(*site, spread).unwrap_or(assumed));
         spread.iter().map(rate).min_by(|a, b| a.expected.total_cmp(&b.expected)).expect("there is a replica")
     }
 
@@ -316,7 +342,7 @@ impl<'a> Model<'a> {
         Work {
             costs: shape.costs[site],
             application_ms: self.application_ms(),
-            is_parallel: self.is_parallel,
+            application_cores: if self.is_parallel { f64::INFINITY } else { 1.0 },
         }
     }
 
@@ -327,10 +353,12 @@ impl<'a> Model<'a> {
     }
 
     fn timeout_ms(&self) -> f64 {
+        self.setting("patience_ms").unwrap_or(smr_consensus::Config::default().patience_ms) as f64
+    }
+
+    fn setting(&self, name: &str) -> Option<u64> {
         let kept = || self.facts.existing.as_ref()?.blueprint.settings.as_ref();
-        let settings = self.description.settings.as_ref().or_else(kept);
-        let stated = settings.and_then(|settings| settings.get("patience_ms").copied());
-        stated.unwrap_or(smr_consensus::Config::default().patience_ms) as f64
+        self.description.settings.as_ref().or_else(kept)?.get(name).copied()
     }
 }
 

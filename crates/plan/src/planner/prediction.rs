@@ -7,7 +7,7 @@ use smr_predict::Estimate;
 use smr_predict::layout::{Odds, YEAR_MS};
 use smr_predict::placement::numbered;
 
-use super::forecast::{CONTRACT_ODDS, CORES_ASSUMED, Forecast, Model, Shape, USUAL_ODDS};
+use super::forecast::{CONTRACT_ODDS, Forecast, Model, Shape, USUAL_ODDS};
 use super::rent::{self, Rent};
 use super::search::{PLACES_MAX, Search};
 use super::sites::Sites;
@@ -128,7 +128,7 @@ pub fn predict(description: &Description, facts: &Facts, blueprint: &Blueprint) 
         latency_ms: chosen.latency_ms,
         latency_by_clients_ms: by_clients.collect(),
         latency_after_failover_ms: after_failover_ms(model, &shape, &chosen),
-        throughput_per_s: model.throughput_per_s(&shape, &chosen.spread, cores.max(CORES_ASSUMED)),
+        throughput_per_s: model.likely_per_s(&shape, &chosen.spread),
         failover_ms: (chosen.faults > 0).then_some(chosen.failover_ms),
         cores,
         memory_bytes: model.memory_needed_bytes(),
