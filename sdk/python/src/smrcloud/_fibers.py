@@ -8,6 +8,7 @@ import os
 import threading
 from collections import defaultdict
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from ._generated import application_pb2 as pb
@@ -16,7 +17,7 @@ from ._generated import application_pb2 as pb
 _QUICK_S = 0.001
 # A verb needs this many more quick runs than others, at first and after it has blocked the shared thread.
 _FIRST_RUNS = 64
-_LATER_RUNS = 4096
+_LATER_RUNS = 1024
 # The collector does not list frozen objects. Some versions of Python freeze a few of their own.
 _FROZEN = 1000
 
@@ -58,11 +59,13 @@ def may_share_thread() -> bool:
 
 
 class Fibers:
-    """Only the thread that has made it may use it. `perform` returns the last message of a run."""
+    """Only the thread that has made it may `take` turns. `perform` returns the last message of a run."""
 
     def __init__(self, perform: Callable[[Callable[[int, bytes], pb.Turn], pb.Turn], bytes]) -> None:
         from greenlet import getcurrent, greenlet
 
+        self.thread = threading.get_ident()
+        self._stat = Path(f"/proc/self/task/{threading.get_native_id()}/stat")
         self._new = greenlet
         self._ask = getcurrent().switch
         self._perform = perform
@@ -82,6 +85,13 @@ class Fibers:
         else:
             self._open[open_run] = fiber, self.verb
         return open_run, step
+
+    def is_runnable(self) -> bool:
+        """Whether the thread has a core, or waits for one. See proc_pid_stat(5)."""
+        try:
+            return self._stat.read_bytes().rpartition(b") ")[2].startswith(b"R")
+        except OSError:
+            return False
 
     def _fiber(self) -> Any:
         return self._idle.pop() if self._idle else self._new(self._work)

@@ -69,7 +69,7 @@ class Relay:
         self._verbs = verbs
         self._shared: _Mailbox | None = None
         # The shared thread with its runs, and whether a slow handler occupies it.
-        self._fibers: tuple[int, Fibers] | None = None
+        self._fibers: Fibers | None = None
         self._is_shared_held = False
         self._jobs: deque[Job] = deque()
         self._waiting: dict[int, _Mailbox] = {}
@@ -121,7 +121,7 @@ class Relay:
 
     def _work_shared(self, mailbox: _Mailbox) -> None:
         fibers = Fibers(lambda ask, turn: self._perform(Channel(ask, self._send_now), turn))
-        self._fibers, job = (threading.get_ident(), fibers), mailbox.get()
+        self._fibers, job = fibers, mailbox.get()
         self._inside.add(threading.get_ident())
         while isinstance(job, pb.Turn):
             open_run, step = fibers.take(job)
@@ -227,8 +227,11 @@ class Relay:
         # A thread that computes keeps the interpreter for a whole switch interval.
         is_blocked = now_s - began_s - pause_s < sys.getswitchinterval() / 2
         is_slow = time.process_time() - computed_s > sys.getswitchinterval() / 2
+        # On a busy machine, a quick handler may wait for a core, with or without the interpreter.
+        if is_blocked and self._fibers and inside == {self._fibers.thread}:
+            turn = self._finished
+            is_blocked = not self._fibers.is_runnable() and turn == self._finished
         with self._lock:
-            # On a busy machine, a quick handler may wait that long for a core.
             if inside and (is_blocked or (finished == self._finished and is_slow)):
                 self._judge_shared(inside, is_blocked=is_blocked)
                 stalled = self._in_progress if self._jobs and finished == self._finished else 0
@@ -237,11 +240,11 @@ class Relay:
             return self._is_watching
 
     def _judge_shared(self, inside: set[int], *, is_blocked: bool) -> None:
-        if self._fibers and self._fibers[0] in inside & self._inside:
+        if self._fibers and self._fibers.thread in inside & self._inside:
             self._is_shared_held = True
             # Otherwise it may only wait for the interpreter.
             if is_blocked and len(inside) == 1:
-                self._verbs.on_blocked(self._fibers[1].verb)
+                self._verbs.on_blocked(self._fibers.verb)
 
     def _relieve(self, look: Look) -> None:
         self._window.on_slow_handler(look)
