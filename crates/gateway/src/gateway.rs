@@ -216,7 +216,9 @@ impl Gateway {
                 Work::Again(earlier) => gateway.sessions.ask_again(session, *earlier, command, limit).await,
                 Work::First(place) => {
                     let ended = gateway.sessions.call(session, key, command, limit).await;
-                    gateway.state().windows.release(place);
+                    let windows = &mut gateway.state().windows;
+                    ended.outcome.iter().for_each(|proven| windows.note_reply(place, proven.proof.slot()));
+                    windows.release(place);
                     ended
                 }
             };

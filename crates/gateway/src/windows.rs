@@ -7,13 +7,14 @@
 //! 1. a session of its verb;
 //! 2. an idle session, and then the one with most room, unless its verb has its share of sessions.
 //!
-//! A read runs on its contact, and each session prefers another one. So a verb with many commands in progress
-//! takes a further session while half of all are idle, and its least busy session gets the next command.
+//! A read without a slot runs on its contact, and each session prefers another one. So a busy verb of such
+//! reads takes a further session while half of all are idle. Writes would only get smaller batches by that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::declared::MARK;
 use smr_crypto::Digest;
+use smr_wire::Slot;
 use smr_wire::client::SESSION_WINDOW_MAX;
 
 /// Half of the sessions that a service gives to one key. The rest is for other gateways with that key.
@@ -23,13 +24,22 @@ pub(crate) const SESSIONS: usize = 8;
 const VERB_SESSIONS_MAX: usize = SESSIONS / 2;
 
 /// Commands in progress from which a session is busy. Fewer would make batches smaller.
-const BUSY: usize = 32;
+const BUSY: usize = 48;
+
+/// Most verbs that are known to read. Beyond that, they are learnt again.
+const READING_MAX: usize = 1024;
 
 pub(crate) const WINDOW: u16 = SESSION_WINDOW_MAX;
 
 /// The commands in progress in all sessions.
 #[derive(Default)]
-pub(crate) struct Windows([Window; SESSIONS]);
+pub(crate) struct Windows {
+    all: [Window; SESSIONS],
+    /// The slot of the last reply.
+    seen: Slot,
+    /// The verbs that were answered without a slot. It is only a hint.
+    reading: BTreeSet<Digest>,
+}
 
 impl Windows {
     /// A place at which `command` can be sent at once.
@@ -38,25 +48,34 @@ impl Windows {
         let verb = command.split(u8::is_ascii_whitespace).next().unwrap_or_default();
         let verb = Digest::of("SMRCLOUD-GATEWAY-VERB", &[verb]);
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
-        let may_spread = self.0.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
-        let has_spare = self.0.iter().filter(|window| window.pending.is_empty()).count() > SESSIONS / 2;
+        let may_spread = self.all.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
+        let has_spare = self.reading.contains(&verb)
+            && self.all.iter().filter(|window| window.pending.is_empty()).count() > SESSIONS / 2;
         let rank = |window: &Window| match window.pending.len() {
             pending if is_own(window) => (if pending >= BUSY && has_spare { 2 } else { 0 }, pending as u64),
             _ => (1, u64::from(WINDOW) - window.room()),
         };
-        let windows = self.0.iter_mut().enumerate();
+        let windows = self.all.iter_mut().enumerate();
         let (session, window) = windows
             .filter(|(_, window)| window.room() > 0 && (may_spread || is_own(window)))
             .min_by_key(|(_, window)| rank(window))?;
-        Some(Place { session, position: window.push(verb) })
+        Some(Place { session, position: window.push(verb), verb, seen: self.seen })
+    }
+
+    /// A command of the log has a later slot than each reply before it.
+    pub(crate) fn note_reply(&mut self, place: Place, slot: Slot) {
+        self.seen = slot;
+        if slot <= place.seen && self.reading.insert(place.verb) && self.reading.len() > READING_MAX {
+            self.reading.clear();
+        }
     }
 
     pub(crate) fn release(&mut self, place: Place) {
-        self.0[place.session].pending.remove(&place.position);
+        self.all[place.session].pending.remove(&place.position);
     }
 
     pub(crate) fn pending(&self) -> usize {
-        self.0.iter().map(|window| window.pending.len()).sum()
+        self.all.iter().map(|window| window.pending.len()).sum()
     }
 }
 
@@ -64,6 +83,9 @@ impl Windows {
 pub(crate) struct Place {
     pub(crate) session: usize,
     position: u64,
+    verb: Digest,
+    /// The slot of the last reply before the command.
+    seen: Slot,
 }
 
 #[derive(Default)]
@@ -128,12 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_verb_spreads_evenly_and_leaves_sessions_for_others() {
+    fn only_busy_reads_spread_and_they_leave_sessions_for_others() {
         let mut windows = Windows::default();
-        for (verb, count) in [("browse", 8 * BUSY), ("order", 2 * BUSY)] {
-            (0..count).for_each(|_| _ = windows.take(verb.as_bytes()).unwrap());
+        for (verb, count) in [("order", 2 * BUSY), ("browse", 6 * BUSY)] {
+            let first = windows.take(verb.as_bytes()).unwrap();
+            windows.note_reply(first, Slot(1));
+            (1..count).for_each(|_| _ = windows.take(verb.as_bytes()).unwrap());
         }
-        assert_eq!(windows.0.map(|window| window.pending.len() / BUSY), [2, 2, 2, 2, 2, 0, 0, 0]);
+        assert_eq!(windows.all.map(|window| window.pending.len() / BUSY), [2, 2, 2, 2, 0, 0, 0, 0]);
     }
 
     #[test]
