@@ -133,5 +133,5 @@ fn reads_are_linearizable_through_partitions_and_crashes() {
 #[test]
 #[ignore = "takes minutes; .ci/full runs it"]
 fn extended_snapshot_reads() {
-    read_through_faults(crate::confirmation::seeds(300).0);
+    read_through_faults(1..=300);
 }
