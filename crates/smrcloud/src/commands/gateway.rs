@@ -52,7 +52,7 @@ pub(crate) struct Gateway {
     #[arg(value_parser = duration(KEYS_FOR), allow_hyphen_values = true)]
     keys_for: Option<Duration>,
     /// Memory of the gateway for idempotency keys and their replies, such as 1G. A number alone is MiB.
-    /// While it is full, calls with a new key are refused.
+    /// When it is full, the oldest keys that the service also has are dropped, or else new keys are refused.
     #[arg(long = "keys-mib", value_name = "SIZE", default_value = "512MiB")]
     #[arg(value_parser = size(KEYS_ROOM), allow_hyphen_values = true)]
     keys_bytes: usize,

@@ -48,6 +48,7 @@ class Verbs:
 def may_share_thread() -> bool:
     """False if the program has a `threading.local`, which its runs would then share."""
     try:
+        # The import only checks that the package loads.
         import greenlet  # noqa: F401
     except ImportError:
         return False
