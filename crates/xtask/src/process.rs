@@ -1,7 +1,7 @@
 //! Runs other programs, and reads and writes files, with errors that name them.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::{env, fs, io};
 
@@ -23,6 +23,11 @@ pub(crate) enum Trouble {
 impl Trouble {
     pub(crate) fn start(command: &Command, error: io::Error) -> Trouble {
         Trouble::Start(command.get_program().display().to_string(), error)
+    }
+
+    pub(crate) fn not_installed(name: &str, package: &str) -> Trouble {
+        let expected = format!("{name}; `apt-get install {package}` installs it");
+        Trouble::Lacks { place: "this machine".to_owned(), expected }
     }
 }
 
@@ -85,4 +90,30 @@ impl Drop for Scratch {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
+}
+
+/// A process that ends with this value.
+pub(crate) struct Running(pub(crate) Child);
+
+impl Running {
+    pub(crate) fn start(command: &mut Command, folder: &Path) -> Result<Running, Trouble> {
+        let child = command.current_dir(folder).stdin(Stdio::piped()).stderr(log(folder)?).spawn();
+        child.map(Running).map_err(|error| Trouble::start(command, error))
+    }
+
+    pub(crate) fn is_alive(&mut self) -> bool {
+        matches!(self.0.try_wait(), Ok(None))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+/// Opens the file `log` in a folder for appending.
+pub(crate) fn log(folder: &Path) -> Result<fs::File, Trouble> {
+    let path = folder.join("log");
+    fs::File::options().create(true).append(true).open(&path).map_err(|error| Trouble::File(path, error))
 }

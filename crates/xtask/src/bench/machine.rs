@@ -1,4 +1,6 @@
-//! Reads facts about this machine and its processes from `/proc`; see proc(5).
+//! Reads facts about this machine and its processes, most from `/proc`; see proc(5).
+
+use std::net::TcpListener;
 
 use crate::process::{Trouble, read};
 
@@ -13,6 +15,11 @@ pub(super) fn name() -> Result<String, Trouble> {
     let release = read("/proc/sys/kernel/osrelease")?;
     let version: Vec<&str> = release.split('.').take(2).collect();
     Ok(format!("{cores} cores of {model} with {gib:.0} GiB, Linux {}", version.join(".")))
+}
+
+/// Free ports on loopback, below the range from which the kernel serves outgoing connections.
+pub(super) fn free_ports() -> impl Iterator<Item = u16> {
+    (20_000..32_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
 }
 
 /// The processor time of a process since its start.

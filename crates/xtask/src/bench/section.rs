@@ -1,7 +1,8 @@
-//! The sections of the page that need no other system. A new one takes a line here, and marks in the page.
+//! The sections of the page that need no `--peer`. A new one takes a line here, and marks in the page.
 
 pub(super) mod load;
 mod shapes;
+mod shop;
 mod state;
 
 use super::Options;
@@ -14,6 +15,7 @@ pub(super) struct Section {
 }
 
 pub(super) const SECTIONS: &[Section] = &[
+    Section { name: "shop", measure: shop::shop },
     Section { name: "protocols", measure: load::protocols },
     Section { name: "payloads", measure: load::payloads },
     Section { name: "reads", measure: load::reads },

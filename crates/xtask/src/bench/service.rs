@@ -100,6 +100,11 @@ impl Service {
         }
     }
 
+    /// The command that runs a gateway on a free port.
+    pub(super) fn gateway(&self) -> Command {
+        self.smrcloud(&["gateway", NAME, "--listen", "127.0.0.1:0"])
+    }
+
     pub(super) fn write_once(&self) -> Result<(), Trouble> {
         output(&mut self.smrcloud(&["call", NAME, "put", "key", "value"])).map(drop)
     }

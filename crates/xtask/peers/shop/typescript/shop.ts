@@ -47,7 +47,7 @@ app.command("order", { input: Basket, output: z.int() }, async (ctx, { customer,
     total += take(ctx, item, await stock.get(ctx, key(item)), 1);
   }
   await credit(ctx, customer, -total);
-  const number = Number(await numbers.add(ctx, 1));
+  const number = await numbers.add(ctx, 1);
   orders.put(ctx, String(number), { customer, items, total });
   return number;
 });
@@ -60,7 +60,7 @@ app.command("quick_order", { input: Basket, output: z.int() }, async (ctx, { cus
     total += take(ctx, item, entries[index], items.filter((other) => other === item).length);
   }
   await credit(ctx, customer, -total);
-  const number = Number(await quickNumbers.add(ctx, 1));
+  const number = await quickNumbers.add(ctx, 1);
   orders.put(ctx, `q${number}`, { customer, items, total });
   return number;
 });

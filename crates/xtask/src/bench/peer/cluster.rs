@@ -1,17 +1,15 @@
 //! Three servers of a known system on loopback, and their load program from `crates/xtask/peers`.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde::Deserialize;
 
 use crate::bench::figures::Figures;
-use crate::bench::machine::{cpu_ms, peak_mib};
+use crate::bench::machine::{cpu_ms, free_ports, peak_mib};
 use crate::bench::service::{Load, Records};
-use crate::process::{Scratch, Trouble, output, read};
+use crate::process::{Running, Scratch, Trouble, output, read};
 
 /// Makes the key and the certificate that all members present and trust.
 const OPENSSL: &str = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
@@ -96,10 +94,8 @@ impl System {
     fn release(&self) -> Result<String, Trouble> {
         let version =
             output(Command::new("dpkg-query").args(["-Wf", "${source:Upstream-Version}", self.package]));
-        let version = version.ok().filter(|version| !version.is_empty()).ok_or_else(|| Trouble::Lacks {
-            place: "this machine".to_owned(),
-            expected: format!("{}; `apt-get install {}` installs it", self.name, self.package),
-        })?;
+        let version = version.ok().filter(|version| !version.is_empty());
+        let version = version.ok_or_else(|| Trouble::not_installed(self.name, self.package))?;
         Ok(format!("{} {version}", self.name))
     }
 }
@@ -112,9 +108,8 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Members with free ports, below the range from which the kernel serves outgoing connections.
     fn three() -> Result<Vec<Member>, Trouble> {
-        let mut free = (20_000..32_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+        let mut free = free_ports();
         let member = |id| {
             Some(Member {
                 id,
@@ -135,27 +130,4 @@ struct Round {
     seconds: f64,
     p50_ms: f64,
     p99_ms: f64,
-}
-
-/// A process that ends with this value.
-struct Running(Child);
-
-impl Running {
-    fn start(command: &mut Command, folder: &Path) -> Result<Running, Trouble> {
-        let path = folder.join("log");
-        let log = File::options().create(true).append(true).open(&path);
-        command.stderr(log.map_err(|error| Trouble::File(path, error))?);
-        let child = command.current_dir(folder).stdin(Stdio::piped()).spawn();
-        child.map(Running).map_err(|error| Trouble::start(command, error))
-    }
-
-    fn is_alive(&mut self) -> bool {
-        matches!(self.0.try_wait(), Ok(None))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
 }
