@@ -25,6 +25,9 @@ const LANGUAGES: [&str; 3] = ["Python", "TypeScript", "Go"];
 /// As many as `schema.sql` inserts.
 const ITEMS: u32 = 10_000;
 
+/// A new server runs the mix for so long before it is measured. Its first seconds are much slower.
+const WARM_SECONDS: u32 = 6;
+
 const MIX: Calls = Calls { verb: "mix", clients: 64, items: ITEMS };
 const ORDER: Calls = Calls { verb: "order", ..MIX };
 
@@ -68,6 +71,7 @@ fn build(language: &str) -> Result<PathBuf, Trouble> {
 fn beside_postgres(build: &Path, postgres: &Installation, options: &Options) -> Result<Vec<Rates>, Trouble> {
     let database = postgres.start()?;
     let peer = Server::start(Command::new(build.join("postgres")).env("DATABASE_URL", &database.url))?;
+    peer.rate(MIX, WARM_SECONDS)?;
     let shop = Shop::start(build, ITEMS, options)?;
     let measure =
         |[ours, theirs]: [Calls; 2]| Rates::measure([(&shop.gateway, ours), (&peer, theirs)], options);
@@ -111,6 +115,7 @@ impl Shop {
             Service::described(&(application + "wish = { faults = 1, against = 'crash' }\n"), options)?;
         let gateway = Server::start(&mut service.gateway())?;
         gateway.fill(items)?;
+        gateway.rate(Calls { items, ..MIX }, WARM_SECONDS)?;
         Ok(Shop { gateway, _service: service })
     }
 }
@@ -125,11 +130,10 @@ struct Rates {
 impl Rates {
     fn measure(sides: [(&Server, Calls); 2], options: &Options) -> Result<Rates, Trouble> {
         let [(ours, our_calls), (theirs, their_calls)] = sides;
-        let round =
-            || Ok([ours.rate(our_calls, options.seconds)?, theirs.rate(their_calls, options.seconds)?]);
-        // In this unmeasured round, pools fill and code is compiled.
-        round()?;
-        let rates = Rates::median(&options.each_round(round)?);
+        let round = |seconds| Ok([ours.rate(our_calls, seconds)?, theirs.rate(their_calls, seconds)?]);
+        // In this unmeasured round, both sides adapt to the load.
+        round(1)?;
+        let rates = Rates::median(&options.each_round(|| round(options.seconds))?);
         eprintln!("  {}  {}  {rates}", our_calls.verb, our_calls.clients);
         Ok(rates)
     }
