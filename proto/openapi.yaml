@@ -19,6 +19,7 @@ paths:
           in: header
           description: Calls with the same key share one execution, also at other gateways with the same client key.
           schema: { type: string, minLength: 1, maxLength: 255 }
+        - $ref: "#/components/parameters/Receipt"
       requestBody:
         required: true
         content:
@@ -28,6 +29,8 @@ paths:
       responses:
         "200":
           description: The application has answered.
+          headers:
+            Idempotency-Receipt: { $ref: "#/components/headers/Receipt" }
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Answer" }
@@ -45,6 +48,7 @@ paths:
           in: header
           description: As for /v1/call.
           schema: { type: string, minLength: 1, maxLength: 255 }
+        - $ref: "#/components/parameters/Receipt"
       requestBody:
         description: An empty body stands for an empty object.
         content:
@@ -54,6 +58,8 @@ paths:
       responses:
         "200":
           description: The result. A text reply is a string, and other bytes are an object with the field `base64`.
+          headers:
+            Idempotency-Receipt: { $ref: "#/components/headers/Receipt" }
           content:
             application/json:
               schema: {}
@@ -228,7 +234,16 @@ paths:
               schema: { $ref: "#/components/schemas/Health" }
         default: { $ref: "#/components/responses/Failure" }
 components:
+  headers:
+    Receipt:
+      description: For a call with an Idempotency-Key. A refusal has it, too.
+      schema: { type: string }
   parameters:
+    Receipt:
+      name: Idempotency-Receipt
+      in: header
+      description: That header of the answer to a call that will never be repeated. It shortens the time of that call's key.
+      schema: { type: string }
     Stream: { name: stream, in: path, required: true, schema: { type: string, maxLength: 64 } }
     Consumer: { name: consumer, in: path, required: true, schema: { type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$" } }
   responses:

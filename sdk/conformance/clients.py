@@ -5,7 +5,7 @@ import socket
 import subprocess
 import sys
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from itertools import pairwise
 from threading import Thread, Timer
@@ -26,6 +26,9 @@ class Answer:
     retry_after: str | None = None
     # Whether the gateway answers and closes without reading the body.
     is_early: bool = False
+    receipt: str | None = None
+    # Bytes that it announces, but does not send.
+    missing: int = 0
 
 
 def failure(status: int, code: str, retry_after: str | None = None, *, is_early: bool = False) -> Answer:
@@ -50,6 +53,10 @@ class Case:
     size: int = 1
     times: int = 1
     is_typed: bool = False
+    # Whether the caller names the key.
+    is_keyed: bool = False
+    # The receipt that the first request must return.
+    receipt: str | None = None
 
 
 CASES = [
@@ -115,6 +122,18 @@ CASES = [
             ("a page that is not JSON", Answer(200, "<html>"), "unknown"),
         ]
     ),
+    Case("an answer may have a receipt", [replace(OK, receipt="a1")], "ok"),
+    Case(
+        "the next call returns a receipt",
+        [replace(failure(409, "refused"), receipt="b2")],
+        "refused: the reason",
+        is_typed=True,
+        receipt="a1",
+    ),
+    Case("a refusal is acknowledged", [replace(OK, receipt="c3")], "ok", is_keyed=True, receipt="b2"),
+    Case("the caller's own key is not acknowledged", [replace(OK, receipt="d4", missing=1)], "unknown"),
+    Case("an answer that was cut short is not acknowledged", [Answer(200, "<", receipt="e5")], "unknown"),
+    Case("an unreadable answer is not acknowledged", [OK], "ok"),
 ]
 
 
@@ -122,6 +141,7 @@ CASES = [
 class Request:
     at_s: float
     key: str
+    receipt: str | None
     path: str
     # Both are None if the body was not read.
     deadline_ms: int | None
@@ -160,13 +180,15 @@ class Exchange(BaseHTTPRequestHandler):
             deadline_ms = None if body is None else body["deadline_ms"]
         else:
             deadline_ms = int(parse_qs(url.query).get("deadline_ms", ["0"])[0])
-        key = self.headers["Idempotency-Key"]
-        self.server.requests.append(Request(time.monotonic(), key, url.path, deadline_ms, body))
+        key, receipt = self.headers["Idempotency-Key"], self.headers["Idempotency-Receipt"]
+        self.server.requests.append(Request(time.monotonic(), key, receipt, url.path, deadline_ms, body))
         self.close_connection = True
         if answer.status:
             self.send_response_only(answer.status)
             self.send_header("Connection", "close")
-            self.send_header("Content-Length", str(len(answer.body)))
+            self.send_header("Content-Length", str(len(answer.body) + answer.missing))
+            if answer.receipt is not None:
+                self.send_header("Idempotency-Receipt", answer.receipt)
             if answer.retry_after is not None:
                 self.send_header("Retry-After", answer.retry_after)
             self.end_headers()
@@ -183,6 +205,8 @@ def mistake(case: Case, outcome: str, requests: list[Request]) -> str | None:
         return f"the client sent {len(requests)} requests, not {len(case.answers)}"
     if any(not request.key or request.key != requests[0].key for request in requests):
         return "the requests do not have one idempotency key"
+    if requests and requests[0].receipt != case.receipt:
+        return f"the client returned the receipt {requests[0].receipt}, not {case.receipt}"
     typed = ("/v1/commands/put", {"value": "x" * case.size})
     if case.is_typed and any((request.path, request.body) != typed for request in requests):
         return f"a request is not {typed}"
@@ -201,7 +225,7 @@ def mistake(case: Case, outcome: str, requests: list[Request]) -> str | None:
 def call(caller: "subprocess.Popen[str]", port: int, case: Case) -> str:
     assert caller.stdin
     assert caller.stdout
-    form = " typed" if case.is_typed else ""
+    form = " typed" if case.is_typed else " keyed" if case.is_keyed else ""
     print(f"http://127.0.0.1:{port} {case.deadline_ms} {case.size}{form}", file=caller.stdin, flush=True)
     return caller.stdout.readline().strip() or sys.exit(f"the caller ended in the case: {case.name}")
 

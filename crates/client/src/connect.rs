@@ -29,7 +29,7 @@ use smr_crypto::IdentityKey;
 use smr_crypto::threshold::ServiceKey;
 use smr_wire::Hint;
 use smr_wire::client::{Descriptor, ProofKind};
-use smr_wire::idempotency::{IdempotencyKey, KeyHeader};
+use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KeyHeader};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::engine::{Engine, Mail};
@@ -174,8 +174,23 @@ impl Client {
         command: Vec<u8>,
         limit: Duration,
     ) -> Result<Proven, Failure> {
-        let header = Box::new(KeyHeader::new(key, kept.map_or(0, |kept| ms_of(kept).max(1))));
-        let (done, result) = oneshot::channel();
+        self.call_keyed(KeyHeader::new(key, kept.map_or(0, |kept| ms_of(kept).max(1))), command, limit).await
+    }
+
+    /// Shortens the time of keys. If that fails, they keep their time.
+    #[doc(hidden)]
+    pub async fn acknowledge(&self, all: &[Acknowledgement]) {
+        let command = all.iter().flat_map(smr_wire::encode).collect();
+        let _expired = self.call_keyed(KeyHeader::acknowledging(), command, self.limit).await;
+    }
+
+    async fn call_keyed(
+        &self,
+        header: KeyHeader,
+        command: Vec<u8>,
+        limit: Duration,
+    ) -> Result<Proven, Failure> {
+        let (header, (done, result)) = (Box::new(header), oneshot::channel());
         if self.mail.send(Mail::Once { header, command, limit_ms: ms_of(limit), done }).await.is_err() {
             return Err(Failure::Closed);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{Request, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use http_body_util::BodyExt;
@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::budget::{BODIES_BYTES_MAX, Budget, Part};
 use crate::error::{Code, Error};
 use crate::gateway::Gateway;
-use crate::headers;
 use crate::protocol::Protocol;
+use crate::{headers, receipts};
 
 /// Most requests in progress.
 pub(crate) const REQUESTS_MAX: u32 = 2048;
@@ -62,7 +62,7 @@ impl Admission {
             Err(_) => Err(full(&format!("{REQUESTS_MAX} requests in progress"))),
         };
         match admitted {
-            Ok((body, _room)) => next.run(Request::from_parts(head, body.into())).await,
+            Ok((body, _room)) => this.with_receipts(Request::from_parts(head, body.into()), next).await,
             Err(error) => Protocol::of(&head.headers).refuse(this.for_repeats(error, &head.headers)),
         }
     }
@@ -83,6 +83,21 @@ impl Admission {
             frame
         };
         next.run(request).await.map(|body| Body::new(body.map_frame(keep_permit)))
+    }
+
+    async fn with_receipts(&self, request: Request, next: Next) -> Response {
+        let head = request.headers();
+        receipts::returned(head).into_iter().for_each(|returned| self.gateway.acknowledge(returned));
+        // gRPC has the status 200 for its errors, too.
+        let key = headers::idempotency_key(head).ok().flatten();
+        let key = key.filter(|_| matches!(Protocol::of(head), Protocol::Json));
+        let mut response = next.run(request).await;
+        if matches!(response.status(), StatusCode::OK | StatusCode::CONFLICT)
+            && let Some(receipt) = key.and_then(|key| self.gateway.receipt(key.bare))
+        {
+            response.headers_mut().insert(receipts::RECEIPT, receipt);
+        }
+        response
     }
 
     /// `busy` promises that the command did not run, which does not hold for a repeat.

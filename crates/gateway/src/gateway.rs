@@ -5,12 +5,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use axum::http::HeaderValue;
 use serde::Serialize;
 use smr_app::usage::Usage;
 use smr_client::connect::BadClient;
 use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
+use smr_wire::idempotency::Acknowledgement;
 use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -22,6 +24,7 @@ use crate::feed::Feeds;
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
 use crate::quoted_keys::SpelledKey;
+use crate::receipts::{Receipts, receipt};
 use crate::sessions::{Ended, Sessions};
 use crate::windows::{Place, SESSIONS, Windows};
 use crate::words::command_of;
@@ -60,7 +63,11 @@ impl Gateway {
         Ok(Gateway {
             client: ClientId(key().public()),
             sessions: Sessions::connect(config.descriptor.clone(), key)?,
-            state: Mutex::new(State { keys: Keys::new(config.keys), windows: Windows::default() }),
+            state: Mutex::new(State {
+                keys: Keys::new(config.keys),
+                windows: Windows::default(),
+                receipts: Receipts::default(),
+            }),
             began: Instant::now(),
             bodies: Budget::default(),
             feeds: Feeds::new(),
@@ -145,6 +152,20 @@ impl Gateway {
         self.state().keys.contains(key.bare)
     }
 
+    /// For the answer to a call with this key.
+    pub(crate) fn receipt(&self, key: Key) -> Option<HeaderValue> {
+        let deadline = self.state().keys.copy(key)?.deadline;
+        Some(receipt(key, deadline))
+    }
+
+    pub(crate) fn acknowledge(&self, returned: Acknowledgement) {
+        let mut state = self.state();
+        if state.keys.copy(returned.key).is_some() {
+            state.keys.forget(returned.key);
+        }
+        state.receipts.add(returned);
+    }
+
     pub(crate) fn load(&self) -> Load {
         let state = self.state();
         Load {
@@ -206,7 +227,11 @@ impl Gateway {
             (place.session, Work::First(place))
         };
         let (done, outcome) = watch::channel(None);
-        let attempt = Attempt { session, outcome };
+        let is_read = matches!(work, Work::First(place) if place.is_read);
+        let attempt = Attempt { session, outcome, deadline: (!is_read).then_some(limit) };
+        if !is_read {
+            self.send_receipts(&mut state, &command);
+        }
         if let Some((key, digest)) = keyed {
             state.keys.begin(key, digest, attempt.clone());
         }
@@ -225,6 +250,19 @@ impl Gateway {
             gateway.conclude(key.map(|key| key.bare), ended, &done);
         });
         Ok(Accepted::Began(attempt))
+    }
+
+    /// They share the session of a `write`, so they open no further one, and take no read into the log.
+    fn send_receipts(self: &Arc<Self>, state: &mut State, write: &[u8]) {
+        if let Some(batch) = state.receipts.take(self.limit.load(Ordering::Relaxed))
+            && let Some(place) = state.windows.take(write)
+        {
+            let gateway = Arc::clone(self);
+            tokio::spawn(async move {
+                gateway.sessions.client(place.session).acknowledge(&batch).await;
+                gateway.state().windows.release(place);
+            });
+        }
     }
 
     /// Sends the repeat of a call that has ended to the service. It runs if a restore has lost the call.
@@ -320,6 +358,7 @@ type Source = Arc<dyn Fn() -> Option<u32> + Send + Sync>;
 struct State {
     keys: Keys<Attempt>,
     windows: Windows,
+    receipts: Receipts,
 }
 
 enum Accepted {
@@ -341,6 +380,8 @@ enum Work {
 struct Attempt {
     session: usize,
     outcome: watch::Receiver<Option<Ended>>,
+    /// For its [`receipt`].
+    deadline: Option<Duration>,
 }
 
 impl Attempt {

@@ -1,10 +1,10 @@
-//! The table of idempotency keys. It keeps a key while its call runs, and for a fixed time afterwards. A full
-//! table refuses new keys: dropping an old one would let its command run twice.
+//! The table of idempotency keys. It keeps a key while its call runs, and for a fixed time afterwards. It
+//! rather refuses a new key than drops one that the service lacks, whose command could then run twice.
 //!
 //! From release 0.3.0 on, the service keeps the keys too. It then decides about each repeat of a call that
 //! has ended, since a restore may have lost that call. This table still joins repeats to calls in progress,
-//! and has the replies for which the service had no room. Such keys give way in a full table, oldest
-//! first. Their repeats then fare as at another gateway.
+//! and has the replies for which the service had no room. Such *copies* give way in a full table, oldest
+//! first, and when they are acknowledged. Their repeats then fare as at another gateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -73,6 +73,12 @@ impl<T> Keys<T> {
         self.copies.extend(self.entries.get(&key).and_then(|entry| Some((entry.expiry?, key))));
     }
 
+    /// The call of this key, if the service answers its repeats.
+    pub(crate) fn copy(&self, key: Key) -> Option<&T> {
+        let entry = self.entries.get(&key)?;
+        self.copies.contains(&(entry.expiry?, key)).then_some(&entry.call)
+    }
+
     pub(crate) fn forget(&mut self, key: Key) {
         let Some(entry) = self.entries.remove(&key) else { return };
         self.bytes -= entry.bytes;
@@ -117,7 +123,7 @@ impl<T> Keys<T> {
 pub struct KeyLimits {
     /// Time for which a key is kept after its call has ended. A longer one fills the table sooner.
     pub kept: Duration,
-    /// Size from which new keys are refused. The outcomes of calls that run then are still stored.
+    /// Size from which copies give way, and then new keys are refused. Outcomes are stored beyond it.
     pub bytes_max: usize,
 }
 

@@ -28,6 +28,7 @@ mod openapi;
 mod proof;
 mod protocol;
 mod quoted_keys;
+mod receipts;
 mod routes;
 mod server;
 mod sessions;

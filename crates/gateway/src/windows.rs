@@ -10,7 +10,7 @@
 //! A read without a slot runs on its contact, and each session prefers another one. So a busy verb of such
 //! reads takes a further session while half of all are idle. Writes would only get smaller batches by that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use smr_app::declared::MARK;
 use smr_crypto::Digest;
@@ -29,6 +29,10 @@ const BUSY: usize = 48;
 /// Most verbs that are known to read. Beyond that, they are learnt again.
 const READING_MAX: usize = 1024;
 
+/// Replies with a new slot in a row after which a verb no longer counts as reading. A release may have
+/// changed it, or a restore may have set the slots back.
+const READING_REPLIES: u16 = 1024;
+
 pub(crate) const WINDOW: u16 = SESSION_WINDOW_MAX;
 
 /// The commands in progress in all sessions.
@@ -37,8 +41,8 @@ pub(crate) struct Windows {
     all: [Window; SESSIONS],
     /// The slot of the last reply.
     seen: Slot,
-    /// The verbs that were answered without a slot. It is only a hint.
-    reading: BTreeSet<Digest>,
+    /// The verbs that were answered without a slot, each with its remaining replies. It is only a hint.
+    reading: BTreeMap<Digest, u16>,
 }
 
 impl Windows {
@@ -49,23 +53,29 @@ impl Windows {
         let verb = Digest::of("SMRCLOUD-GATEWAY-VERB", &[verb]);
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
         let may_spread = self.all.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
-        let has_spare = self.reading.contains(&verb)
-            && self.all.iter().filter(|window| window.pending.is_empty()).count() > SESSIONS / 2;
+        let is_read = self.reading.get(&verb).is_some_and(|left| *left > 0);
+        let has_spare =
+            is_read && self.all.iter().filter(|window| window.pending.is_empty()).count() > SESSIONS / 2;
         let rank = |window: &Window| match window.pending.len() {
-            pending if is_own(window) => (if pending >= BUSY && has_spare { 2 } else { 0 }, pending as u64),
-            _ => (1, u64::from(WINDOW) - window.room()),
+            _ if !is_own(window) => Rank::Other { used: u64::from(WINDOW) - window.room() },
+            pending @ BUSY.. if has_spare => Rank::Busy { pending },
+            pending => Rank::Own { pending },
         };
         let windows = self.all.iter_mut().enumerate();
         let (session, window) = windows
             .filter(|(_, window)| window.room() > 0 && (may_spread || is_own(window)))
             .min_by_key(|(_, window)| rank(window))?;
-        Some(Place { session, position: window.push(verb), verb, seen: self.seen })
+        Some(Place { session, is_read, position: window.push(verb), verb, seen: self.seen })
     }
 
     /// A command of the log has a later slot than each reply before it.
     pub(crate) fn note_reply(&mut self, place: Place, slot: Slot) {
         self.seen = slot;
-        if slot <= place.seen && self.reading.insert(place.verb) && self.reading.len() > READING_MAX {
+        if slot > place.seen {
+            self.reading.entry(place.verb).and_modify(|left| *left = left.saturating_sub(1));
+        } else if self.reading.insert(place.verb, READING_REPLIES).is_none()
+            && self.reading.len() > READING_MAX
+        {
             self.reading.clear();
         }
     }
@@ -82,10 +92,20 @@ impl Windows {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place {
     pub(crate) session: usize,
+    /// Whether the command will likely take no slot.
+    pub(crate) is_read: bool,
     position: u64,
     verb: Digest,
     /// The slot of the last reply before the command.
     seen: Slot,
+}
+
+/// The session with the lowest gets a command.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Own { pending: usize },
+    Other { used: u64 },
+    Busy { pending: usize },
 }
 
 #[derive(Default)]
@@ -158,6 +178,18 @@ mod tests {
             (1..count).for_each(|_| _ = windows.take(verb.as_bytes()).unwrap());
         }
         assert_eq!(windows.all.map(|window| window.pending.len() / BUSY), [2, 2, 2, 2, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_verb_that_takes_slots_again_stops_counting_as_a_read() {
+        let mut windows = Windows::default();
+        let reads = (0..2 * u64::from(READING_REPLIES)).filter(|slot| {
+            let place = windows.take(b"browse").unwrap();
+            windows.note_reply(place, Slot(*slot));
+            windows.release(place);
+            place.is_read
+        });
+        assert_eq!(reads.count(), usize::from(READING_REPLIES));
     }
 
     #[test]

@@ -6,6 +6,9 @@
 //!
 //! Before release 0.3.0, the log takes such a command for an expired one, so it never executes there. A
 //! client does not send it to such a service at all; see [`SessionId::is_of_0_3`].
+//!
+//! A command with the header [`KeyHeader::acknowledging`] consists of [`Acknowledgement`]s. Its deadline
+//! is 0, so it expires under each release, and no application receives it.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
@@ -62,6 +65,12 @@ impl KeyHeader {
         KeyHeader { key, deadline_ms: 0, kept_ms, replaces: CommandId::opening(0) }
     }
 
+    /// The header of [`Acknowledgement`]s. No text has its key.
+    #[must_use]
+    pub fn acknowledging() -> KeyHeader {
+        KeyHeader::new(IdempotencyKey(Digest([0; 32])), 0)
+    }
+
     /// This header, followed by `command`.
     #[must_use]
     pub fn before(&self, command: &[u8]) -> Vec<u8> {
@@ -73,6 +82,23 @@ impl KeyHeader {
     pub fn split(bytes: &[u8]) -> Option<(KeyHeader, &[u8])> {
         let mut rest = bytes.strip_prefix(&MARK)?;
         Some((KeyHeader::deserialize(&mut rest).ok()?, rest))
+    }
+}
+
+/// The caller has the answer for a key, and will not repeat the call. From release 0.4.0 on, this shortens
+/// the time of the key, unless a checkpoint lies between the end of its command and the acknowledgement.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Acknowledgement {
+    /// The key.
+    pub key: IdempotencyKey,
+    /// Replaces a larger [`KeyHeader::kept_ms`]. It has to outlast each copy of the call that is on its way.
+    pub kept_ms: u32,
+}
+
+impl Acknowledgement {
+    /// Those that follow each other in `bytes`.
+    pub fn all_in(mut bytes: &[u8]) -> impl Iterator<Item = Acknowledgement> {
+        std::iter::from_fn(move || Acknowledgement::deserialize(&mut bytes).ok())
     }
 }
 

@@ -32,6 +32,7 @@ const (
 type Client struct {
 	base      *url.URL
 	transport *http.Transport
+	receipts  *receipts
 }
 
 // New returns a client of the gateway at a URL such as "http://127.0.0.1:8080". It does not connect yet.
@@ -41,7 +42,8 @@ func New(gateway string) (*Client, error) {
 		return nil, fmt.Errorf("the gateway %q is not a URL such as http://127.0.0.1:8080", gateway)
 	}
 	return &Client{
-		base: base,
+		base:     base,
+		receipts: &receipts{},
 		transport: &http.Transport{
 			DialContext:         dial,
 			MaxIdleConnsPerHost: maxIdleConnections,
@@ -80,7 +82,7 @@ type call interface {
 	decode(body []byte) (*Reply, error)
 }
 
-func (c *Client) send(ctx context.Context, key string, call call) (*Reply, *Error) {
+func (c *Client) send(ctx context.Context, key key, call call) (*Reply, *Error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
@@ -92,7 +94,7 @@ func (c *Client) send(ctx context.Context, key string, call call) (*Reply, *Erro
 			return reply, nil
 		}
 		if failure.Code != Busy || !backOff(ctx, max(pause, wait)) {
-			failure.IdempotencyKey = key
+			failure.IdempotencyKey = key.text
 			return nil, failure
 		}
 	}
@@ -102,10 +104,10 @@ func (c *Client) send(ctx context.Context, key string, call call) (*Reply, *Erro
 func (c *Client) CloseIdleConnections() { c.transport.CloseIdleConnections() }
 
 // attempt also returns the pause that the gateway asks for.
-func (c *Client) attempt(ctx context.Context, key string, call call) (*Reply, *Error, time.Duration) {
+func (c *Client) attempt(ctx context.Context, key key, call call) (*Reply, *Error, time.Duration) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	post, err := c.newPost(httptrace.WithClientTrace(ctx, trace), key, call)
+	post, err := c.newPost(httptrace.WithClientTrace(ctx, trace), key.text, call)
 	if err != nil {
 		return nil, &Error{Code: Invalid, Err: err}, 0
 	}
@@ -113,11 +115,15 @@ func (c *Client) attempt(ctx context.Context, key string, call call) (*Reply, *E
 		err := fmt.Errorf("the call takes %d bytes, and a gateway accepts at most %d", size, maxBodyBytes)
 		return nil, &Error{Code: TooLarge, Err: err}, 0
 	}
+	c.receipts.returnIn(post.Header)
 	response, err := c.transport.RoundTrip(post)
 	switch {
 	case err == nil:
 		defer response.Body.Close()
 		reply, failure := readReply(response, call)
+		if key.isRandom && (failure == nil || failure.Code == refused) {
+			c.receipts.keep(response.Header)
+		}
 		return reply, failure, retryAfter(response)
 	case connected.Load():
 		return nil, &Error{Code: Unknown, Err: fmt.Errorf("the command may have run: %w", err)}, 0

@@ -40,11 +40,16 @@ type requestBody struct {
 	Proof      bool     `json:"proof,omitzero"`
 }
 
-func (r Request) key() string {
+type key struct {
+	text     string
+	isRandom bool
+}
+
+func (r Request) key() key {
 	if r.IdempotencyKey == "" && !r.WithoutKey {
-		return rand.Text()
+		return key{text: rand.Text(), isRandom: true}
 	}
-	return r.IdempotencyKey
+	return key{text: r.IdempotencyKey}
 }
 
 func (r Request) encode(left time.Duration) (path, query string, body []byte, err error) {

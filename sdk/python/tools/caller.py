@@ -2,17 +2,21 @@
 
 import sys
 from datetime import timedelta
+from functools import cache
 
 from smrcloud import Refusal
 from smrcloud.client import CallError, Client, Unknown
 
+client_of = cache(Client)
+
 
 def call(url: str, deadline_ms: str, size: str, form: str = "words") -> str:
-    client, value, deadline = Client(url), "x" * int(size), timedelta(milliseconds=int(deadline_ms))
+    client, value, deadline = client_of(url), "x" * int(size), timedelta(milliseconds=int(deadline_ms))
     try:
         if form == "typed":
             return client.command("put", {"value": value}, result=str, deadline=deadline)
-        return client.call("put", value, deadline=deadline)
+        key = "own" if form == "keyed" else None
+        return client.call("put", value, deadline=deadline, idempotency_key=key)
     except Refusal as refusal:
         return f"refused: {refusal}"
     except Unknown:

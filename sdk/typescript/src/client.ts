@@ -23,9 +23,12 @@ const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1000;
 /** An attempt with less time would likely end as `unknown`. */
 const MIN_ATTEMPT_MS = 100;
+const RECEIPT = "idempotency-receipt";
 
 export class Client {
   readonly #url: URL;
+  /** Of answers under keys that this client has made up. Each request returns the latest one. */
+  readonly #receipts: string[] = [];
 
   /** @param gateway Such as `http://127.0.0.1:8080`. */
   constructor(gateway: string) {
@@ -61,7 +64,8 @@ export class Client {
 
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       const attemptMs = Math.min(leftMs(), MAX_GATEWAY_DEADLINE_MS);
-      const { outcome, retryAfterMs = 0 } = await this.#attempt(exchange, attemptMs, idempotencyKey);
+      const { outcome, retryAfterMs = 0, receipt } = await this.#attempt(exchange, attemptMs, idempotencyKey);
+      if (receipt && idempotencyKey !== options.idempotencyKey) this.#receipts.push(receipt);
       if (!(outcome instanceof CallError)) return outcome;
       const waitMs = Math.max(pauseMs, retryAfterMs) * (1 + Math.random() / 4);
       if (outcome.code !== "busy" || waitMs + MIN_ATTEMPT_MS > leftMs()) throw outcome;
@@ -83,13 +87,14 @@ export class Client {
     try {
       const response = await this.#post(new URL(path, this.#url), bytes, deadlineMs, idempotencyKey);
       const answer = await text(response);
-      if (response.statusCode === 200) return { outcome: exchange.read(answer) };
+      const receipt = response.headers[RECEIPT]?.toString();
+      if (response.statusCode === 200) return { outcome: exchange.read(answer), receipt };
       const fields = parse(answer) as Record<string, unknown>;
       const outcome = new CallError(checkText(fields.error), {
         code: checkText(fields.code),
         idempotencyKey,
       });
-      return { outcome, retryAfterMs: readRetryAfterMs(response) };
+      return { outcome, retryAfterMs: readRetryAfterMs(response), receipt };
     } catch (cause) {
       const code = neverConnected(cause) ? "unreachable" : "unknown";
       const verdict = code === "unknown" ? "may have run" : "was not sent";
@@ -104,6 +109,8 @@ export class Client {
     const signal = AbortSignal.timeout(deadlineMs + VERDICT_MS);
     return new Promise((resolve, reject) => {
       const post = request(url, { method: "POST", headers, signal }, resolve);
+      const receipt = this.#receipts.pop();
+      if (receipt) post.setHeader(RECEIPT, receipt);
       post.on("socket", (socket) => post.once("close", ignoreWriteErrors(socket)));
       post.on("error", reject).end(body);
     });
@@ -171,6 +178,7 @@ export interface Exchange<Value> {
 interface Attempt<Value> {
   outcome: Value | CallError;
   retryAfterMs?: number;
+  receipt?: string | undefined;
 }
 
 function commandField(command: Command): { words: string[] } | { command_base64: string } {

@@ -4,12 +4,14 @@ import { createInterface } from "node:readline";
 
 import { CallError, Client, Refusal } from "smrcloud/client";
 
+const clients: Record<string, Client> = {};
+
 for await (const line of createInterface({ input: process.stdin })) {
   const [url = "", deadlineMs, size, form] = line.split(" ");
   const [client, value, options] = [
-    new Client(url),
+    (clients[url] ??= new Client(url)),
     "x".repeat(Number(size)),
-    { deadlineMs: Number(deadlineMs) },
+    { deadlineMs: Number(deadlineMs), ...(form === "keyed" && { idempotencyKey: "own" }) },
   ];
   try {
     if (form === "typed") console.log(await client.command("put", { value }, options));

@@ -12,6 +12,9 @@ use crate::outcome::{Certified, Failure, NO_KEYS};
 /// keys, in ms. The client then opens another one.
 const EARLIER_RULES_MS: u64 = 60_000;
 
+/// The time at which acknowledgements expire.
+pub(super) const AT_ONCE: Timestamp = Timestamp(0);
+
 impl Invocation {
     /// As [`Event::CallWithin`](super::Event::CallWithin), for a command with a key. The call proceeds with
     /// the next [`Invocation::step`].
@@ -33,7 +36,11 @@ impl Invocation {
 
     fn call_keyed(&mut self, clock: Timestamp, ticket: Ticket, bytes: Vec<u8>, limit_ms: u64) {
         self.clock = clock;
-        self.call(Caller { is_keyed: true, ..self.caller(ticket, limit_ms) }, bytes);
+        let mut caller = Caller { is_keyed: true, ..self.caller(ticket, limit_ms) };
+        if KeyHeader::split(&bytes).is_some_and(|(header, _)| header == KeyHeader::acknowledging()) {
+            caller.expires = AT_ONCE;
+        }
+        self.call(caller, bytes);
     }
 
     /// Ends the waiting calls that the id of the session answers.

@@ -10,6 +10,7 @@ use smr_wire::{ClientId, Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumbe
 use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
 use super::exchange::Held;
+use super::keyed::AT_ONCE;
 use super::{Asked, Invocation, Session};
 use crate::outcome::{Certified, Failure, Lie, Trouble, UNAVAILABLE};
 
@@ -96,8 +97,9 @@ impl Invocation {
     /// Whether a command expired although most of its time is left. Then the agreed time has jumped since the
     /// session was opened, or the session is older than deadlines. Those of a new session are right again.
     fn expired_early(&self, outcome: &Outcome, asked: Asked) -> bool {
+        let caller = asked.caller.filter(|caller| caller.expires != AT_ONCE);
         is_expired(outcome)
-            && asked.caller.is_some_and(|caller| caller.deadline.since(self.clock) > caller.limit_ms / 2)
+            && caller.is_some_and(|caller| caller.deadline.since(self.clock) > caller.limit_ms / 2)
     }
 
     /// Whether the contact may correct a wrong signature, since another replica may have spoiled it. It may

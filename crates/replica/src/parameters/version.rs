@@ -85,6 +85,7 @@ impl Version {
     /// - No replica is readmitted while a change to or from trusted cores is pending.
     /// - A write of a value without an encoding is a fault.
     /// - Only `state_bytes_max` limits the built-in applications `kv` and `bank`.
+    /// - Sequences leave gaps, and a client can shorten the time of its idempotency keys.
     pub const V0_4_0: Version = Version(11);
 
     /// The latest version that this program follows.

@@ -2,7 +2,7 @@
 
 use smr_app::reply_room::ReplyRoom;
 use smr_wire::client::CommandId;
-use smr_wire::idempotency::KeyHeader;
+use smr_wire::idempotency::{Acknowledgement, KeyHeader};
 use smr_wire::{Call, ClientId, Outcome, Refusal, Timestamp};
 
 use super::Replica;
@@ -33,6 +33,13 @@ impl Replica {
         commands: &mut Commands,
     ) -> Option<MemberState> {
         let (place, is_listed) = (self.system.place(), self.system.rights.of(client).is_some());
+        if header == KeyHeader::acknowledging() && self.system.version >= Version::V0_4_0 {
+            let state = self.judge(client, about, bytes, Some(Timestamp(0)), commands);
+            if matches!(state, MemberState::Expired) {
+                Acknowledgement::all_in(bytes).for_each(|it| self.system.idempotency.acknowledge(client, it));
+            }
+            return Some(state);
+        }
         let keyed = Keyed::new(client, about, header.key, bytes);
         let finding = self.system.idempotency.find(client, &header, self.system.steady_time(), &self.config);
         let (sessions, CommandId { session, number }) = (&mut self.system.sessions, about);
@@ -70,7 +77,9 @@ impl Replica {
         commands.iter().filter_map(|timed| timed.keyed()).all(|(header, _)| {
             let finding =
                 self.system.idempotency.find(client, &header, self.system.steady_time(), &self.config);
-            self.system.version >= Version::V0_3_0 && matches!(finding, Finding::Free | Finding::Full)
+            self.system.version >= Version::V0_3_0
+                && header != KeyHeader::acknowledging()
+                && matches!(finding, Finding::Free | Finding::Full)
         })
     }
 

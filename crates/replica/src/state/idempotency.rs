@@ -13,7 +13,7 @@
 //! - *The end of a slot* ([`IdempotencyKeys::end`], [`IdempotencyKeys::resolve`]) stores outcomes, and
 //!   answers repeats from the command that admission has found for them.
 //! - *A checkpoint* ([`IdempotencyKeys::seal`]), when all admitted slots have ended, moves keys into the
-//!   `journal` and frees room.
+//!   `journal` and frees room. Only it reads the acknowledgements that admission has noted.
 
 mod journal;
 #[cfg(test)]
@@ -26,7 +26,9 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::{Chunk, Section};
 use smr_crypto::Digest;
 use smr_wire::client::{CommandId, EXPIRED, READS_ONLY, STATE_FULL, TRY_LATER};
-use smr_wire::idempotency::{IdempotencyKey, KEPT_MS_MAX, KEY_REUSED, KEYS_FULL, KeyHeader, freed};
+use smr_wire::idempotency::{
+    Acknowledgement, IdempotencyKey, KEPT_MS_MAX, KEY_REUSED, KEYS_FULL, KeyHeader, freed,
+};
 use smr_wire::{ClientId, Outcome, Refusal, Slot, Timestamp};
 
 use self::journal::{Journal, Record};
@@ -53,6 +55,8 @@ pub struct IdempotencyKeys {
     attempts: BTreeMap<CommandId, Attempt>,
     /// The attempt that holds each of their keys.
     holders: BTreeMap<Name, CommandId>,
+    /// Shorter times for attempts, in ms. Each checkpoint empties it, so no snapshot has it.
+    acknowledged: BTreeMap<CommandId, u32>,
     /// The room of the attempts, and of their replies.
     admitted: Usage,
     replies: Usage,
@@ -142,6 +146,11 @@ impl IdempotencyKeys {
         self.admitted.add(name.0, KEY_BYTES);
     }
 
+    /// Notes an acknowledgement at its admission. A key in the journal keeps its time.
+    pub fn acknowledge(&mut self, client: ClientId, Acknowledgement { key, kept_ms }: Acknowledgement) {
+        self.acknowledged.extend(self.holders.get(&(client, key)).map(|holder| (*holder, kept_ms)));
+    }
+
     /// Whether any command may need [`IdempotencyKeys::end`].
     pub fn has_attempts(&self) -> bool {
         !self.attempts.is_empty()
@@ -214,6 +223,9 @@ impl IdempotencyKeys {
     /// checkpoint, when all admitted slots up to `slot` have ended.
     pub fn seal(&mut self, slot: Slot, now: Timestamp) {
         self.journal.expire(now);
+        for (about, kept_ms) in std::mem::take(&mut self.acknowledged) {
+            self.attempts.entry(about).and_modify(|attempt| attempt.shorten(kept_ms.into()));
+        }
         let mut by_span: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
         for (about, attempt) in self.attempts.extract_if(.., |_, attempt| attempt.until.is_some()) {
             let Attempt { name, command, kept_ms, until, outcome, .. } = attempt;
@@ -260,6 +272,15 @@ impl IdempotencyKeys {
 }
 
 impl Attempt {
+    /// A command that has not ended has no answer to acknowledge.
+    fn shorten(&mut self, kept_ms: u64) {
+        if let Some(Timestamp(until)) = &mut self.until {
+            let saved_ms = self.kept_ms.saturating_sub(kept_ms.max(1));
+            *until = until.saturating_sub(saved_ms);
+            self.kept_ms -= saved_ms;
+        }
+    }
+
     /// Returns the repeat that gives way to this one.
     fn join(&mut self, repeat: CommandId) -> Option<CommandId> {
         if !self.joined.contains(&repeat) {

@@ -1,7 +1,7 @@
 //! Commands with idempotency keys in a whole replica.
 
 use smr_app::LateOutcome;
-use smr_wire::idempotency::{IdempotencyKey, KEYS_FULL, KeyHeader, freed};
+use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KEYS_FULL, KeyHeader, freed};
 
 use super::*;
 
@@ -18,7 +18,11 @@ impl Bench {
     fn once(&mut self, session: SessionId, number: u64, key: &str) {
         let header =
             KeyHeader { deadline_ms: 60_000, ..KeyHeader::new(IdempotencyKey::of(key.as_bytes()), 0) };
-        let command = Command { number: RequestNumber(number), bytes: header.before(b"x") };
+        self.keyed(session, number, header.before(b"x"));
+    }
+
+    fn keyed(&mut self, session: SessionId, number: u64, bytes: Vec<u8>) {
+        let command = Command { number: RequestNumber(number), bytes };
         let commands = vec![TimedCommand::with_key(command)];
         self.ask(Call::TimedCommands { session, access: Access::Ordered, commands });
     }
@@ -74,4 +78,21 @@ fn a_refusal_for_lack_of_room_brings_the_checkpoint_that_frees_it() {
     bench.clock = bench.clock.plus_ms(5000);
     (4..=5).for_each(|number| bench.once(session, number, "c"));
     assert_eq!(bench.outcomes(), [full, ran]);
+}
+
+#[test]
+fn an_acknowledgement_never_runs_and_frees_room_from_0_4_0_on() {
+    let (ran, full) = (Outcome::Answer(b"x".to_vec()), Outcome::Fault(KEYS_FULL.into()));
+    for (version, last) in [(Version::V0_3_0, &full), (Version::V0_4_0, &ran)] {
+        let mut bench = Bench::at(version, Config { idempotency_bytes_max: 1024, ..Config::default() });
+        let session = bench.open();
+        bench.once(session, 1, "a");
+        let done = smr_wire::encode(&Acknowledgement { key: IdempotencyKey::of(b"a"), kept_ms: 1000 });
+        bench.keyed(session, 2, KeyHeader::acknowledging().before(&done));
+        bench.once(session, 3, "b");
+        assert_eq!(bench.outcomes(), [ran.clone(), Outcome::Fault(EXPIRED.into()), ran.clone()]);
+        bench.clock = bench.clock.plus_ms(5000);
+        (4..=5).for_each(|number| bench.once(session, number, "c"));
+        assert_eq!(bench.outcomes().last(), Some(last));
+    }
 }

@@ -25,16 +25,28 @@ func main() {
 	}
 }
 
+var clients = map[string]*client.Client{}
+
 func call(url, form string, deadline time.Duration, size int) (reply string) {
-	gateway, err := client.New(url)
-	if err != nil {
-		log.Fatal(err)
+	var err error
+	if clients[url] == nil {
+		if clients[url], err = client.New(url); err != nil {
+			log.Fatal(err)
+		}
 	}
+	gateway := clients[url]
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
-	if value := strings.Repeat("x", size); form == "typed" {
+	switch value := strings.Repeat("x", size); form {
+	case "typed":
 		err = gateway.Invoke(ctx, "put", map[string]string{"value": value}, &reply)
-	} else {
+	case "keyed":
+		var answer *client.Reply
+		request := client.Request{Words: []string{"put", value}, IdempotencyKey: "own"}
+		if answer, err = gateway.Do(ctx, request); err == nil {
+			reply = string(answer.Bytes)
+		}
+	default:
 		reply, err = gateway.Call(ctx, "put", value)
 	}
 	if failure, ok := errors.AsType[*client.Error](err); ok {

@@ -46,6 +46,8 @@ _Request: TypeAlias = Callable[[int], tuple[str, str]]
 _BODY_BYTES_MAX = 2 << 20
 _DEADLINE_MAX_MS = 3_600_000
 
+_RECEIPT = "Idempotency-Receipt"
+
 # Pauses after `busy`.
 _PAUSE_FIRST_S = 0.02
 _PAUSE_MAX_S = 1.0
@@ -70,6 +72,8 @@ class Client:
         if self._url.scheme not in ("http", "https") or not self._url.hostname:
             raise ValueError(f"{url!r} is not the URL of a gateway, such as http://127.0.0.1:8080")
         self._deadline = deadline
+        # Of answers under keys that this client has made up. Each request returns the latest one.
+        self._receipts: list[str] = []
 
     @overload
     def command(
@@ -188,6 +192,7 @@ class Client:
     def _call(
         self, request: _Request, read: Callable[[bytes], _T], deadline: timedelta | None, key: str | None
     ) -> _T:
+        receipts = self._receipts if key is None else []
         key = str(uuid.uuid4()) if key is None else key
         left_ms = milliseconds(self._deadline if deadline is None else deadline)
         end_s = time.monotonic() + left_ms / 1000
@@ -196,7 +201,7 @@ class Client:
             path, body = request(min(left_ms, _DEADLINE_MAX_MS))
             response = self._post(path, body.encode(), left_ms, key)
             try:
-                return _interpret(response, read, key)
+                return _interpret(response, read, key, receipts)
             except NotRun as error:
                 wait_s = max(pause_s, response.retry_after_s) * random.uniform(1, 1.25)
                 if error.code != "busy" or time.monotonic() + wait_s + _ATTEMPT_MIN_S > end_s:
@@ -210,6 +215,8 @@ class Client:
             message = f"the call takes {len(body)} bytes, and a gateway accepts at most {_BODY_BYTES_MAX}"
             raise Rejected(message, "too_large", key)
         headers = {"Content-Type": "application/json", "Idempotency-Key": key}
+        with suppress(IndexError):
+            headers[_RECEIPT] = self._receipts.pop()
         address = self._url.netloc
         # A kept connection may close just as a request leaves, and the outcome would be unknown.
         with closing(self._connect(deadline_ms / 1000 + _GRACE_S)) as connection:
@@ -224,7 +231,8 @@ class Client:
                 with connection.getresponse() as response:
                     retry_after = response.getheader("Retry-After", "").strip()
                     retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
-                    return _Response(response.status, retry_after_s, response.read())
+                    receipts = response.headers.get_all(_RECEIPT, [])[:1]
+                    return _Response(response.status, retry_after_s, receipts, response.read())
             except (OSError, HTTPException) as error:
                 message = f"the gateway at {address} did not answer, and the command may have run: {error}"
                 raise Unknown(message, "unknown", key) from error
@@ -233,6 +241,7 @@ class Client:
 class _Response(NamedTuple):
     status: int
     retry_after_s: float
+    receipts: list[str]
     body: bytes
 
 
@@ -240,15 +249,19 @@ def _call_of(fields: dict[str, Any]) -> _Request:
     return lambda deadline_ms: ("/v1/call", json.dumps({**fields, "deadline_ms": deadline_ms}))
 
 
-def _interpret(response: _Response, read: Callable[[bytes], _T], key: str) -> _T:
+def _interpret(response: _Response, read: Callable[[bytes], _T], key: str, receipts: list[str]) -> _T:
+    """Adds the receipt of a readable answer to `receipts`."""
     try:
         if response.status == HTTPStatus.OK:
-            return read(response.body)
+            value = read(response.body)
+            receipts.extend(response.receipts)
+            return value
         answer = json.loads(response.body)
         code, message = str(answer["code"]), str(answer["error"])
     except (ValueError, KeyError, TypeError) as error:
         message = f"the answer with status {response.status} is not a gateway's, and the command may have run"
         raise Unknown(message, "unknown", key) from error
+    receipts.extend(response.receipts)
     raise Refusal(message) if code == "refused" else error_type(code)(message, code, key)
 
 

@@ -60,6 +60,18 @@ fn a_service_before_0_3_0_gets_no_key_until_a_new_session_shows_its_upgrade() {
 }
 
 #[test]
+fn acknowledgements_expire_at_once_and_leave_their_session_open() {
+    let (mut bench, header) = (Bench::keyed(), KeyHeader::acknowledging());
+    bench.client.call_once(Timestamp(bench.clock), Ticket(7), &header, b"pay", 10_000);
+    bench.step([]);
+    assert_eq!(bench.sent(), (1, header));
+    bench.certify(A, 2, &[(later(1), Outcome::Fault(smr_wire::client::EXPIRED.into()))]);
+    assert_eq!(bench.failure(), Failure::Expired);
+    bench.call_once();
+    assert_eq!(bench.sent().0, 2);
+}
+
+#[test]
 fn a_freed_key_is_taken_over_under_a_new_number() {
     let mut bench = Bench::keyed();
     bench.call_once();

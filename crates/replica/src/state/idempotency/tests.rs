@@ -244,3 +244,23 @@ fn a_checkpoint_encodes_only_new_keys() {
     assert!(new.map(|chunk| chunk.bytes().len()).sum::<usize>() < 256);
     assert_eq!(after.len(), 4);
 }
+
+#[test]
+fn an_acknowledgement_shortens_only_the_key_of_its_client_whose_command_has_ended() {
+    let mut bench = Bench::new();
+    assert!((1..=4).all(|key| bench.runs(key, &answer(1))));
+    bench.admit(5, "pay");
+    let (own, other) = (bench.client, ClientId(PublicKey([2; 32])));
+    for (client, key, kept_ms) in [(own, 1_u64, 100), (other, 2, 100), (own, 3, u32::MAX), (own, 5, 0)] {
+        let key = IdempotencyKey::of(&key.to_le_bytes());
+        bench.keys.acknowledge(client, Acknowledgement { key, kept_ms });
+    }
+    bench = bench.checkpoint();
+    bench.end(5, &answer(1));
+    let after = |ms| {
+        let mut later = Bench { now: bench.now.plus_ms(ms), ..bench.clone() }.checkpoint();
+        let stored = later.keys.journal.usage().total() / KEY_BYTES;
+        (Vec::from_iter((1..=5).filter(|key| later.runs(*key, &answer(1)))), stored)
+    };
+    assert_eq!([99, 100, KEPT_MS].map(after), [(vec![], 5), (vec![1], 4), (vec![1, 2, 3, 4, 5], 0)]);
+}

@@ -9,7 +9,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real processes; .ci/run runs it"]
-async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits() {
+async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits_and_right_after_a_receipt() {
     const PAY: Headers = &[("idempotency-key", "pay")];
     let deployed = bank(PBFT).await;
     let (process, first) = start(&deployed);
@@ -28,6 +28,19 @@ async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits() {
     assert_eq!(second.ask(&[], "deposit ann 100").await, "105");
     assert_eq!(joins.await.unwrap(), "ok");
     assert_eq!(second.ask(&[], "balance ann").await, "98");
+
+    let (_process, third) = start(&deployed);
+    let mut receipt = String::new();
+    for number in 0..40 {
+        let body = r#"{"command": "deposit bob 1"}"#;
+        let headers = format!("\r\nIdempotency-Key: {number}\r\nIdempotency-Receipt: {receipt}\r\n");
+        let response = third.raw(&(head_of_call(body.len()).replacen("\r\n", &headers, 1) + body), 0).await;
+        receipt =
+            response.lines().find_map(|line| line.strip_prefix("idempotency-receipt: ")).unwrap().into();
+    }
+    third.reports("keys_bytes", 1024 + "47".len() as u64).await;
+    third.reports("calls", 0).await;
+    assert_eq!(third.ask(&[("idempotency-key", "30")], "deposit bob 1").await, "38");
 }
 
 #[tokio::test(flavor = "multi_thread")]

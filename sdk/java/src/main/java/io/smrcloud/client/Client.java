@@ -12,7 +12,10 @@ import java.net.http.HttpHeaders;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.time.Duration;
+import java.util.Deque;
+import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
@@ -31,9 +34,12 @@ public final class Client {
   private static final Duration GRACE = Duration.ofSeconds(5);
   private static final int MAX_BODY_BYTES = 2 << 20;
   private static final int OK = 200;
+  private static final String RECEIPT = "Idempotency-Receipt";
 
   private final URI gateway;
   private final HttpClient http;
+  // Of answers under keys that this client has made up. Each request returns the latest one.
+  private final Deque<String> receipts = new ConcurrentLinkedDeque<>();
 
   /** A client of the gateway at an address such as {@code http://127.0.0.1:8080}, without proxy. */
   public Client(URI gateway) {
@@ -72,10 +78,19 @@ public final class Client {
     Duration left = request.deadline();
     for (long pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       double retryAfterMs = 0;
+      Optional<String> receipt = Optional.empty();
       try {
         HttpResponse<byte[]> response = post(request, key, left);
         retryAfterMs = retryAfterMs(response.headers());
-        return read(request, response, key);
+        if (request.idempotencyKey().isEmpty()) {
+          receipt = response.headers().firstValue(RECEIPT);
+        }
+        Reply reply = read(request, response, key);
+        receipt.ifPresent(receipts::push);
+        return reply;
+      } catch (RefusedException refusal) {
+        receipt.ifPresent(receipts::push);
+        throw refusal;
       } catch (CallException failure) {
         double jitter = ThreadLocalRandom.current().nextDouble(1, MAX_JITTER);
         long waitMs = (long) (Math.max(pauseMs, retryAfterMs) * jitter);
@@ -169,14 +184,14 @@ public final class Client {
       throw new CallException(Code.TOO_LARGE, message, key, null);
     }
     var upload = new Upload(body);
-    HttpRequest post =
+    HttpRequest.Builder post =
         HttpRequest.newBuilder(URI.create(gateway + request.path(left)))
             .header("Content-Type", "application/json")
             .header("Idempotency-Key", key)
-            .POST(upload.publisher())
-            .build();
+            .POST(upload.publisher());
+    Optional.ofNullable(receipts.poll()).ifPresent(receipt -> post.header(RECEIPT, receipt));
     // HttpRequest.timeout would not cover the body of the response.
-    var response = http.sendAsync(post, HttpResponse.BodyHandlers.ofByteArray());
+    var response = http.sendAsync(post.build(), HttpResponse.BodyHandlers.ofByteArray());
     try {
       return response.get(left.plus(GRACE).toMillis(), TimeUnit.MILLISECONDS);
     } catch (ExecutionException failure) {

@@ -6,12 +6,15 @@ import io.smrcloud.client.RefusedException;
 import io.smrcloud.client.Request;
 import java.net.URI;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Scanner;
 
 /** The caller of sdk/conformance/README.md. */
 public final class Caller {
+  private static final Map<URI, Client> CLIENTS = new HashMap<>();
+
   private Caller() {}
 
   public static void main(String[] args) throws InterruptedException {
@@ -22,15 +25,17 @@ public final class Caller {
   }
 
   private static String call(String... words) throws InterruptedException {
-    var client = new Client(URI.create(words[0]));
+    var client = CLIENTS.computeIfAbsent(URI.create(words[0]), Client::new);
     var deadline = Duration.ofMillis(Long.parseLong(words[1]));
     String value = "x".repeat(Integer.parseInt(words[2]));
+    String form = words.length > 3 ? words[3] : "words";
     try {
-      if (words.length > 3) {
+      if (form.equals("typed")) {
         var request = Request.named("put", Map.of("value", value)).withDeadline(deadline);
         return client.call(request).as(String.class);
       }
-      return client.call(Request.of("put", value).withDeadline(deadline)).text();
+      var request = Request.of("put", value).withDeadline(deadline);
+      return client.call(form.equals("keyed") ? request.withIdempotencyKey("own") : request).text();
     } catch (RefusedException refusal) {
       return "refused: " + refusal.getMessage();
     } catch (CallException failure) {
